@@ -175,9 +175,15 @@ impl Backups<'_> {
         self.targets(named).into_iter().chain(members).collect()
     }
 
+    /// The folder on this machine for data that has no other place.
+    #[must_use]
+    pub fn spare_place(&self) -> Place {
+        Place::Folder(self.state.join("recovered"))
+    }
+
     /// The folders with the snapshots that other commands take or keep.
     pub(super) fn snapshot_places(&self) -> [Place; 3] {
-        [Place::Folder(self.state.join("snapshots")), Place::Folder(self.state.join("recovered")), self.base_place()]
+        [Place::Folder(self.state.join("snapshots")), self.spare_place(), self.base_place()]
     }
 
     /// [`Backups::places`] with those folders, unless the user names places.

@@ -1,5 +1,6 @@
 //! Finds the backup that the user names, and tells of those that the user may want instead.
 
+use super::catalog::REWOUND;
 use super::catalog::{LATEST, Listing, Stored, named};
 use super::latest::{Doubt, Live, doubt};
 use super::session::Backups;
@@ -20,6 +21,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use time::OffsetDateTime;
 
+/// The word for the newest rewound backup.
+const LAST_REWOUND: &str = "rewound";
 /// How many backups a restore reads because their manifests do not say what they contain, and after how many bytes it stops.
 const MAX_READ: (usize, u64) = (50, 2 << 30);
 /// The time limit for listing a place if backups are only mentioned.
@@ -93,6 +96,9 @@ impl Backups<'_> {
             let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
             return named(&Store::new(self, &Place::Folder(folder.into())), &file.to_string_lossy()).await;
         }
+        if name == LAST_REWOUND {
+            return Ok(self.last_rewound().await.into_iter().collect());
+        }
         if let Some((folder, file)) = name.rsplit_once('/') {
             let is_host = |name: &str| self.fleet.inventory.hosts.iter().any(|host| host.name == name);
             let place = match folder.split_once(':') {
@@ -105,6 +111,18 @@ impl Backups<'_> {
         failures.iter().for_each(|(_, error)| self.warn(line(error)));
         require_answer(name, backups.len(), &failures)?;
         Ok(backups)
+    }
+
+    async fn last_rewound(&self) -> Option<Stored> {
+        let places = [self.targets(&[]), vec![self.spare_place()]].concat();
+        let find = async |store: &Store<'_>| {
+            self.backups_among(
+                store,
+                store.list(REWOUND).await?.into_iter().filter(|(name, _)| name.starts_with(REWOUND)).collect(),
+            )
+            .await
+        };
+        self.gather(&places, find).await.backups.into_iter().max_by_key(Stored::taken)
     }
 
     async fn latest(&self, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
@@ -122,6 +140,15 @@ impl Backups<'_> {
             self.warn(format!("{}; a newer backup may be there", line(error)));
         }
         require_answer(LATEST, backups.len(), &failures)?;
+        if (purpose == Purpose::Restore || backups.is_empty())
+            && let Some(rewound) = self.last_rewound().await
+            && rewound.taken() > backups.first().and_then(Stored::taken)
+        {
+            self.warn(format!(
+                "`latest` leaves out a newer, rewound backup, which the name `{LAST_REWOUND}` selects: {}",
+                rewound.summary()
+            ));
+        }
         let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
         newest.require_known_format()?;
         let restores = purpose == Purpose::Restore;

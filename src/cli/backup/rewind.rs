@@ -12,7 +12,6 @@ use etcd_ha::backup::Notice;
 use etcd_ha::backup::rewind::{Moment, Search};
 use etcd_ha::inventory::Place;
 use serde_json::json;
-use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("moment").required(true))]
@@ -60,7 +59,12 @@ impl Rewind {
                 stored::warn_of_work_trees(context, &targets);
             }
             let (mut exit, mut first) = (ExitStatus::Done, None);
-            for copy in backups.store(&snapshot, &targets).await? {
+            let mut copies = backups.store(&snapshot, &targets).await?;
+            // The replay may not be possible a second time.
+            if copies.iter().all(Result::is_err) {
+                copies.extend(backups.store(&snapshot, &[backups.spare_place()]).await?);
+            }
+            for copy in copies {
                 match copy {
                     Ok(copy) => {
                         stored::print(context, &copy, &copy.proof())?;
@@ -70,8 +74,9 @@ impl Rewind {
                 }
             }
             if let Some(name) = first.filter(|_| !context.is_json()) {
-                let next =
-                    format!("`etcd-ha backup diff {name}{flags}` shows the changes since; `put-back` writes keys back");
+                let next = format!(
+                    "`etcd-ha backup diff {name}{flags}` shows the changes since; `put-back rewound` writes keys back"
+                );
                 tell(context, Notice::Step(next));
             }
             Ok(exit)

@@ -14,7 +14,6 @@ use diagnosis::refusal::BackupObstacle;
 use etcd::snapshot::Keyspace;
 use etcd::snapshot::manifest::Proof;
 use hosts::fleet::{TaskError, blocking};
-use model::inventory::Place;
 use std::sync::Arc;
 
 /// A time without a gap, and a database with all its revisions.
@@ -241,7 +240,7 @@ impl Backups<'_> {
         if let Some(live) = &mut snapshot
             && !logs.search.is_dry
         {
-            for stored in self.store(live, &[Place::Folder(self.state.join("recovered"))]).await? {
+            for stored in self.store(live, &[self.spare_place()]).await? {
                 match stored {
                     Ok(stored) => live.name = stored.to_string(),
                     Err(error) => self.warn(line(&error)),
