@@ -133,6 +133,9 @@ impl Diff {
                     }
                 }
             }
+            if selection.prefix.is_empty() && selection.namespace.is_none() {
+                old.keys.auth.changes_to(&new.keys.auth).iter().for_each(|change| context.output.warn(change));
+            }
             Ok(found)
         })?;
         if !context.is_json() {

@@ -25,7 +25,38 @@ struct User {
     roles: Vec<String>,
 }
 
+fn changes<T: PartialEq>(what: &str, old: &BTreeMap<String, T>, new: &BTreeMap<String, T>) -> Vec<String> {
+    let names: std::collections::BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let change = |name: &String| {
+        let verb = match (old.get(name), new.get(name)) {
+            (None, _) => "added",
+            (_, None) => "deleted",
+            (then, now) if then != now => "changed",
+            _ => return None,
+        };
+        Some(format!("the {what} {} was {verb}", common::words::quoted(name)))
+    };
+    names.into_iter().filter_map(change).collect()
+}
+
 impl Auth {
+    /// A sentence for each difference in a later state.
+    #[must_use]
+    pub fn changes_to(&self, later: &Self) -> Vec<String> {
+        let users = |auth: &Self| {
+            auth.users
+                .iter()
+                .map(|(name, roles)| (name.clone(), (roles.clone(), auth.passwords.get(name).copied())))
+                .collect()
+        };
+        let mut all =
+            [changes("user", &users(self), &users(later)), changes("role", &self.roles, &later.roles)].concat();
+        if self.is_enabled != later.is_enabled {
+            all.push(format!("authentication was {}", if later.is_enabled { "enabled" } else { "disabled" }));
+        }
+        all
+    }
+
     /// Adds an entry of the database, if it is about authentication.
     pub(super) fn read(&mut self, bucket: &[u8], name: &[u8], value: &[u8]) {
         let text = || String::from_utf8_lossy(name).into_owned();
