@@ -117,6 +117,14 @@ impl Decision<'_> {
         }
         let host =
             NamedHost { name: name.clone(), address: left_out.map(|other| other.address).or(host.address.clone()) };
+        // A similar name would be that of a member that the user wants to keep.
+        if host.address.is_none() && inventory.host(name).is_none() {
+            let hint =
+                format!("for a host that has left the inventory, add its address: `etcd-ha remove {name}=ADDRESS`");
+            return Err(
+                TaskError::problem(ExitStatus::Usage, NoSuchHost::among(inventory, name).to_string(), hint).into()
+            );
+        }
         let pass = leave(inventory, &host, Playbook::built_in(if forget { "remove-forget" } else { "remove" })?)?;
         Ok(Pass {
             edit: without_host(inventory.written(), name).map(|new| after_leaving(inventory, name, new)),
