@@ -83,6 +83,11 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: no member reports its backups any more; check node_exporter" }
+      - alert: etcdRewindGap
+        expr: 'max by (etcd_cluster) (etcd_ha_rewind_log_reaches_backup) == 0'
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: the log no longer reaches from one backup to the next; take backups more often, or raise `max-wals`" }
       - alert: etcdCertificateExpiresSoon
         expr: 'min by (etcd_cluster, certificate) (etcd_ha_certificate_expiry_timestamp_seconds) - time() < 21 * 86400'
         for: 15m

@@ -56,3 +56,15 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3h
         exp_samples: [{ labels: '{alertname="etcdCertificateExpiresSoon"}', value: 1 }, { labels: '{alertname="etcdCertificateExpires"}', value: 1 }]
+  - name: one log is enough for a rewind
+    interval: 5m
+    input_series:
+      - { series: 'etcd_ha_rewind_log_reaches_backup{etcd_cluster="c",member="a"}', values: 0+0x24 }
+      - { series: 'etcd_ha_rewind_log_reaches_backup{etcd_cluster="c",member="b"}', values: 1+0x12 0+0x12 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples: [{ labels: '{alertname="etcdRewindGap"}', value: 1 }]

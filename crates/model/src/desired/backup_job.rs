@@ -61,6 +61,7 @@ impl BackupJob {
                 ("ACTIVE", &layout.active()),
                 ("FENCE", &layout.fence_file()),
                 ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
+                ("REWOUND_LOG", &if settings.rewind { layout.wal.as_str() } else { "" }),
                 ("ENDPOINT", &own_address(host).url()),
                 ("TLS", &tls),
                 ("CLUSTER", cluster),

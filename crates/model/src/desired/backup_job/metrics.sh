@@ -41,7 +41,18 @@ sample() {
   printf 'etcd_ha_%s{etcd_cluster="%s",member="%s"%s} %s\n' "$1" "$CLUSTER" "$MEMBER" "$label" "$2"
 }
 
+# Prints 0 if the member's log covers less than the time between two rounds, and otherwise 1.
+log_reaches_backup() {
+  if [ -z "${REWOUND_LOG:-}" ]; then return; fi
+  set -- "$REWOUND_LOG"/*.wal
+  case ${1##*/} in 0000000000000000-*) echo 1; return;; esac
+  if first=$(due_time | grep .) && second=$(second_round | grep .) && oldest=$(stat -c %Y "$1" 2>/dev/null); then
+    echo $(($(date +%s) - oldest >= second - first))
+  fi
+}
+
 samples() {
+  sample rewind_log_reaches_backup "$(log_reaches_backup)"
   next=$(deadline)
   sample backup_job_last_run_timestamp_seconds "$(date +%s)"
   sample backup_job_due_timestamp_seconds "$next"
@@ -76,6 +87,7 @@ backup_job_failed Whether the last run failed.
 backup_last_success_timestamp_seconds When the member took its last backup that reached the target.
 backup_size_bytes The size of that backup.
 backup_due_timestamp_seconds When the second backup after that one is due.
+rewind_log_reaches_backup Whether the write-ahead log covers the time between two backups.
 certificate_expiry_timestamp_seconds When the certificate expires.
 END
 }
