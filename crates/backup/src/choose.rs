@@ -182,6 +182,19 @@ impl Backups<'_> {
         Ok(copies)
     }
 
+    /// When `etcd-ha backup` last stored a backup, by the targets that answer at once. A timer's backup has its member in its name.
+    #[boxed(?Send)]
+    pub async fn last_by_hand(&self) -> Option<OffsetDateTime> {
+        let list =
+            async |place| tokio::time::timeout(Duration::from_secs(1), self.sample_in(&Store::new(self, place))).await;
+        let targets = self.targets(&[]);
+        let backups = join_all(targets.iter().map(list)).await.into_iter().flatten().flatten().flatten();
+        backups
+            .filter(|backup| backup.entry().is_usable() && backup.file.contains("Z.db"))
+            .filter_map(|backup| backup.taken())
+            .max()
+    }
+
     /// The backup to try if the latest one turns out to be unusable.
     pub(super) async fn before_latest(&self) -> Option<Stored> {
         let backups = distinct(&self.sample(&self.places(&[])).await.backups);

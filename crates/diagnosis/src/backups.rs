@@ -11,6 +11,8 @@ const GRACE: i64 = 30;
 pub struct BackupStatus {
     /// The age of the last backup that reached all targets, in seconds.
     pub age: Option<i64>,
+    /// The age of a newer backup that somebody has taken by hand.
+    pub manual_age: Option<i64>,
     /// Whether two backups are overdue. `None` if that depends on a host in `unread`.
     pub overdue: Option<bool>,
     /// The hosts whose timers could not be read. Each timer knows only the backups of its own member.
@@ -29,6 +31,13 @@ impl BackupStatus {
         let unread = unread.map(|host| host.name.clone()).collect();
         let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backups.timer.as_ref())).collect();
         (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
+    }
+
+    /// `taken` is the time of the newest backup at the targets that no timer took, in seconds since the epoch.
+    #[must_use]
+    pub fn with_manual(self, taken: Option<i64>, now: i64) -> Self {
+        let manual_age = taken.map(|taken| (now - taken).max(0)).filter(|age| self.age.is_none_or(|own| *age < own));
+        Self { manual_age, ..self }
     }
 
     fn with_unread(mut self, unread: Vec<String>) -> Self {
@@ -69,6 +78,7 @@ impl BackupStatus {
         Self {
             age: good.map(|good| now.saturating_sub(good).max(0)),
             overdue: Some(due.is_some_and(|due| now - GRACE > due)),
+            manual_age: None,
             unread: Vec::new(),
             problems: hosts.iter().filter_map(problem).collect(),
         }
@@ -83,7 +93,12 @@ impl BackupStatus {
         }
         let age = self.age.map_or("none yet".to_owned(), |age| format!("{} ago", whole_seconds(age as f64)));
         let overdue = if self.is_overdue() { "; WARNING: two backups are overdue" } else { "" };
-        format!("last good backup: {age}{overdue}")
+        match self.manual_age {
+            Some(manual) => {
+                format!("last good backup: {} ago, by hand; scheduled: {age}{overdue}", whole_seconds(manual as f64))
+            }
+            None => format!("last good backup: {age}{overdue}"),
+        }
     }
 }
 

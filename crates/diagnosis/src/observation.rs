@@ -45,6 +45,8 @@ pub struct Upkeep {
     pub connected: Vec<Connected>,
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.
     pub reach: Option<Reach>,
+    /// When `etcd-ha backup` last stored a backup at a target, in seconds since the epoch.
+    pub manual_backup: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

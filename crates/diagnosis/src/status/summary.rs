@@ -110,7 +110,10 @@ impl ClusterStatus {
             problems: Vec::new(),
             warnings: Vec::new(),
             refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),
-            backups: BackupStatus::of_cluster(cluster),
+            backups: BackupStatus::of_cluster(cluster).map(|backups| {
+                let taken = observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.manual_backup);
+                backups.with_manual(taken, cluster.local.begun.unix_timestamp())
+            }),
             reach: observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.reach),
             rotation: cluster.local.rotation,
             at: cluster.local.begun,

@@ -50,7 +50,8 @@ impl Hosts {
     #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
         let (cluster, mut details) = survey(&self.fleet, Depth::Quick, limit).await;
-        details.upkeep = Some(Upkeep { reach: self.reach(limit).await, ..upkeep(&self.fleet, &cluster).await });
+        let (reach, manual_backup) = tokio::join!(self.reach(limit), self.manual_backup());
+        details.upkeep = Some(Upkeep { reach, manual_backup, ..upkeep(&self.fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
             diagnose(&observation).into_iter().partition(shows_commands);
@@ -85,6 +86,13 @@ impl Hosts {
         } else {
             explanation.with_present(&observation, &evidence)
         })
+    }
+
+    /// The members' timers know only their own backups.
+    async fn manual_backup(&self) -> Option<i64> {
+        self.inventory().backup.schedule.as_ref()?;
+        let taken = self.with_backups(&drop, watch::channel(false).1, async |backups| Ok(backups.last_by_hand().await));
+        Some(taken.await.ok()??.unix_timestamp())
     }
 
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.

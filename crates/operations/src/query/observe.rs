@@ -70,7 +70,14 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         pki_warnings.push(format!("the clients' endpoints are unknown: {}", line(&error)));
         Vec::new()
     });
-    Upkeep { pki, pki_warnings, expiring_clients: fleet.controller.expiring_clients().await, connected, reach: None }
+    Upkeep {
+        pki,
+        pki_warnings,
+        expiring_clients: fleet.controller.expiring_clients().await,
+        connected,
+        reach: None,
+        manual_backup: None,
+    }
 }
 
 /// The warning if someone has changed the members' CA with another copy of the PKI folder.
