@@ -71,6 +71,9 @@ if [ -z "$ON_TERMINAL" ]; then etcd_ha_serve; exit; fi
 # Scripts get pipes in the place of the terminal that sudo needs. On a terminal, bash's `read` takes more than a line, gzip refuses to
 # write, and other programs add colours, columns or a pager.
 {
-  etcd_ha_exit=$({ { exec cat <&5 3>&- 4>&- 2>/dev/null & } 5<&0 | { (exec 2>&1 3>&- 4>&-; etcd_ha_serve); echo "$?" >&4; } | cat >&3; } 4>&1)
+  eval "$({ { exec cat <&5 3>&- 4>&- 2>/dev/null & echo "etcd_ha_reader=$!" >&4; } 5<&0 |
+    { (exec 2>&1 3>&- 4>&-; etcd_ha_serve); echo "etcd_ha_exit=$?" >&4; } | cat >&3; } 4>&1)"
 } 3>&1
+# sudo may wait until no process has its terminal open.
+kill "${etcd_ha_reader:-}" 2>/dev/null
 exit "${etcd_ha_exit:-1}"
