@@ -14,7 +14,7 @@ const PASSWORD: &str = "first";
 /// Gives a member of ours a unit and files as a person would have written them. The CA's key lies beside the certificates.
 const BY_HAND: &str =
     "set -e; umask 022; mkdir -p /srv/etcd/ssl; cp -L /etc/etcd/active/bin/etcd /etc/etcd/active/bin/etcdctl /srv/etcd
-    if [ -e /etc/etcd/active/ssl/ca.pem ]; then cp -L /etc/etcd/active/ssl/* /root/ctl/ca-key.pem /srv/etcd/ssl; fi
+    if [ -e /etc/etcd/active/ssl/ca.pem ]; then cp -L /etc/etcd/active/ssl/* /srv/ctl/ca-key.pem /srv/etcd/ssl; fi
     grep ^ETCD_ /etc/etcd/active/etcd.conf | sed s,/etc/etcd/active/,/srv/etcd/, >/srv/etcd/options
     printf '[Service]\\nType=notify\\nEnvironmentFile=/srv/etcd/options\\nExecStart=/srv/etcd/etcd\\nRestart=always\\n\
     [Install]\\nWantedBy=multi-user.target\\n' >/etc/systemd/system/etcd.service
@@ -61,7 +61,7 @@ impl Combination<'_> {
             for words in [&format!("user add root:{PASSWORD}"), "user grant-role root root", "auth enable"] {
                 members.etcdctl(1, words);
             }
-            (1..=3).for_each(|host| _ = site.lab.read(&node(host), "touch /root/ctl/login"));
+            (1..=3).for_each(|host| _ = site.lab.read(&node(host), "touch /srv/ctl/login"));
         }
         if self.authentication == "password" {
             shell(&site.path(""), &format!("umask 077; echo {PASSWORD} >password"));
@@ -73,8 +73,8 @@ impl Combination<'_> {
     /// Gives each host an etcdctl and the present admin certificate in a folder that no fault and no command touches.
     pub fn members<'a>(&self, site: &'a Site) -> Members<'a> {
         let script = format!(
-            "set -e; for host in '{lab}'/node*/m; do to=$host/root/ctl; mkdir -p $to/active/ssl; cp '{etcdctl}' $to/program
-              printf '#!/bin/sh\\n[ ! -e /root/ctl/login ] || export ETCDCTL_USER=root:{PASSWORD}\\nexec /root/ctl/program \"$@\"\\n' >$to/etcdctl
+            "set -e; for host in '{lab}'/node*/m; do to=$host/srv/ctl; mkdir -p $to/active/ssl; cp '{etcdctl}' $to/program
+              printf '#!/bin/sh\\n[ ! -e /srv/ctl/login ] || export ETCDCTL_USER=root:{PASSWORD}\\nexec /srv/ctl/program \"$@\"\\n' >$to/etcdctl
               chmod +x $to/etcdctl
               if [ -e lab.pki/admin.pem ]; then
                 cp lab.pki/ca.pem $to/active/ssl; [ ! -e lab.pki/ca-key.pem ] || cp lab.pki/ca-key.pem $to
@@ -86,7 +86,7 @@ impl Combination<'_> {
         );
         shell(&site.path(""), &script);
         let scheme = if self.protocols == "tls" { "https" } else { "http" };
-        Members { bin: "/root/ctl", config: "/root/ctl", scheme, ..Members::of(site, 3) }
+        Members { bin: "/srv/ctl", config: "/srv/ctl", scheme, ..Members::of(site, 3) }
     }
 
     /// Kills a command once it has changed the first member.
@@ -128,7 +128,7 @@ fn take_over(site: &Site) {
 /// The same for any healthy cluster with TLS.
 pub fn set_up_by_hand_and_take_over(site: &Site) {
     let script = format!(
-        "for host in '{}'/node0*/m; do install -D -t $host/root/ctl lab.pki/ca-key.pem; done",
+        "for host in '{}'/node0*/m; do install -D -t $host/srv/ctl lab.pki/ca-key.pem; done",
         site.lab.folder().display()
     );
     shell(&site.path(""), &script);
