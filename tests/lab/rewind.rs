@@ -155,6 +155,8 @@ pub fn a_gap_is_closed_by_other_members_saved_logs_or_the_history() {
     members.etcdctl(1, "put key restored");
     let accident = revision_of(&members, "del key");
     compact(&members);
+    assert_eq!(value_in(&site, &rewind(&site, &format!("--before-revision {accident}")), "key"), "restored");
+    fs::remove_dir_all(site.path("state/etcd-ha/lab/bases")).unwrap();
     site.run(&format!("backup rewind --before-revision {accident}")).exits(4).says(&["continues no backup"]);
 }
 
@@ -246,6 +248,8 @@ pub fn a_time_is_reached_with_passwords_encryption_and_a_host_down() {
     let refused = site.run(&format!("backup rewind --before-revision {}", deletion["first_revision"])).exits(4);
     let flag = refused.stderr.split('`').find(|part| part.starts_with("--cluster-id")).unwrap();
     assert_eq!(value_in(&site, &rewind(&site, &format!("--at {time} {flag}")), "key"), "a-secret-value");
+    assert_eq!(json_of(&site, "status")["rewind"]["reaches"], "backup");
+    fs::remove_dir_all(site.path("state/etcd-ha/lab/bases")).unwrap();
     site.run("status --strict").exits(3).says(&["no longer reaches a backup"]).never_says(&["notes no times"]);
     site.run("backup").exits(0);
     assert_eq!(json_of(&site, "status")["rewind"]["reaches"], "backup");
