@@ -151,6 +151,11 @@ fn assert_usable(site: &Site) {
     site.run_with("etcdctl -i lab.yaml put adopted yes").exits(0);
     assert_eq!(site.lab.read("node01", "/root/ctl get adopted --print-value-only"), "yes");
     site.run("backup").exits(0);
+    if !text.contains("read_only") {
+        site.lab.read("node01", "/root/ctl del adopted");
+        site.run("undelete adopted").exits(0);
+        assert_eq!(site.lab.read("node01", "/root/ctl get adopted --print-value-only"), "yes");
+    }
     site.run("usage").exits(0);
     site.run("maintain").exits(0);
 }
@@ -518,6 +523,7 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
     site.lab.read("node01", "/root/ctl put lost found && /root/ctl del lost");
     assert_eq!(rewind::value_in(&site, &rewind::rewind_largest(&site, "--prefix lost").1, "lost"), "found");
     for command in [
+        "undelete lost",
         "deploy --take-over",
         "restart",
         "stop --yes",

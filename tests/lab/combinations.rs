@@ -146,14 +146,15 @@ fn play(text: &str) -> usize {
     let value = |key: &str| members.etcdctl(members.hosts[0], &format!("get {key} --print-value-only"));
     assert!(may_lose || value("late") == "kept", "an acknowledged write is lost");
     assert_eq!(value("key"), "the-truth");
-    // A replay crosses whatever has happened, except for a restore and an upgrade.
-    if may_lose || user.has_run("recover") || combination.half_done == "upgrade" {
-        site.run("backup").exits(0);
-    }
     members.etcdctl(members.hosts[0], "put key the-last-truth");
     let accident = rewind::revision_of(&members, "del key");
     let rewound = rewind::rewind(&site, &format!("--before-revision {accident}"));
     assert_eq!(rewind::value_in(&site, &rewound, "key"), "the-last-truth");
+    if combination.host != 1 {
+        rewind::compact(&members);
+    }
+    site.run("undelete key").exits(0);
+    assert_eq!(value("key"), "the-last-truth");
     crate::slowness::assert_complete_report(&site);
     commands
 }

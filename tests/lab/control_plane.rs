@@ -1,5 +1,7 @@
 //! A real API server of Kubernetes, set up from the output of `connect kubeadm`.
 
+pub mod undelete;
+
 use crate::fixture::require_micromamba;
 use crate::members::{Members, node};
 use crate::rewind;
@@ -12,6 +14,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
+use undelete::{DEFINITIONS, THINGS};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
@@ -212,11 +215,9 @@ pub fn a_namespace_that_no_backup_has_comes_back() {
 }
 
 pub fn a_put_back_sets_off_no_deletion() {
-    const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
     const SCALERS: &str = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers";
     const SETS: &str = "/apis/apps/v1/namespaces/default/statefulsets";
     const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
-    const THINGS: &str = "/apis/x.io/v1/things";
     require_micromamba();
     let site = Site::up_from(2, "clients").with_release();
     site.write(&inventory(&site, &[1]));
@@ -247,15 +248,7 @@ pub fn a_put_back_sets_off_no_deletion() {
         site.run(&format!("backup put-back latest {selection}")).exits(0).says(&["`default/a` is not written"]);
     }
 
-    let version =
-        json!({ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": { "type": "object" } } });
-    let spec = json!({ "group": "x.io", "scope": "Namespaced", "names": { "plural": "things", "kind": "Thing" }, "versions": [version] });
-    kubernetes.create(DEFINITIONS, &named("things.x.io", spec));
-    eventually("the kind is served", LIMIT, || kubernetes.call(THINGS, "")["items"].is_array());
-    for namespace in ["default", "kube-public"] {
-        let thing = json!({ "apiVersion": "x.io/v1", "kind": "Thing", "metadata": { "name": "t" } });
-        kubernetes.create(&format!("/apis/x.io/v1/namespaces/{namespace}/things"), &thing);
-    }
+    undelete::create_things(&kubernetes);
     kubernetes.call(&format!("{DEFINITIONS}/things.x.io"), "-X DELETE");
     eventually("the definition is gone", LIMIT, || kubernetes.names(DEFINITIONS).is_empty());
     let (deletion, before) = rewind::rewind_largest(&site, "");

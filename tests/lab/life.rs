@@ -30,6 +30,7 @@ const STEPS: &[Step] = &[
     ("plan, rollback, history", members::change),
     ("backup, backup list, backup verify, backup get, backup diff, usage", data::back_up),
     ("backup timeline, backup rewind, backup put-back", data::rewind),
+    ("undelete", data::undelete),
     ("backup prune, backup delete", data::schedule),
     ("maintain", data::maintain),
     ("restore", data::restore),

@@ -93,6 +93,7 @@ mod surroundings;
 mod systems;
 mod takeover;
 mod terminal;
+mod undelete;
 mod unknown;
 mod unlike;
 mod upgrades;
@@ -191,6 +192,14 @@ fn main() -> ExitCode {
         usage::the_shares_follow_writes_and_a_compaction,
         rewind::random::rewinds_equal_the_snapshots_of_a_random_history,
         rewind::a_deleted_prefix_comes_back_without_preparation,
+        undelete::each_key_gets_the_value_from_before_its_deletion,
+        undelete::overwritten_keys_come_back_by_the_printed_commands,
+        undelete::the_way_back_survives_a_restore_and_a_recovery,
+        undelete::the_way_back_survives_an_upgrade,
+        undelete::a_time_that_cannot_be_read_is_an_error,
+        undelete::all_deletions_since_a_time_come_back_with_passwords_and_a_host_down,
+        undelete::random::the_keys_equal_a_ledger_after_a_random_history,
+        control_plane::undelete::a_namespace_and_a_definition_come_back_and_stay,
         rewind::a_saved_log_keeps_its_base,
         rewind::a_gap_is_closed_by_other_members_saved_logs_or_the_history,
         rewind::a_replay_that_the_members_contradict_is_refused,

@@ -183,7 +183,7 @@ pub fn a_replay_that_the_members_contradict_is_refused() {
 }
 
 /// Waits until a host has noted a time that is later than all writes so far, and returns a time after that mark.
-fn time_after_a_mark(site: &Site) -> String {
+pub fn time_after_a_mark(site: &Site) -> String {
     let (now, last) = (|| OffsetDateTime::now_utc(), "tail -n 1 /var/lib/etcd/member/time-marks | cut -d ' ' -f 1");
     let written = now().unix_timestamp() + 1;
     eventually("there is a new mark", LIMIT, || {

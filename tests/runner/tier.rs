@@ -53,6 +53,7 @@ const CI: &[&str] = &[
     "quiet::no_write_fails",
     "quiet::scripts_and_queries",
     "rewind::a_deleted_prefix",
+    "undelete::each_key",
     "usage::",
 ];
 

@@ -34,6 +34,18 @@ pub fn rewind(life: &Life) {
     (1..=3).for_each(|host| _ = life.host(host, "test -s /var/lib/etcd/member/time-marks"));
 }
 
+pub fn undelete(life: &Life) {
+    for key in ["/recent/key", "/compacted/key"] {
+        life.etcdctl(&format!("put {key} needed"));
+        life.etcdctl(&format!("del {key}"));
+        if key == "/compacted/key" {
+            compact(&life.members());
+        }
+        life.run(&format!("undelete {key}")).says(&["by the user `root`"]);
+        assert_eq!(life.value(key), "needed");
+    }
+}
+
 pub fn schedule(life: &Life) {
     let before = inventory(&life.site);
     let files = || shell(&life.site.path(""), "ls lab-*.db || :");
