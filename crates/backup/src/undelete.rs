@@ -130,11 +130,10 @@ impl Finder<'_> {
     }
 
     async fn in_period(&self, period: &Period) -> Result<Found, TaskError> {
-        let quiet_before = if period.begins_quietly { i32::MAX.into() } else { 0 };
         let window = Window {
             after: period.timeline.first,
             since: period.since,
-            quiet_before,
+            quiet_before: period.quiet_before,
             deletions: period.timeline.deletions.clone(),
         };
         let (found, deleted) = self.judge(&window);

@@ -20,8 +20,8 @@ use std::sync::Arc;
 pub struct Period {
     pub timeline: Timeline,
     pub(crate) keys: Arc<Keyspace>,
-    /// Whether the log shows that no selected key was deleted shortly before its base.
-    pub(crate) begins_quietly: bool,
+    /// The log shows that no selected key was deleted in so many revisions before its first one.
+    pub(crate) quiet_before: i64,
     /// A time from which on it has all changes with their times, in seconds since the epoch.
     pub(crate) since: Option<i64>,
 }
@@ -224,8 +224,9 @@ impl Backups<'_> {
         };
         timeline.set_columns(times.into_iter().zip(borders).map(border).collect());
         let period = self.counted(timeline, Arc::new(keys), selection.clone(), steps, logs.search).await?;
-        let begins_quietly = is_quiet_before(&chain.log, base.index, selection);
-        Ok(Ok(Period { begins_quietly, since: marks.around(base.index).1, ..period }))
+        let in_base = period.timeline.replayed_from.unwrap_or(last) - period.timeline.first;
+        let quiet_before = if is_quiet_before(&chain.log, base.index, selection) { (GAP as i64 - in_base).max(0) } else { 0 };
+        Ok(Ok(Period { quiet_before, since: marks.around(base.index).1, ..period }))
     }
 
     /// The history that the members still have. It is kept as a backup, since the next compaction drops it.
@@ -286,7 +287,7 @@ impl Backups<'_> {
             Ok(Period {
                 timeline: timeline.count(&keys, &selection, &steps, keeps_all)?,
                 keys,
-                begins_quietly: false,
+                quiet_before: 0,
                 since: None,
             })
         });
