@@ -97,7 +97,10 @@ impl Backups<'_> {
             return named(&Store::new(self, &Place::Folder(folder.into())), &file.to_string_lossy()).await;
         }
         if name == LAST_REWOUND {
-            return Ok(self.last_rewound().await.into_iter().collect());
+            let Listing { backups, failures } = self.rewound().await;
+            failures.iter().for_each(|(_, error)| self.warn(format!("{}; a newer backup may be there", line(error))));
+            require_answer(name, backups.len(), &failures)?;
+            return Ok(backups.into_iter().max_by_key(Stored::taken).into_iter().collect());
         }
         if let Some((folder, file)) = name.rsplit_once('/') {
             let is_host = |name: &str| self.fleet.inventory.hosts.iter().any(|host| host.name == name);
@@ -113,7 +116,7 @@ impl Backups<'_> {
         Ok(backups)
     }
 
-    async fn last_rewound(&self) -> Option<Stored> {
+    async fn rewound(&self) -> Listing {
         let places = [self.targets(&[]), vec![self.spare_place()]].concat();
         let find = async |store: &Store<'_>| {
             self.backups_among(
@@ -122,7 +125,7 @@ impl Backups<'_> {
             )
             .await
         };
-        self.gather(&places, find).await.backups.into_iter().max_by_key(Stored::taken)
+        self.gather(&places, find).await
     }
 
     async fn latest(&self, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
@@ -141,7 +144,7 @@ impl Backups<'_> {
         }
         require_answer(LATEST, backups.len(), &failures)?;
         if (purpose == Purpose::Restore || backups.is_empty())
-            && let Some(rewound) = self.last_rewound().await
+            && let Some(rewound) = self.rewound().await.backups.into_iter().max_by_key(Stored::taken)
             && rewound.taken() > backups.first().and_then(Stored::taken)
         {
             self.warn(format!(

@@ -75,7 +75,7 @@ impl Rewind {
             }
             if let Some(name) = first.filter(|_| !context.is_json()) {
                 let next = format!(
-                    "`etcd-ha backup diff {name}{flags}` shows the changes since; `put-back rewound` writes keys back"
+                    "`etcd-ha backup diff {name}{flags}` shows the changes since; `put-back` with that name writes keys back"
                 );
                 tell(context, Notice::Step(next));
             }

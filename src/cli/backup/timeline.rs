@@ -156,7 +156,10 @@ fn text(timeline: &Timeline, commands: &Commands<'_>, symbols: Symbols) -> Strin
             count(*keys, "key"),
             escape(prefix)
         );
-        events.push((*first, format!("{what}\n  {rewind}\n  {put_back}\n")));
+        events.push((
+            *first,
+            format!("{what}\n  {rewind}\n  then, to return all keys with that prefix to that moment:\n  {put_back}\n"),
+        ));
     }
     events.sort();
     text.extend(events.into_iter().map(|(_, lines)| lines));
