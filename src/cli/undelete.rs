@@ -14,7 +14,7 @@ use crate::cli::terminal::times::{self, Typed};
 use clap::{ArgGroup, Args, value_parser};
 use common::error::{Error, ExitStatus, Explain as _};
 use etcd_ha::backup::rewind::{Deletion, Search};
-use etcd_ha::backup::undelete::{Doubt, Found, Pick};
+use etcd_ha::backup::undelete::{Doubt, Found, Pick, Preceding};
 use etcd_ha::backup::{Fate, Values, Wanted};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{count, json, one_line};
@@ -105,7 +105,9 @@ impl Undelete {
                 found = find(Pick::At(revision), &search).await?;
             }
             show(context, &found, &flags)?;
-            if found.doubt.is_some() && !asks && !self.yes && !self.dry_run {
+            let keys: u64 = found.deletions.iter().map(|one| one.keys).sum();
+            let may_be_other = found.passed_over.as_ref().is_some_and(|newer| !newer.is_churn && newer.keys > keys);
+            if (found.doubt.is_some() || may_be_other) && !asks && !self.yes && !self.dry_run {
                 let hint = "`--yes` writes them nevertheless, and `--dry-run` counts them";
                 return Err(TaskError::problem(
                     ExitStatus::Refused,
@@ -187,7 +189,20 @@ fn show(context: &Context, found: &Found, flags: &str) -> Result<(), Error> {
         }
         found.deletions.iter().take(SHOWN).rev().try_for_each(|deletion| output.out(&with_samples(deletion)))?;
     }
-    if let Some(other) = found.others.iter().max_by_key(|other| (other.keys, other.last)) {
+    if let Some(Preceding { first, keys }) = found.preceding {
+        output.warn(&one_line(&format!(
+            "a separate deletion of {} shortly before stays; `etcd-ha undelete --from-revision {first}{flags}` includes it", count(keys as usize, "key"))));
+    }
+    if let Some(newer) = &found.passed_over {
+        output.warn(&one_line(&format!(
+            "a newer deletion looks like routine, and stays: {}; `{}` selects it",
+            event(newer),
+            undelete_command(newer, flags)
+        )));
+    }
+    let others =
+        found.others.iter().filter(|other| found.preceding.is_none_or(|preceding| other.last < preceding.first));
+    if let Some(other) = others.max_by_key(|other| (other.keys, other.last)) {
         let command = one_line(&undelete_command(other, flags));
         output.err(&format!(
             "other deletions stay; this brings back the one of {} at revision {}:\n  {command}\n",

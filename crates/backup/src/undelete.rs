@@ -6,7 +6,7 @@ mod pick;
 mod recent;
 mod values;
 
-pub use pick::Pick;
+pub use pick::{Pick, Preceding};
 pub(crate) use recent::written_since;
 
 use crate::keys::Selection;
@@ -43,6 +43,9 @@ pub struct Found {
     pub values: Option<Arc<KeyFile>>,
     /// The newest other deletions that were seen on the way.
     pub others: Vec<Deletion>,
+    pub preceding: Option<Preceding>,
+    /// A newer deletion that was taken for routine.
+    pub passed_over: Option<Deletion>,
     /// The ID that the cluster had then, if a restore has changed it since.
     pub earlier_cluster: Option<ClusterId>,
     pub doubt: Option<Doubt>,
@@ -83,10 +86,13 @@ impl Finder<'_> {
         let mut others = window.picked(Pick::List, self.selection);
         others.retain(|other| deletions.iter().all(|one| one.last != other.last));
         let doubt = (!window.settles(self.pick, &deletions)).then_some(Doubt::MayHaveBegunBy(window.after));
-        let from = if let Pick::From(revision) = self.pick { revision } else { 0 };
-        let deleted =
-            (self.pick != Pick::List && !deletions.is_empty()).then(|| Deleted::of(&deletions, self.selection, from));
-        (Found { deletions, others, doubt, ..Found::default() }, deleted)
+        let preceding =
+            if matches!(self.pick, Pick::Newest | Pick::At(_)) { window.preceding(&deletions) } else { None };
+        let passed_over =
+            deletions.first().filter(|_| self.pick == Pick::Newest).and_then(|chosen| window.passed_over(chosen));
+        let deleted = (self.pick != Pick::List && !deletions.is_empty())
+            .then(|| Deleted::of(&deletions, self.selection, self.pick));
+        (Found { deletions, others, preceding, passed_over, doubt, ..Found::default() }, deleted)
     }
 
     /// Whether no dearer source is needed.

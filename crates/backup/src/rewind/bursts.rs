@@ -4,8 +4,7 @@ use super::cuts::{self, cuts};
 use crate::put_back::MADE;
 use model::kubernetes::{DEFINITIONS, Object, Registry};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 
 /// A burst ends after so many revisions, or seconds, without a deletion.
@@ -43,8 +42,10 @@ pub struct Deletion {
     pub first: i64,
     pub last: i64,
     pub keys: u64,
-    /// The revisions at which the keys were deleted.
-    pub revisions: Vec<i64>,
+    /// The revisions at which the keys were deleted, each with a time by which that had happened.
+    pub revisions: Vec<(i64, Option<i64>)>,
+    /// Whether it begins with the deletion mark of a namespace or a definition.
+    pub is_cascade: bool,
     /// Its first keys.
     pub samples: Vec<Vec<u8>>,
     /// Whether it has only kinds that Kubernetes deletes all the time, such as pods.
@@ -67,6 +68,15 @@ impl Deletion {
         if self.keys >= BULK * self.revisions.len() as u64 { BULK_GAP } else { GAP.0 }
     }
 
+    /// Whether one script can have made both: they have one actor and one place, and few revisions between them.
+    pub(crate) fn is_near(&self, other: &Self) -> bool {
+        let is_close = self.first - other.last <= GAP.0 && other.first - self.last <= GAP.0;
+        is_close
+            && self.actor == other.actor
+            && self.namespace == other.namespace
+            && first_part(&self.prefix) == first_part(&other.prefix)
+    }
+
     fn add(&mut self, later: &Self) {
         self.prefix.truncate(self.prefix.iter().zip(&later.prefix).take_while(|(own, other)| own == other).count());
         self.namespace.take_if(|own| Some(&*own) != later.namespace.as_ref());
@@ -74,7 +84,7 @@ impl Deletion {
         if self.actor != later.actor {
             self.actor = Actor::Unknown;
         }
-        self.revisions.extend(later.revisions.iter().filter(|revision| **revision > self.last));
+        self.revisions.extend(later.revisions.iter().filter(|(revision, _)| *revision > self.last));
         self.samples.extend(later.samples.iter().take(SAMPLES - self.samples.len()).cloned());
         self.is_churn &= later.is_churn;
         (self.first, self.last) = (self.first.min(later.first), later.last);
@@ -217,7 +227,7 @@ impl Bursts {
             return;
         }
         let is_churn = self.registry.read(key).is_some_and(|key| is_churn(key.kind));
-        let (revisions, samples) = (vec![revision], vec![key.to_vec()]);
+        let (revisions, samples) = (vec![(revision, before)], vec![key.to_vec()]);
         let one = Deletion {
             first,
             last: revision,
@@ -225,6 +235,7 @@ impl Bursts {
             revisions,
             samples,
             is_churn,
+            is_cascade: terminating.is_some(),
             prefix,
             namespace,
             definition,

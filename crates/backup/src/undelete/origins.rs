@@ -13,7 +13,7 @@ fn explains(entry: &LogEntry, changes: &[Change], may_expire: bool) -> bool {
             (may_expire && request.effect == Effect::Revoke)
                 || request.deletes.iter().any(|range| range.has(&change.key))
         }
-        Kind::Put | Kind::Mark => request.puts.iter().any(|key| *key == change.key),
+        Kind::Put | Kind::Mark | Kind::Encrypted => request.puts.iter().any(|key| *key == change.key),
     })
 }
 

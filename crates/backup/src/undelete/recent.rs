@@ -26,6 +26,8 @@ pub(super) enum Kind {
     Put,
     /// A write that marks an object of Kubernetes as deleted.
     Mark,
+    /// A write of an encrypted object, in which a mark cannot be seen.
+    Encrypted,
     Delete,
 }
 
@@ -91,6 +93,8 @@ impl<'a> Recent<'a> {
                 Kind::Delete
             } else if is_mark(&self.selection.registry, &one.key, &one.value) {
                 Kind::Mark
+            } else if super::values::may_hide_mark(&one) {
+                Kind::Encrypted
             } else {
                 Kind::Put
             };
@@ -208,6 +212,9 @@ pub(crate) async fn written_since(
     recent.oldest = recent.oldest.max(revision);
     // The result is only a warning.
     let _ = recent.extend().await;
-    let written = recent.changes.iter().filter(|change| change.kind == Kind::Put && counts(&change.key));
+    let written = recent
+        .changes
+        .iter()
+        .filter(|change| matches!(change.kind, Kind::Put | Kind::Encrypted) && counts(&change.key));
     written.map(|change| &change.key).collect::<BTreeSet<_>>().len()
 }

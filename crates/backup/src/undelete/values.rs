@@ -1,12 +1,15 @@
 //! The value that each key had just before its own deletion or, in Kubernetes, before its deletion mark.
 
+use super::pick::Pick;
 use super::recent::{Change, Kind};
 use crate::keys::Selection;
 use crate::live::LiveKeys;
 use crate::rewind::{Deletion, is_mark};
 use etcd::snapshot::{KeyFile, KeyValue, Keyspace, Location, SnapshotError};
 use hosts::fleet::TaskError;
+use model::kubernetes::encryption;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 
 pub(super) struct Values {
     pub file: KeyFile,
@@ -18,13 +21,25 @@ pub(super) struct Values {
 pub(super) struct Deleted {
     selection: Selection,
     revisions: BTreeSet<i64>,
+    /// The revisions during which their namespace or definition was being deleted.
+    cascades: Vec<Range<i64>>,
 }
 
 impl Deleted {
-    /// `from` leaves out the revisions before it.
-    pub fn of(deletions: &[Deletion], selection: &Selection, from: i64) -> Self {
-        let revisions = deletions.iter().flat_map(|one| &one.revisions).copied().filter(|revision| *revision >= from);
-        Self { selection: selection.clone(), revisions: revisions.collect() }
+    pub fn of(deletions: &[Deletion], selection: &Selection, pick: Pick) -> Self {
+        let is_meant = |(revision, before): &&(i64, Option<i64>)| match pick {
+            Pick::From(first) => *revision >= first,
+            Pick::Since(time) => before.is_none_or(|before| before > time),
+            Pick::List | Pick::Newest | Pick::At(_) => true,
+        };
+        let revisions =
+            deletions.iter().flat_map(|one| &one.revisions).filter(is_meant).map(|(revision, _)| *revision).collect();
+        let cascades = deletions.iter().filter(|one| one.is_cascade).map(|one| one.first..one.last).collect();
+        Self { selection: selection.clone(), revisions, cascades }
+    }
+
+    fn is_in_cascade(&self, revision: i64) -> bool {
+        self.cascades.iter().any(|cascade| cascade.contains(&revision))
     }
 
     fn has(&self, revision: i64, key: &[u8]) -> bool {
@@ -33,6 +48,7 @@ impl Deleted {
 
     fn is_mark(&self, one: &KeyValue) -> bool {
         is_mark(&self.selection.registry, &one.key, &one.value)
+            || (may_hide_mark(one) && self.is_in_cascade(one.mod_revision))
     }
 
     pub async fn in_cluster(
@@ -45,7 +61,8 @@ impl Deleted {
         for Change { revision, key, kind, .. } in changes {
             match kind {
                 Kind::Mark => _ = marked.entry(key).or_insert(*revision),
-                Kind::Put => _ = marked.remove(key),
+                Kind::Encrypted if self.is_in_cascade(*revision) => _ = marked.entry(key).or_insert(*revision),
+                Kind::Put | Kind::Encrypted => _ = marked.remove(key),
                 Kind::Delete => {
                     let end = marked.remove(key).unwrap_or(*revision);
                     if self.has(*revision, key) {
@@ -87,4 +104,9 @@ impl Deleted {
         }
         Ok(Values { file, has_mark })
     }
+}
+
+/// Whether a write may have put a deletion mark on an encrypted object.
+pub(super) fn may_hide_mark(one: &KeyValue) -> bool {
+    one.create_revision < one.mod_revision && encryption(&one.value).is_some()
 }
