@@ -226,6 +226,7 @@ fn main() -> ExitCode {
         wrong_data::members_without_a_database_or_a_log_count_as_lost,
         one_cluster::hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired,
         one_cluster::a_recovery_asks_the_hosts_that_it_leaves_out_by_every_route,
+one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         one_cluster::the_mark_of_a_retired_member_lasts_as_long_as_its_data,
         one_cluster::an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced,
         one_cluster::a_restore_disables_hosts_that_were_deleted_from_the_inventory,

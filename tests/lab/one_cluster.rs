@@ -198,3 +198,17 @@ pub fn a_recovery_asks_the_hosts_that_it_leaves_out_by_every_route() {
     site.run(&format!("{UNDO} --allow-outage")).exits(0);
     assert_eq!(value(&members), "majority");
 }
+
+pub fn a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back() {
+    let site = Site::deployed();
+    site.lab.read("node03", "systemctl stop etcd");
+    site.lab.run(&["kill", "node03"]);
+    site.run("remove node03").exits(0);
+    site.run("status").exits(0).never_says(&["node03"]);
+    site.lab.run(&["start", "node03"]);
+    let removal = format!("remove -i lab.yaml node03={}", site.lab.address(3));
+    site.run("status --strict").exits(3).says(&["is not retired", &removal]);
+    site.run_with(&removal).exits(0);
+    assert_eq!(site.lab.read("node03", "systemctl is-enabled etcd || :"), "disabled");
+    site.run("status").exits(0).never_says(&["node03"]);
+}

@@ -260,6 +260,8 @@ pub enum Cause {
     NewerVersion,
     #[error("{host} may still have the data from before a restore")]
     LeftOut { host: String },
+    #[error("`{host}` was down when its member was removed; the host is back, and is not retired")]
+    Unretired { host: String },
     #[error("{} of the {all} endpoints of `{client}` are stale ({})", .stale.len(), .stale.join(", "))]
     StaleEndpoints { client: String, stale: Vec<String>, all: usize },
     /// A slow period or an outage in the members' logs.
@@ -420,6 +422,7 @@ impl Cause {
             Self::RolledBack => "rolled-back",
             Self::MixedVersions | Self::NewerVersion => "half-way",
             Self::LeftOut { .. } => "left-out",
+            Self::Unretired { .. } => "unretired",
             Self::StaleEndpoints { .. } => "stale-endpoints",
             Self::Incident { kind, .. } => kind,
             Self::Gate(_)

@@ -45,6 +45,7 @@ pub mod tasks;
 #[cfg(test)]
 mod tests;
 mod transitions;
+mod unretired;
 
 pub(crate) use advice::verify;
 pub use advice::{advise, evidence_of};

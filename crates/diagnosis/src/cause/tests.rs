@@ -120,6 +120,7 @@ fn examples() -> Vec<Cause> {
         Cause::RolledBack,
         Cause::MixedVersions,
         Cause::NewerVersion,
+        Cause::Unretired { host: "node03".into() },
         Cause::LeftOut { host: "node03".into() },
         Cause::StaleEndpoints { client: "patroni".into(), stale: vec!["https://10.19.0.59:2379".into()], all: 3 },
         Cause::Incident { kind: "past-outage", headline: "etcd or the host was down".into() },

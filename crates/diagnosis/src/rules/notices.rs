@@ -27,6 +27,10 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         let retire = Remedy::run("this retires it:", Command::remove(&host));
         notices.push(Finding::notice(Cause::LeftOut { host: host.name }).next([retire]));
     }
+    for host in observation.details.upkeep.iter().flat_map(|upkeep| &upkeep.returned) {
+        let retire = Remedy::run("this retires it:", Command::remove(host));
+        notices.push(Finding::notice(Cause::Unretired { host: host.name.clone() }).next([retire]));
+    }
     for node in observation.nodes() {
         for rule in [clock, little_space, foreign_unit_not_enabled, options_guessed, rolled_back] {
             notices.extend(rule(observation, &node).map(|notice| notice.on(node.host)));

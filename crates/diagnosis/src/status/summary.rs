@@ -52,7 +52,7 @@ pub struct ClusterStatus {
 /// Whether `status` prints the commands of this finding, which then have to be checked. `explain` has those of the others.
 #[must_use]
 pub fn shows_commands(finding: &Finding) -> bool {
-    matches!(finding.cause, Cause::Rotation(_) | Cause::LeftOut { .. } | Cause::UnitRewritten)
+    matches!(finding.cause, Cause::Rotation(_) | Cause::LeftOut { .. } | Cause::Unretired { .. } | Cause::UnitRewritten)
 }
 
 fn is_about_value_in_row(cause: &Cause) -> bool {

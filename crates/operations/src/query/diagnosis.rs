@@ -50,8 +50,9 @@ impl Hosts {
     #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
         let (cluster, mut details) = survey(&self.fleet, Depth::Quick, limit).await;
-        let (reach, manual_backup) = tokio::join!(self.reach(limit), self.manual_backup());
-        details.upkeep = Some(Upkeep { reach, manual_backup, ..upkeep(&self.fleet, &cluster).await });
+        let (reach, manual_backup, returned) =
+            tokio::join!(self.reach(limit), self.manual_backup(), Box::pin(crate::unretired::returned(&self.fleet)));
+        details.upkeep = Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
             diagnose(&observation).into_iter().partition(shows_commands);
@@ -66,7 +67,8 @@ impl Hosts {
         let period = past.unwrap_or_else(Period::recent);
         let limit = fleet.options.call_limit * CALLS_PER_OBSERVATION;
         let (cluster, mut details) = examine(fleet, limit).await;
-        details.upkeep = Some(Upkeep { reach: self.reach(limit).await, ..upkeep(fleet, &cluster).await });
+        let (reach, returned) = tokio::join!(self.reach(limit), Box::pin(crate::unretired::returned(fleet)));
+        details.upkeep = Some(Upkeep { reach, returned, ..upkeep(fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let unchecked = diagnose(&observation);
         if unchecked.iter().any(|finding| matches!(finding.cause, Cause::NoCredentials | Cause::NotAdopted { .. })) {

@@ -70,7 +70,13 @@ impl ControllerTask for LeaveCluster {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let Some((host, id)) = leaving(cluster)? else { return Ok(()) };
-        remove(cluster, fleet, host, id).await
+        remove(cluster, fleet, host, id).await?;
+        if !cluster.node(host).is_observed()
+            && let Err(error) = crate::unretired::note(cluster.inventory, host)
+        {
+            fleet.warn(&host.name, format!("`status` will not notice when this host is back: {error}"));
+        }
+        Ok(())
     }
 }
 
