@@ -124,7 +124,7 @@ fn only_a_whole_request_runs() {
 
 #[test]
 fn a_stream_ends_with_its_script_while_the_input_is_open() {
-    for shell in shells(SHELLS) {
+    for shell in shells(&SHELLS) {
         for terminal in [false, true] {
             let framed =
                 frame(Request::new("read -r word; echo $word; exit 7", Feed::Stream), Access { terminal, ..ROOT });
@@ -150,7 +150,7 @@ fn a_stream_ends_with_its_script_while_the_input_is_open() {
 
 #[test]
 fn heartbeats_between_requests_are_skipped() {
-    for name in shells(SHELLS) {
+    for name in shells(&SHELLS) {
         let mut shell = Shell::start(name);
         shell.write(b"\n\n");
         assert_eq!(shell.run("cat", "", "input"), ended(0, "input", "", None), "{name}");
