@@ -57,7 +57,7 @@ pub fn each_key_gets_the_value_from_before_its_deletion() {
         &members,
         "put /c/s/1 old; put /c/token x; del /c/token; put /c/s/1 new; put /c/s/2 new; del /c/s/1; del /c/s/2",
     );
-    site.run("undelete /c/ --dry-run").exits(0).says(&["by the user `root`", "/c/s/2", "2 of 2 keys would be back"]);
+    site.run("undelete /c/ --dry-run").exits(0).says(&["by the user `node01`", "/c/s/2", "2 of 2 keys would be back"]);
     assert_eq!(below(&members, "/c/"), "");
     site.run("undelete /c/").exits(0).says(&["2 of 2 keys are back"]).never_says(&["snapshot", "replaying"]);
     site.run("undelete /c/").exits(0).says(&["2 of 2 keys are back"]);
@@ -73,8 +73,8 @@ pub fn each_key_gets_the_value_from_before_its_deletion() {
 
     let all = below(&members, "''");
     client(&members, "del '' --prefix");
-    let (code, screen) =
-        Terminal::open(&site, "etcd-ha undelete -i lab.yaml").answer(&[("Which deletion?", "1\n"), ("4 keys?", "y\n")]);
+    let (code, screen) = Terminal::open(&site, "etcd-ha undelete -i lab.yaml")
+        .answer(&[("Enter for none] ", "1\n"), ("4 keys? [y/N] ", "y\n")]);
     assert!(code == Some(0) && screen.contains("4 of 4 keys are back"), "{screen}");
     assert_eq!(below(&members, "''"), all);
 }
@@ -148,8 +148,7 @@ pub fn the_way_back_survives_an_upgrade() {
     let site = deployed(Site::up_with(1, &from));
     let members = Members::of(&site, 1);
     lose(&members, "/before/upgrade");
-    edit(&site, &from, &to);
-    site.run("upgrade --allow-outage").exits(0);
+    site.run(&format!("upgrade {to} --allow-outage")).exits(0);
     lose(&members, "/after/upgrade");
     assert_comes_back(&site, &members, "/after/upgrade");
     assert_comes_back(&site, &members, "/before/upgrade");
