@@ -225,7 +225,8 @@ impl Backups<'_> {
         timeline.set_columns(times.into_iter().zip(borders).map(border).collect());
         let period = self.counted(timeline, Arc::new(keys), selection.clone(), steps, logs.search).await?;
         let in_base = period.timeline.replayed_from.unwrap_or(last) - period.timeline.first;
-        let quiet_before = if is_quiet_before(&chain.log, base.index, selection) { (GAP as i64 - in_base).max(0) } else { 0 };
+        let quiet_before =
+            if is_quiet_before(&chain.log, base.index, selection) { (GAP as i64 - in_base).max(0) } else { 0 };
         Ok(Ok(Period { quiet_before, since: marks.around(base.index).1, ..period }))
     }
 

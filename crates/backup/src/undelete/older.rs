@@ -29,8 +29,8 @@ impl Finder<'_> {
             if self.pick == Pick::Newest {
                 let (own, mut file) = (selection.clone(), backups.key_file()?);
                 let mut keys = backups.select(&opened, move |key| own.has(key)).await?;
-// A key with a lease may just have expired.
-let mut has_loss = false;
+                // A key with a lease may just have expired.
+                let mut has_loss = false;
                 while let batch @ [_, ..] = &keys.next_batch().await?[..] {
                     let mut present = BTreeSet::new();
                     live.each_at(batch.iter().map(|one| (one.key.clone(), 0)), |one, _| {
@@ -41,7 +41,7 @@ let mut has_loss = false;
                     batch
                         .iter()
                         .filter(|one| !present.contains(&one.key))
-.inspect(|one| has_loss |= one.lease == 0)
+                        .inspect(|one| has_loss |= one.lease == 0)
                         .try_for_each(|one| file.push(one))
                         .map_err(StorageError::Io)?;
                 }

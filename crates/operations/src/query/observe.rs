@@ -77,6 +77,7 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         connected,
         reach: None,
         manual_backup: None,
+        returned: Vec::new(),
     }
 }
 
