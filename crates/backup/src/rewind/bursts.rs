@@ -349,6 +349,8 @@ mod tests {
             ("a pause after it", "5 /c/1, 6 /c/2, 7 /c/3, 30 /c/0", "5-7 3 /c/, 30-30 1 /c/0"),
             ("a pause within it", "5 /c/1, 6 /c/2, 7 /c/3, 30 /c/4, 31 /c/5, 32 /c/6", "5-32 6 /c/"),
             ("a write within it", "5 /c/1, 6 /c/2, 7 /c/4 put, 8 /c/3, 9 /c/4", "5-9 4 /c/"),
+            ("a write after its first key", "5 /c/1, 6 /c/4 put, 7 /c/2, 8 /c/3, 9 /c/4, 10 /c/5", "5-10 5 /c/"),
+            ("a write before its last key", "5 /c/1, 6 /c/2, 7 /c/3, 8 /c/4, 9 /c/5 put, 10 /c/5", "5-10 5 /c/"),
             ("a script over folders", "5 /c/a/1, 7 /c/b/1, 9 /c/c/1, 11 /c/d/1", "5-11 4 /c/"),
             (
                 "the same accident twice",

@@ -61,13 +61,15 @@ pub(super) fn cuts(requests: &[Request<'_>], is_kubernetes: bool) -> Vec<bool> {
             stays_in_folder(side) && !other.prefix.starts_with(common_folder(side))
         };
         let is_elsewhere = leaves(later, last) || leaves(earlier, next);
+        // A client can write once or twice just after the first key of a script, or before the last one.
+        let is_apart = is_elsewhere || sizes_differ || 3 * gaps[at - 1] >= earlier.len().max(later.len()) as i64;
         let signs = [
             is_pause(at - 1),
             has_write,
             has_write && next.follows_return,
             is_elsewhere,
             sizes_differ,
-            is_alone && requests.len() > 2,
+            is_alone && is_apart && requests.len() > 2,
         ];
         signs.into_iter().filter(|is| *is).count() >= 2
     };
