@@ -176,6 +176,8 @@ pub(crate) struct Bursts {
     keeps_all: bool,
     /// The revision at which each object was marked as deleted.
     marked: BTreeMap<Vec<u8>, i64>,
+    /// The API groups of the definitions that were deleted.
+    ended_groups: BTreeSet<String>,
     /// The deletions of the newest revision, and when their namespace or definition was marked.
     request: Option<(Deletion, Option<i64>)>,
     /// The last writes of its keys.
@@ -223,10 +225,13 @@ impl Bursts {
         };
         let first = terminating.or(self.marked.remove(key)).unwrap_or(revision);
         let (prefix, namespace) = (key.to_vec(), namespace.map(str::to_owned));
+        if let Some((_, group)) = definition.as_ref().and_then(|name| name.split_once('.')) {
+            self.ended_groups.insert(group.to_owned());
+        }
         if !is_selected {
             return;
         }
-        let is_churn = self.registry.read(key).is_some_and(|key| is_churn(key.kind));
+        let is_churn = self.registry.read(key).is_some_and(|key| is_churn(key.kind)) || self.registers_ended_group(key);
         let (revisions, samples) = (vec![(revision, before)], vec![key.to_vec()]);
         let one = Deletion {
             first,
@@ -253,6 +258,13 @@ impl Bursts {
         if !is_churn {
             self.request_writes.extend(self.writes.insert(self.hasher.hash_one(key), None).flatten());
         }
+    }
+
+    /// The API server keeps an APIService `VERSION.GROUP` for as long as that group has a definition.
+    fn registers_ended_group(&self, key: &[u8]) -> bool {
+        let services = self.registry.key_of("apiregistration.k8s.io/apiservices", "");
+        let name = key.strip_prefix(&*services).and_then(|name| str::from_utf8(name).ok());
+        name.and_then(|name| name.split_once('.')).is_some_and(|(_, group)| self.ended_groups.contains(group))
     }
 
     fn end_request(&mut self) {
