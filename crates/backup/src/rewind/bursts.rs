@@ -4,7 +4,7 @@ use super::cuts::{self, cuts};
 use crate::put_back::MADE;
 use model::kubernetes::{DEFINITIONS, Object, Registry};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 
 /// A burst ends after so many revisions, or seconds, without a deletion.

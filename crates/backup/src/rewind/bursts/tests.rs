@@ -1,4 +1,3 @@
-
 use super::*;
 
 /// Each change is `REVISION KEY`, and then `put`, `marked`, `lease`, a user, `xCOUNT` or `@TIME`.
