@@ -162,7 +162,7 @@ pub(super) fn first_part(key: &[u8]) -> &[u8] {
 
 /// Whether Kubernetes changes and deletes objects of this kind all the time.
 pub(super) fn is_churn(kind: &str) -> bool {
-    MADE.contains(&kind) || ["events", "leases"].contains(&kind)
+    MADE.contains(&kind) || ["events", "leases", "masterleases", "ipaddresses"].contains(&kind)
 }
 
 /// Whether this write of a key marks an object of Kubernetes as deleted.
@@ -274,6 +274,8 @@ impl Bursts {
             (_, Some(since)) if request.definition.is_some() => Scope::Terminating(since),
             (Some(_), Some(since)) if request.actor != Actor::Lease => Scope::Terminating(since),
             (Some(name), _) => Scope::Near(name.clone().into(), request.actor.clone(), gap),
+            // Routine would make an older deletion look like the newest.
+            (None, _) if request.is_churn => Scope::Near(Vec::new(), request.actor.clone(), gap),
             (None, _) => Scope::Near(first_part(&request.prefix).to_vec(), request.actor.clone(), gap),
         };
         let has_ended =

@@ -67,6 +67,11 @@ fn deletions_that_belong_together_are_one_event() {
                  405 /registry/x.io/things/a/2",
             "5-401 3 things.x.io, 405-405 1 a",
         ),
+        (
+            "a role, then the address of a service",
+            "5 /registry/clusterroles/a, 6 /registry/ipaddresses/b",
+            "6-6 1 /registry/ipaddresses/b, 5-5 1 /registry/clusterroles/a",
+        ),
         ("two namespaces", "5 /registry/pods/a/b, 5 /registry/pods/c/d", "5-5 2 /registry/pods/"),
         (
             "a namespace, between other deletions in it",
