@@ -53,8 +53,15 @@ fn object(number: usize, is_bare: bool) -> GuardedPut {
         _ => workload(&app),
     };
     let (uid, owner, created) = (id(16), format!("{:032x}", names.random::<u128>()), time());
+    // These owners do not exist, so `put-back` leaves their dependents out.
+    let owners = match kind {
+        "pods" | "replicasets" => {
+            format!(r#"{{"apiVersion":"apps/v1","name":"{app}","uid":"{owner}","controller":true}}"#)
+        }
+        _ => String::new(),
+    };
     let value = format!(
-        r#"{{"kind":"{kind}","apiVersion":"v1","metadata":{{"name":"{name}","namespace":"{namespace}","uid":"{uid}","creationTimestamp":"{created}","labels":{{"app.kubernetes.io/name":"{app}"}},"ownerReferences":[{{"apiVersion":"apps/v1","name":"{app}","uid":"{owner}","controller":true}}]}},{body}}}"#
+        r#"{{"kind":"{kind}","apiVersion":"v1","metadata":{{"name":"{name}","namespace":"{namespace}","uid":"{uid}","creationTimestamp":"{created}","labels":{{"app.kubernetes.io/name":"{app}"}},"ownerReferences":[{owners}]}},{body}}}"#
     );
     GuardedPut {
         key: format!("/registry/{kind}/{namespace}/{name}").into(),

@@ -76,6 +76,7 @@ recent() {
     for kind in pods replicasets deployments statefulsets secrets; do ctl del --prefix "/registry/$kind/team-1/" >/dev/null; done
     theirs+=("$(took ha backup verify "$WORK"/backups/*.db)")
     ours+=("$(took own_peak backup put-back "$WORK"/backups/*.db --namespace team-1)")
+    grep -q '^put back [1-9]' "$WORK/out" || { cat "$WORK/out" >&2; exit 1; }
   done
   row "put-back of a namespace" "${ours[@]}" -- "${theirs[@]}"
   echo "$(tail -n 1 "$WORK/out"); peak memory: $(($(tail -n 1 "$WORK/peaks") / 1024)) MiB"
