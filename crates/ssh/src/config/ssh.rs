@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::Arc;
 
 use common::files;
 use tokio::process::Command;
@@ -10,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::options::{Options, Query};
 use super::parser::{self, MAX_SIZE};
-use super::uniform::{files_read, is_uniform};
+use super::uniform::{files_read, ignores, is_uniform};
 use crate::cache::Cache;
 use crate::text::printable;
 use crate::{ConfigFile, SshError};
@@ -28,14 +29,23 @@ pub(crate) struct SshConfig {
     hosts: Cache<Query, Options>,
     /// The options for all hosts, by file. `None` if hosts have different options.
     uniform: Cache<ConfigFile, Option<Options>>,
+    general: Cache<ConfigFile, Option<Arc<General>>>,
     permits: Semaphore,
+}
+
+/// What `ssh` makes of a host that no file mentions.
+#[derive(Debug)]
+struct General {
+    options: String,
+    /// The text of all files that `ssh` has read.
+    files: String,
 }
 
 impl SshConfig {
     /// `home` has the user's file if `ssh` is not installed.
     pub(crate) fn new(home: Option<PathBuf>) -> Self {
         let permits = Semaphore::new(MAX_PROCESSES);
-        Self { home, hosts: Cache::default(), uniform: Cache::default(), permits }
+        Self { home, hosts: Cache::default(), uniform: Cache::default(), general: Cache::default(), permits }
     }
 
     /// The options that differ from OpenSSH's defaults.
@@ -48,6 +58,13 @@ impl SshConfig {
 
     /// Whether the host has other options than an unknown host.
     pub(crate) async fn mentions(&self, query: &Query) -> Result<bool, SshError> {
+        if query.config == ConfigFile::None {
+            return Ok(false);
+        }
+        let general = self.general(&query.config).await.map_err(|why| SshError::config(&query.host, why))?;
+        if general.is_some_and(|general| ignores(&general.files, &query.host)) {
+            return Ok(false);
+        }
         let unmentioned = Query { host: UNMENTIONED.to_owned(), ..query.clone() };
         Ok(self.options(query).await? != self.options(&unmentioned).await?)
     }
@@ -70,13 +87,22 @@ impl SshConfig {
         Ok(options)
     }
 
+    /// `None` without `ssh`, or if a file cannot be read.
+    async fn general(&self, config: &ConfigFile) -> Result<Option<Arc<General>>, String> {
+        let read = async {
+            let Some((options, debug)) = self.run(&unmentioned(config.clone()), true).await? else { return Ok(None) };
+            let texts: Result<Vec<String>, _> =
+                files_read(&debug).into_iter().map(|file| files::text(file.as_ref(), MAX_SIZE)).collect();
+            Ok(texts.ok().map(|texts| Arc::new(General { options, files: texts.join("\n") })))
+        };
+        self.general.get(config.clone(), read).await
+    }
+
     async fn uniform_options(&self, config: &ConfigFile) -> Result<Option<Options>, String> {
-        let Some((options, debug)) = self.run(&unmentioned(config.clone()), true).await? else { return Ok(None) };
-        let has_no_exceptions = |file: &str| files::text(file.as_ref(), MAX_SIZE).is_ok_and(|text| is_uniform(&text));
-        if !files_read(&debug).into_iter().all(has_no_exceptions) {
+        let Some(general) = self.general(config).await?.filter(|general| is_uniform(&general.files)) else {
             return Ok(None);
-        }
-        Ok(Some(Options::parse(&options).without_defaults(&self.defaults().await?, UNMENTIONED)))
+        };
+        Ok(Some(Options::parse(&general.options).without_defaults(&self.defaults().await?, UNMENTIONED)))
     }
 
     /// The options without any ssh_config.

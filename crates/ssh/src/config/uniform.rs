@@ -8,8 +8,7 @@ pub(super) fn files_read(debug: &str) -> Vec<&str> {
 /// Whether a file has the same options for all hosts. Returns `false` in case of doubt.
 pub(super) fn is_uniform(text: &str) -> bool {
     text.lines().all(|line| {
-        let line = line.trim();
-        let (keyword, rest) = line.split_once([' ', '\t', '=']).unwrap_or((line, ""));
+        let (keyword, rest) = split(line);
         match keyword.to_ascii_lowercase().as_str() {
             "host" => rest.trim_matches([' ', '\t', '=']) == "*",
             // ProxyJump does not apply to the jump host itself.
@@ -21,9 +20,47 @@ pub(super) fn is_uniform(text: &str) -> bool {
     })
 }
 
+/// Whether a file treats this host like one that it does not name. Returns `false` in case of doubt.
+pub(super) fn ignores(text: &str, host: &str) -> bool {
+    let is_literal = |pattern: &str| !pattern.contains(['*', '?', '"', '\'', '\\']);
+    text.lines().filter(|line| !line.trim().starts_with('#')).all(|line| {
+        let (keyword, rest) = split(line);
+        if rest.contains('%') || rest.to_ascii_lowercase().contains(&host.to_ascii_lowercase()) {
+            return false;
+        }
+        match keyword.to_ascii_lowercase().as_str() {
+            "host" => rest.split_whitespace().all(|pattern| pattern == "*" || is_literal(pattern)),
+            "proxyjump" => true,
+            _ => is_uniform(line),
+        }
+    })
+}
+
+/// A line's keyword, and the rest.
+fn split(line: &str) -> (&str, &str) {
+    let line = line.trim();
+    line.split_once([' ', '\t', '=']).unwrap_or((line, ""))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{files_read, is_uniform};
+    use super::{files_read, ignores, is_uniform};
+
+    #[test]
+    fn a_name_is_ignored_only_if_nothing_can_select_it() {
+        assert!(ignores("# node01 %h\nHost * !bastion\n ProxyJump bastion\nHost web\n User a\n", "node01"));
+        for text in [
+            "Host NODE01",
+            "Host * !node01",
+            "Host node*",
+            "Host n?de01",
+            "Match exec x",
+            "ProxyJump node01",
+            "Include %h",
+        ] {
+            assert!(!ignores(text, "node01"), "{text}");
+        }
+    }
 
     #[test]
     fn is_uniform_detects_options_for_some_hosts() {
