@@ -46,7 +46,7 @@ fn overview(command: &Command) -> String {
     for (label, names) in MORE {
         let _ = writeln!(text, "  {}  {}", pad(label, 8), names.join(", "));
     }
-    text + "\n" + EXAMPLES
+    text + EXAMPLES
 }
 
 #[cfg(test)]
