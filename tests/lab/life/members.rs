@@ -103,7 +103,7 @@ pub fn replace(life: &Life) {
 pub fn adopt(life: &Life) {
     life.note("adopt");
     crate::combinations::set_up_by_hand_and_take_over(&life.site);
-    let members = Members { bin: "/opt/etcd-ha/bin", config: "/etc/etcd-ha", ..life.members() };
+    let members = Members { bin: "/opt/etcd/bin", ..life.members() };
     members.assert_healthy();
     assert_eq!(members.etcdctl(1, "get first --print-value-only"), "kept");
 }
