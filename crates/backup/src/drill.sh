@@ -4,6 +4,7 @@
 # something fails.
 set -eu
 umask 077
+# shellcheck disable=SC2154
 trap 'tail -n 1 "$WORK/log" & wait $! || :; rm -rf "${unpacked:-}" || :; cd /; rm -rf "$WORK"' EXIT
 mkdir "$WORK"
 cd "$WORK"

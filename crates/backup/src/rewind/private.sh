@@ -5,6 +5,7 @@ set -eu
 umask 077
 # If the controller dies while etcd is stopped, the kernel sends SIGHUP.
 trap '' HUP PIPE
+# shellcheck disable=SC2154
 trap 'grep -v "^[[:space:]]" "$WORK/log" | tail -n 2000 || :; rm -rf "${unpacked:-}" || :; cd /; rm -rf "$WORK"' EXIT
 trap 'exit 1' INT TERM
 # A power cut leaves a folder behind. One that is in use was locked before it got its log.
