@@ -21,7 +21,6 @@ const MORE: [(&str, &[&str]); 4] = [
 const EXAMPLES: &str = "\
 First time?  etcd-ha init --cluster prod --host 10.0.0.1 10.0.0.2 10.0.0.3
 `etcd-ha help COMMAND` explains a command, `etcd-ha help inventory` every key of the inventory.
-Every command takes -o json, -v and -q.
 ";
 
 /// Gives the program its help text.
@@ -33,7 +32,7 @@ pub(super) fn with_overview(command: Command) -> Command {
 fn overview(command: &Command) -> String {
     let style = Style::new(true);
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-    let mut text = format!("{about}\n\n{} etcd-ha COMMAND [-i INVENTORY]\n", style.bold("Usage:"));
+    let mut text = format!("{about}\n\n{} etcd-ha COMMAND [-i INVENTORY] [-o json] [-v | -q]\n", style.bold("Usage:"));
     for (heading, names) in LEADING {
         let _ = write!(text, "\n{}\n", style.bold(heading));
         for name in names {
@@ -46,7 +45,7 @@ fn overview(command: &Command) -> String {
     for (label, names) in MORE {
         let _ = writeln!(text, "  {}  {}", pad(label, 8), names.join(", "));
     }
-    text + EXAMPLES
+    text + "\n" + EXAMPLES
 }
 
 #[cfg(test)]
