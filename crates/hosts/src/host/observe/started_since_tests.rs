@@ -8,9 +8,13 @@ use std::os::{fd::AsRawFd as _, unix::fs::symlink};
 #[test]
 fn a_unit_that_has_started_meanwhile_is_no_foreign_listener() {
     let processes = tempfile::tempdir().unwrap();
-    symlink("/proc/net", processes.path().join("net")).unwrap();
     let listen = || TcpListener::bind("127.0.0.1:0").unwrap();
     let [own, child, other, hidden] = &[listen(), listen(), listen(), listen()];
+    // Other tests can have the same ports on other loopback addresses.
+    let table = fs::read_to_string("/proc/net/tcp").unwrap();
+    let own_address: String = table.split_inclusive('\n').filter(|line| line.contains(": 0100007F:")).collect();
+    fs::create_dir(processes.path().join("net")).unwrap();
+    fs::write(processes.path().join("net/tcp"), own_address).unwrap();
     for (pid, unit, socket) in [("7", "etcd", own), ("8", "etcd", child), ("9", "other-etcd", other)] {
         let process = processes.path().join(pid);
         fs::create_dir_all(process.join("fd")).unwrap();
