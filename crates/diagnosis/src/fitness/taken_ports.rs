@@ -3,7 +3,7 @@
 use super::objection::{Objection, Subject};
 use etcd::identity::ClusterId;
 use etcd::options::Options;
-use model::cluster::offer::listeners;
+use model::cluster::offer::{Listener, listeners};
 use model::desired::config::{environment, values};
 use model::desired::served::present_options;
 use model::host::HostFacts;
@@ -20,10 +20,14 @@ fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     one.port() == other.port() && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
 }
 
+fn all_listeners(options: &Options) -> Vec<Listener> {
+    PORTS.iter().flat_map(|(option, ..)| listeners(options, option)).collect()
+}
+
 /// Whether a program at this socket can keep the member from listening with its present options. True if those are unknown.
 pub(crate) fn is_in_the_way(facts: &HostFacts, socket: SocketAddr) -> bool {
     let options = present_options(facts).unwrap_or_default();
-    let mut own: Vec<_> = PORTS.iter().flat_map(|(option, ..)| listeners(&options, option)).collect();
+    let mut own = all_listeners(&options);
     own.retain(|own| own.socket.port() == socket.port());
     own.is_empty() || own.iter().any(|own| overlap(own.socket, socket))
 }
@@ -42,7 +46,7 @@ fn foreign_sockets(facts: &HostFacts) -> Vec<SocketAddr> {
     if !facts.unit.ready() || facts.process_variables().is_none() || facts.installation().awaits_takeover() {
         return Vec::new();
     }
-    let own: Vec<_> = PORTS.iter().flat_map(|(option, ..)| listeners(&options, option)).collect();
+    let own = all_listeners(&options);
     sockets.retain(|socket| !own.is_empty() && !own.iter().any(|own| overlap(own.socket, *socket)));
     sockets
 }
