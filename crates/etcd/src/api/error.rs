@@ -62,6 +62,12 @@ impl CallError {
         self.is_leader_change() || texts.iter().any(|text| self.is_refused_with(text))
     }
 
+    /// Whether the call may have taken effect all the same. A member that stops waiting for a proposal does not withdraw it.
+    pub fn has_unknown_outcome(&self) -> bool {
+        let has_given_up = ["request timed out", "server stopped"].iter().any(|text| self.is_refused_with(text));
+        has_given_up || self.is_leader_change() || matches!(self, Self::Timeout { .. } | Self::Broken { .. })
+    }
+
     /// The error of a call that got lost in an election, in etcd's words.
     pub fn leader_change(call: &'static str) -> Self {
         Self::Refused { call, message: "leader changed".to_owned() }

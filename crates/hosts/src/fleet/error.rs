@@ -228,9 +228,9 @@ impl TaskError {
         }
     }
 
-    /// Whether a call was sent and got no answer, so that it may have taken effect.
-    pub fn is_unanswered_call(&self) -> bool {
-        matches!(self, Self::Member { source: CallError::Timeout { .. } | CallError::Broken { .. }, .. })
+    /// Whether a call to a member has failed, but may have taken effect.
+    pub fn has_unknown_outcome(&self) -> bool {
+        matches!(self, Self::Member { source, .. } if source.has_unknown_outcome())
     }
 
     /// Whether etcd refuses a change of the member list for a reason that passes.

@@ -48,7 +48,7 @@ impl<W: World> Steps<'_, W> {
         }
         let applied = world.apply_on_controller(task, &cluster).await;
         self.last_change.set(Instant::now());
-        if applied.as_ref().is_err_and(TaskError::is_unanswered_call) {
+        if applied.as_ref().is_err_and(TaskError::has_unknown_outcome) {
             self.touched.set(true);
         }
         applied?;

@@ -432,6 +432,9 @@ async fn a_failed_change_of_the_cluster_counts_unless_it_was_refused() {
         (Some(CallError::Timeout { call, limit }), true),
         (Some(CallError::Broken { call, reason: "reset".into() }), true),
         (Some(CallError::Refused { call, message: "permission denied".into() }), false),
+        (Some(CallError::Refused { call, message: "etcdserver: request timed out".into() }), true),
+        (Some(CallError::Refused { call, message: "etcdserver: server stopped".into() }), true),
+        (Some(CallError::leader_change(call)), true),
         (Some(CallError::Tcp("refused".into())), false),
         // The call succeeds, and the alarm stays.
         (None, true),
