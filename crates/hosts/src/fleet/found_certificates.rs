@@ -69,6 +69,7 @@ impl Fleet {
             }
         }
         for (host, text) in scripts {
+            self.count_write();
             self.connection(host).await?.run(Script::new("renew a certificate", &text)).await?;
             self.forget(host).await;
         }

@@ -83,6 +83,7 @@ pub struct Fleet {
     pub(super) observed: AtomicBool,
     /// Whether this run has changed a host.
     pub(super) changed: AtomicBool,
+    writes: AtomicU64,
     /// The hosts whose logs have the beginning of this run, but not its end.
     pub(super) recorded: Arc<std::sync::Mutex<BTreeSet<OtherHost>>>,
     pub started: OffsetDateTime,
@@ -143,6 +144,7 @@ impl Fleet {
             copies: Semaphore::new(COPIES),
             observed: AtomicBool::new(false),
             changed: AtomicBool::new(false),
+            writes: AtomicU64::new(0),
             recorded: Arc::default(),
             started: OffsetDateTime::now_utc(),
         }
@@ -307,6 +309,16 @@ impl Fleet {
     /// Drops all that a change of the host may have made outdated.
     pub async fn forget(&self, host: &Host) {
         self.update(host, Outdated::ALL, None).await;
+    }
+
+    /// Counts a part of a task that stays even if the task fails. A script counts before it runs, since it can fail halfway.
+    pub fn count_write(&self) {
+        self.writes.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How often [`Self::count_write`] was called.
+    pub fn writes(&self) -> u64 {
+        self.writes.load(Ordering::Relaxed)
     }
 
     /// Drops what a change of the host has made outdated, and keeps the facts that the change returned.

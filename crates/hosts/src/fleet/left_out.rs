@@ -111,6 +111,7 @@ impl Fleet {
         );
         let connection = self.connection(host).await?;
         self.note_begin(host, &connection).await?;
+        self.count_write();
         connection.run(Script::new("note the hosts that are left out", &text)).await?;
         self.forget(host).await;
         Ok(())

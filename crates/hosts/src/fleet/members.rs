@@ -302,6 +302,9 @@ impl Fleet {
         self.connection(host).await?.check_lock().await?;
         let member = self.member(host).await?;
         let changed = call(member).await;
+        if changed.is_ok() {
+            self.count_write();
+        }
         *self.cluster.lock().await = None;
         changed.map_err(|source| TaskError::Member { member: host.name.clone(), source })
     }

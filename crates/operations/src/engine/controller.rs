@@ -46,9 +46,12 @@ impl<W: World> Steps<'_, W> {
         if let Some(host) = host.filter(|_| change.risk() != Risk::None) {
             self.pass_gate(host, change).await?;
         }
+        let writes_before = world.writes();
         let applied = world.apply_on_controller(task, &cluster).await;
         self.last_change.set(Instant::now());
-        if applied.as_ref().is_err_and(TaskError::has_unknown_outcome) {
+        if let Err(error) = &applied
+            && (error.has_unknown_outcome() || world.writes() > writes_before)
+        {
             self.touched.set(true);
         }
         applied?;

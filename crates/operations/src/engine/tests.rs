@@ -45,6 +45,9 @@ struct Bench {
     why: Option<Why>,
     /// How a task on the controller fails.
     call_error: Option<CallError>,
+    /// How many writes such a task makes before that, and how many the run has made.
+    writes_per_task: u64,
+    writes: Cell<u64>,
     /// What follows from everything that is done, from every observation in a wait (`look`) and after every change (`forget`).
     follows: fn(&Self, &str),
 }
@@ -63,6 +66,8 @@ impl Bench {
             ready_after: 0,
             why: None,
             call_error: None,
+            writes_per_task: 0,
+            writes: Cell::default(),
             follows,
         }
     }
@@ -148,7 +153,12 @@ impl World for Bench {
     }
 
     async fn apply_on_controller(&self, _task: &ControllerTaskKind, _cluster: &Cluster<'_>) -> Result<(), TaskError> {
+        self.writes.set(self.writes.get() + self.writes_per_task);
         self.call_error.clone().map_or(Ok(()), |source| Err(TaskError::Member { member: "node02".into(), source }))
+    }
+
+    fn writes(&self) -> u64 {
+        self.writes.get()
     }
 
     async fn roll_back(&self, _host: &Host) -> Result<Applied, TaskError> {
@@ -444,4 +454,10 @@ async fn a_failed_change_of_the_cluster_counts_unless_it_was_refused() {
         let run = bench.run_in(&bench, &playbook).await;
         assert_eq!((run.failures.len(), run.touched), (1, counts), "{:?}", run.failures);
     }
+
+    // A refusal does not undo the task's earlier calls.
+    let call_error = Some(CallError::Refused { call, message: "permission denied".into() });
+    let bench = Bench { call_error, writes_per_task: 1, ..Bench::new(Scene::deployed(), |_, _| {}) };
+    bench.becomes(&[Follows, Leads, Alarm("NOSPACE")], |_| {});
+    assert!(bench.run_in(&bench, &playbook).await.touched);
 }

@@ -65,6 +65,11 @@ pub trait World {
         cluster: &Cluster<'_>,
     ) -> impl Future<Output = Result<(), TaskError>>;
 
+    /// A number that grows with each lasting part of a task on the controller, even if the task then fails.
+    fn writes(&self) -> u64 {
+        0
+    }
+
     /// What is left of a task after its change.
     fn verify(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         task.verify(node)
@@ -173,6 +178,10 @@ impl World for Fleet {
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
         task.apply(cluster, self).await
+    }
+
+    fn writes(&self) -> u64 {
+        Self::writes(self)
     }
 
     async fn roll_back(&self, host: &Host) -> Result<Applied, TaskError> {

@@ -280,6 +280,7 @@ async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules, froze
     let text = script(host, facts, rules, &frozen, include_str!("firewall/set.sh"));
     let connection = fleet.connection(host).await?;
     fleet.note_begin(host, &connection).await?;
+    fleet.count_write();
     connection.run(Script::new("change the firewall", &text)).await?;
     fleet.forget(host).await;
     Ok(())

@@ -65,6 +65,7 @@ pub(super) async fn on_left_out(fleet: &Fleet, hosts: Vec<Host>, script: &str) -
             let text = parameters(host, &[("BACKUP", &backup), ("SUCCESSORS", &successors)], script);
             let connection = others.connection(host).await?;
             others.note_begin(host, &connection).await?;
+            fleet.count_write();
             let stopped =
                 connection.run(Script::new("change whether etcd may start", &text).extend_limit(LIMIT)).await?;
             for unit in String::from_utf8_lossy(&stopped).split_whitespace() {
