@@ -103,6 +103,21 @@ pub fn each_authentication_method_of_sshd_is_supported() {
     assert_eq!(screen.matches("assword").count(), 1, "{screen}");
     assert_no_secret(&site, &screen);
 
+    // One password serves both the plan before a question and the run after it.
+    site.write(&Inventory { sections: "confirm: always\n".to_owned(), ..inventory.clone() });
+    for (answer, restarts) in [("\n", false), ("y\n", true)] {
+        let before = site.pid(3);
+        let mut terminal = Terminal::open(&site, "etcd-ha restart node03 --ask-pass -i lab.yaml 2>&1 | tee log");
+        terminal.wait_for("Password for SSH on the hosts: ", 1);
+        terminal.press(&format!("{PASSWORD}\r"));
+        terminal.wait_for("Continue? [y/N] ", 1);
+        terminal.press(answer);
+        let (_, screen) = terminal.end();
+        assert_eq!((site.pid(3) != before, screen.matches("assword").count()), (restarts, 1), "{screen}");
+        assert_no_secret(&site, &screen);
+    }
+    site.write(&inventory);
+
     // Without an option, each host's password is asked for separately. The user types for longer than the
     // LoginGraceTime, and is not asked again.
     let mut terminal = Terminal::open(&site, "etcd-ha plan --detailed-exitcode -i lab.yaml");
