@@ -164,6 +164,13 @@ pub fn limits_of_the_user_hold_and_rules_survive_a_reboot() {
     on(&site, 1, "firewall-cmd --zone=home --change-interface=eth0");
     site.run("deploy").exits(0).says(&["firewalld on `node01`: check the rules"]);
     write(&format!("client_networks: {stranger}/31"));
+
+    // The new rules reach only one of the hosts.
+    let failing = r#"printf '#!/bin/sh\n[ "$1" != allow ] && exec /usr/sbin/ufw.real "$@"\n' >ufw; chmod +x ufw"#;
+    on(&site, 2, &format!("cd /usr/sbin; mv ufw ufw.real; {failing}"));
+    site.run("deploy").exits(1).never_says(&["nothing was changed"]);
+    assert_eq!(reached(), [[true; 2], [true, false]]);
+    on(&site, 2, "mv /usr/sbin/ufw.real /usr/sbin/ufw");
     site.run("deploy").exits(0);
     assert_eq!(reached(), [[true; 2]; 2]);
 }
