@@ -2,6 +2,7 @@
 
 use crate::cli::context::Context;
 use crate::cli::failure::{Aborted, IoFailure};
+use crate::cli::terminal::redirected::show_prompt;
 use common::error::Error;
 use etcd_ha::report::{Hold, Output, Reporter};
 use futures::future::BoxFuture;
@@ -137,14 +138,14 @@ pub(crate) fn secret(output: &Output, question: &str) -> Result<Option<Zeroizing
         // Install the handlers before disabling the echo, so that an interrupt restores it.
         let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let echo = Echo::off(&terminal)?;
-        output.err(question);
+        show_prompt(output, question);
         let typed = tokio::select! {
             typed = tokio::task::spawn_blocking(move || read_line(terminal)) => Some(typed.map_err(io::Error::other)?),
             _ = interrupt.recv() => None,
             _ = terminate.recv() => None,
         };
         drop(echo);
-        output.err("\n");
+        show_prompt(output, "\n");
         Ok::<_, io::Error>(typed)
     };
     let failed = |source| IoFailure::new("cannot ask on the terminal", source);

@@ -35,7 +35,12 @@ pub(super) fn show_question(output: &Output, question: &str) {
         _ = write_to_terminal("(The plan went into the pipe. If you do not see it, press Enter to cancel.)\n");
     }
     ask::discard_earlier_input();
-    if io::stderr().is_terminal() || write_to_terminal(question).is_err() {
-        output.err(question);
+    show_prompt(output, question);
+}
+
+/// Prints on the terminal, wherever stderr leads.
+pub(super) fn show_prompt(output: &Output, prompt: &str) {
+    if io::stderr().is_terminal() || write_to_terminal(prompt).is_err() {
+        output.err(prompt);
     }
 }

@@ -79,7 +79,8 @@ impl Flags {
     }
 
     pub fn asked(self, context: &Context) -> Result<Zeroizing<String>, Error> {
-        require_terminal(context, Confirm::Auto, self.ask, self.instead)?;
+        // The flag shows that a user is there, even if the output is redirected.
+        require_terminal(context, Confirm::Always, self.ask, self.instead)?;
         let secret = ask::secret(&context.output, self.question)?.unwrap_or_default();
         if secret.is_empty() { Err(NoSecret::Empty(self.ask).into()) } else { Ok(secret) }
     }
