@@ -2,9 +2,11 @@
 
 use crate::cli::context::Context;
 use crate::cli::failure::usage;
+use crate::cli::terminal::confirm::require_terminal;
 use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
+use etcd_ha::inventory::Confirm;
 use zeroize::Zeroizing;
 
 const FLAGS: Flags = Flags {
@@ -48,6 +50,10 @@ impl ExportPassword {
         }
         if let Some(password) = FLAGS.given(self.export_pass_fd, self.export_pass_command.as_deref())? {
             return Ok(password);
+        }
+        // Without the flag, a script that redirects stderr must not wait for an answer.
+        if !self.ask_export_pass {
+            require_terminal(context, Confirm::Auto, "certs export", FLAGS.instead)?;
         }
         let password = FLAGS.asked(context)?;
         let again = Flags { question: "The same password again: ", ..FLAGS }.asked(context)?;

@@ -99,6 +99,11 @@ fn openssl_reads_pkcs12_files() {
         let ran = home.run(&format!("certs export {flags}"));
         assert!(ran.code == 2 && ran.stderr.contains(error), "{flags}: {ran:?}");
     }
+
+    // A script that was started at a terminal gets no question.
+    let ran = home.sh(r#"timeout 60 script -qec "'$0' certs export --format pkcs12 --force 2>log" /dev/null"#);
+    assert_eq!((ran.code, ran.stdout.as_str()), (2, ""));
+    assert!(fs::read_to_string(home.path("log")).unwrap().contains("stderr is redirected"));
 }
 
 #[test]
