@@ -118,7 +118,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         let mut outcome = Outcome { dry, ..Outcome::default() };
         let source = match self.until_fulfilled(&mut outcome).await {
             Ok(()) => return Ok(outcome),
-            Err(Ended::NotStarted(error)) if outcome.run.changes == 0 => return Err(error),
+            Err(Ended::NotStarted(error)) if outcome.run.changes == 0 && !outcome.run.touched => return Err(error),
             Err(Ended::NotStarted(error)) => TaskError::explained(&error),
             Err(Ended::Refused(error)) => error,
         };

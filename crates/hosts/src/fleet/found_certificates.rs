@@ -69,8 +69,9 @@ impl Fleet {
             }
         }
         for (host, text) in scripts {
+            let connection = self.connection(host).await?;
             self.count_write();
-            self.connection(host).await?.run(Script::new("renew a certificate", &text)).await?;
+            connection.run(Script::new("renew a certificate", &text)).await?;
             self.forget(host).await;
         }
         if let Some((host, _)) = hosts.first() {

@@ -6,7 +6,7 @@ use super::step::Steps;
 use super::world::World;
 use crate::tasks::{ControllerTaskKind, Decision, Summary};
 use hosts::fleet::TaskError;
-use model::cluster::Risk;
+use model::cluster::{Cluster, Risk};
 use tokio::time::Instant;
 
 impl<W: World> Steps<'_, W> {
@@ -38,7 +38,7 @@ impl<W: World> Steps<'_, W> {
         let task = &task;
         let (change, parts) = match decided {
             Decision::Do(change, parts) => (change, parts),
-            Decision::Probe => return world.apply_on_controller(task, &cluster).await.map(|()| Vec::new()),
+            Decision::Probe => return self.apply_on_controller(task, &cluster).await.map(|()| Vec::new()),
             Decision::Nothing | Decision::Wait(_) => return Ok(Vec::new()),
         };
         // Unless a member leaves, the change concerns all of them, and the gate's answer is the same for each.
@@ -46,12 +46,9 @@ impl<W: World> Steps<'_, W> {
         if let Some(host) = host.filter(|_| change.risk() != Risk::None) {
             self.pass_gate(host, change).await?;
         }
-        let writes_before = world.writes();
-        let applied = world.apply_on_controller(task, &cluster).await;
+        let applied = self.apply_on_controller(task, &cluster).await;
         self.last_change.set(Instant::now());
-        if let Err(error) = &applied
-            && (error.has_unknown_outcome() || world.writes() > writes_before)
-        {
+        if applied.as_ref().is_err_and(TaskError::has_unknown_outcome) {
             self.touched.set(true);
         }
         applied?;
@@ -60,6 +57,17 @@ impl<W: World> Steps<'_, W> {
         // The changes of a failed task are not counted, although this one was made.
         self.verify_on_controller(task).await.inspect_err(|_| self.touched.set(true))?;
         Ok(parts)
+    }
+
+    /// Notes a task that fails after some of its writes. Even a probe can write, to repair what it finds.
+    async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+        let world = self.engine.world;
+        let writes_before = world.writes();
+        let applied = world.apply_on_controller(task, cluster).await;
+        if applied.is_err() && world.writes() > writes_before {
+            self.touched.set(true);
+        }
+        applied
     }
 
     async fn verify_on_controller(&self, task: &ControllerTaskKind) -> Result<(), TaskError> {

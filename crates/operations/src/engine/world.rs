@@ -13,6 +13,7 @@ use model::cluster::offer::Endpoint;
 use model::cluster::{Cluster, HostNode, Needs, Outdated};
 use model::host::HostFacts;
 use model::inventory::Host;
+use pki::Fingerprint;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -177,7 +178,13 @@ impl World for Fleet {
     }
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
-        task.apply(cluster, self).await
+        let writes_pki = matches!(task, ControllerTaskKind::Certificates(_) | ControllerTaskKind::ChangePki(_));
+        let folder = writes_pki.then(|| Fingerprint::of(&self.inventory.pki));
+        let applied = task.apply(cluster, self).await;
+        if folder.is_some_and(|before| before != Fingerprint::of(&self.inventory.pki)) {
+            self.count_write();
+        }
+        applied
     }
 
     fn writes(&self) -> u64 {

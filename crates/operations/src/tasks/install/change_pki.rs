@@ -114,7 +114,6 @@ impl ControllerTask for ChangePki {
         if fleet.controller.pki().await.is_ok_and(|pki| pki.merges()) {
             let pki = fleet.controller.issued_pki().await?;
             blocking(move || pki.persist()).await??;
-            fleet.count_write();
         }
         if *self == Self::RenewFound {
             fleet.renew_found_certificates().await?;

@@ -25,7 +25,9 @@ async fn resume_service(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), Task
         let calls =
             if node.restore_stage() == Some(Stage::Stopped) { "take_down undoing\nswap_back" } else { "unstage" };
         let text = script(&node, calls);
-        fleet.connection(host).await?.run(Script::new("undo the recovery", &text).extend_limit(LIMIT)).await?;
+        let connection = fleet.connection(host).await?;
+        fleet.count_write();
+        connection.run(Script::new("undo the recovery", &text).extend_limit(LIMIT)).await?;
         fleet.forget(host).await;
         Ok(())
     });

@@ -68,6 +68,8 @@ impl ControllerTask for DisarmAlarm {
             }
         }
         let Some(host) = fleet.inventory.hosts.first() else { return Ok(()) };
+        // The call tests a write after it has disarmed the alarm, and can fail then.
+        fleet.count_write();
         fleet.change_member(host, async |member| member.disarm_nospace().await).await
     }
 }
