@@ -54,9 +54,8 @@ impl MemberClient {
     /// As [`Self::put_guarded`], but each key at a revision of its own. Before 3.3, a nested transaction crashes the member.
     ///
     /// # Errors
-    /// A call failed. Some keys may have been written.
-    pub async fn put_each_guarded(&self, puts: Vec<GuardedPut>) -> Result<Vec<bool>, CallError> {
-        let mut written = Vec::new();
+    /// A call failed. `written` then has the results of the keys before it.
+    pub async fn put_each_guarded(&self, puts: Vec<GuardedPut>, written: &mut Vec<bool>) -> Result<(), CallError> {
         for put in puts {
             written.push(
                 match self.patient().call("transaction", self.client.kv_client().txn(put.transaction())).await {
@@ -65,7 +64,7 @@ impl MemberClient {
                 },
             );
         }
-        Ok(written)
+        Ok(())
     }
 
     async fn transact(&self, puts: Vec<GuardedPut>) -> Result<Vec<bool>, CallError> {

@@ -31,14 +31,18 @@ async fn send(writes: &Writes, fleet: &Fleet, host: &Host, may_nest: bool) -> Re
         let puts = puts.map_err(|source| TaskError::Local { path: "the copy of the values".to_owned(), source })?;
         let keys: Vec<_> = puts.iter().map(|put| put.key.clone()).collect();
         let mut written = Vec::new();
-        fleet
+        let sent = fleet
             .change_member(host, async |member| {
-                written =
-                    if may_nest { member.put_guarded(puts).await? } else { member.put_each_guarded(puts).await? };
+                if may_nest {
+                    written = member.put_guarded(puts).await?;
+                } else {
+                    member.put_each_guarded(puts, &mut written).await?;
+                }
                 Ok(())
             })
-            .await?;
+            .await;
         writes.written.fetch_add(written.iter().filter(|is_written| **is_written).count(), Ordering::Relaxed);
+        sent?;
         overtaken.extend(keys.into_iter().zip(written).filter(|(_, is_written)| !is_written).map(|(key, _)| key));
         if all > 1 && (number == 1 || number % 100 == 0) {
             fleet.progress("controller", "write_keys", format!("transaction {number} of {all}"));
