@@ -85,7 +85,8 @@ fn data_and_exit_codes_are_passed_through(site: &Site) {
         assert_eq!((ours.status.code(), ours.stdout), (own.status.code(), own.stdout), "{words}");
         assert_eq!(String::from_utf8_lossy(&ours.stderr), String::from_utf8_lossy(&own.stderr), "{words}");
     }
-    ctl_text(site, "").exits(0).says(&["etcdctl - A simple command line client for etcd3."]);
+    let help = ctl_text(site, "").exits(0).says(&["A simple command line client for etcd3."]);
+    assert_eq!(help.stdout, String::from_utf8_lossy(&etcdctl("").stdout));
     // A snapshot is requested from one member only.
     ctl_text(site, "snapshot save /root/by-ctl.db").exits(0).says(&["Snapshot saved at /root/by-ctl.db"]);
     site.lab.read("node01", "test -s /root/by-ctl.db && rm /root/by-ctl.db && test -L /dev/stdout");
