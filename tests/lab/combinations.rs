@@ -38,7 +38,7 @@ const DIMENSIONS: [&[&str]; 7] = [
     &["http", "both", "tls"],
     &["open", "certificate", "password"],
     &["ours", "taken-over", "layout-1"],
-    &["nothing", "upgrade", "rotation", "revocation", "restore", "move-to-tls"],
+    &["nothing", "upgrade", "rotation", "revocation", "restore", "move-to-tls", "blocked-stop"],
     &["yes", "terminal", "confirm-always", "dry-run"],
     &["repair", "explain"],
     &["current", "old-copy", "no-folder", "wrong-password", "expired-admin"],

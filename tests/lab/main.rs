@@ -88,6 +88,7 @@ mod snapshots;
 mod soak;
 mod sources;
 mod specs;
+mod start_blocks;
 mod status;
 mod sudo_logs;
 mod surroundings;
@@ -278,6 +279,8 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         sudo_logs::no_key_or_value_reaches_the_log_of_the_output,
         sudo_logs::an_adoption_leaves_no_key_or_value_in_the_log,
         explain::explain_names_the_cause_of_each_fault_and_its_remedy,
+        start_blocks::a_stopped_member_stays_stopped_beside_a_restarting_client,
+        start_blocks::nothing_starts_a_member_while_its_data_is_swapped,
         dependents::each_command_starts_the_units_that_it_has_stopped,
         dependents::patroni_is_back_before_the_next_member_restarts,
         edits::first_rows_without_authentication,

@@ -262,6 +262,8 @@ pub enum Cause {
     LeftOut { host: String },
     #[error("`{host}` was down when its member was removed; the host is back, and is not retired")]
     Unretired { host: String },
+    #[error("etcd-ha has blocked the start of etcd")]
+    StartBlocked,
     #[error("{} of the {all} endpoints of `{client}` are stale ({})", .stale.len(), .stale.join(", "))]
     StaleEndpoints { client: String, stale: Vec<String>, all: usize },
     /// A slow period or an outage in the members' logs.
@@ -423,6 +425,7 @@ impl Cause {
             Self::MixedVersions | Self::NewerVersion => "half-way",
             Self::LeftOut { .. } => "left-out",
             Self::Unretired { .. } => "unretired",
+            Self::StartBlocked => "start-blocked",
             Self::StaleEndpoints { .. } => "stale-endpoints",
             Self::Incident { kind, .. } => kind,
             Self::Gate(_)

@@ -111,6 +111,12 @@ impl Combination<'_> {
                 site.write_file("lab.yaml", &text.replace("{ clients: http, peers: http }", "{ clients: both }"));
                 ("deploy".to_owned(), " move_member: changed")
             }
+            "blocked-stop" => {
+                let host = self.host % 3 + 1;
+                crate::start_blocks::install_restarting_client(site, host);
+                site.run(&format!("stop {}", node(host))).exits(0);
+                return;
+            }
             _ => return,
         };
         site.start(&command).kill_at(words);

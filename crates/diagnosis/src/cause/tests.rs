@@ -122,6 +122,7 @@ fn examples() -> Vec<Cause> {
         Cause::NewerVersion,
         Cause::LeftOut { host: "node03".into() },
         Cause::Unretired { host: "node03".into() },
+        Cause::StartBlocked,
         Cause::StaleEndpoints { client: "patroni".into(), stale: vec!["https://10.19.0.59:2379".into()], all: 3 },
         Cause::Incident { kind: "past-outage", headline: "etcd or the host was down".into() },
         Cause::Gate(Closed::LastMember.into()),

@@ -5,10 +5,11 @@ use crate::cause::Cause;
 use crate::command::{Command, adopt_again};
 use crate::finding::Finding;
 use crate::observation::Observation;
-use crate::remedy::Remedy;
+use crate::remedy::{Fix, Remedy};
 use common::text::whole_seconds;
 use model::cluster::HostNode;
 use model::cluster::left_out::left_out;
+use model::host::StartBlock;
 use pki::Stage;
 use semver::Version;
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         notices.push(Finding::notice(Cause::Unretired { host: host.name.clone() }).next([retire]));
     }
     for node in observation.nodes() {
-        for rule in [clock, little_space, foreign_unit_not_enabled, options_guessed, rolled_back] {
+        for rule in [clock, little_space, foreign_unit_not_enabled, options_guessed, rolled_back, start_blocked] {
             notices.extend(rule(observation, &node).map(|notice| notice.on(node.host)));
         }
     }
@@ -87,6 +88,27 @@ fn foreign_unit_not_enabled(observation: &Observation<'_>, node: &HostNode<'_>) 
     }
     let enable = observation.exec(node.host, &format!("systemctl enable {}", node.host.service));
     Some(Finding::notice(Cause::NotEnabled).because([format!("the unit is {}", unit.enabled)]).next([enable]))
+}
+
+/// The notice if `systemctl start` would fail because of a block, with the command that lifts the block by hand.
+fn start_blocked(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
+    let blocks = &node.facts.service.start_blocks;
+    if blocks.is_empty() {
+        return None;
+    }
+    let reason = if blocks.contains(&StartBlock::DataSwap) {
+        "a command has begun to move its data; the block stays until that command is continued or undone"
+    } else {
+        "another unit would undo `etcd-ha stop`; `start`, `repair`, `deploy` or a reboot lifts the block"
+    };
+    let mut notice = Finding::notice(Cause::StartBlocked).because([reason.to_owned()]);
+    // A member that is down has a finding of its own, whose fix lifts the block.
+    if node.facts.unit.ready() && node.cluster.unfinished_restore().is_none() {
+        notice = notice.run([Fix::Start]);
+    }
+    let paths: Vec<String> = blocks.iter().map(|block| block.path(&node.layout())).collect();
+    let by_hand = format!("sh -c 'rm {} && systemctl daemon-reload'", paths.join(" "));
+    Some(notice.outside("this lifts it by hand:").next([observation.exec(node.host, &by_hand)]))
 }
 
 fn rolled_back(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {

@@ -3,7 +3,7 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, RETIRE};
+use super::script::{LAYOUT1, OF_DISK, RETIRE, START_BLOCK};
 use model::host::{HostLayout, InstalledFiles, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, TRASH_DIR, with_parameters};
 use model::inventory::Paths;
 
@@ -25,7 +25,7 @@ pub fn installed_files_script(layout: &HostLayout) -> String {
             ("OLD_DATA", &OLD_DATA),
             ("RESTORE_DATA", &RESTORE_DATA),
         ],
-        &[OF_DISK, LAYOUT1, RETIRE, include_str!("installed.sh")].concat(),
+        &[OF_DISK, LAYOUT1, RETIRE, START_BLOCK, include_str!("installed.sh")].concat(),
     )
 }
 

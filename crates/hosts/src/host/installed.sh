@@ -23,7 +23,7 @@ data() {
 }
 if ours "$UNIT_FILE"; then t unit "$UNIT_FILE"; fi
 if there "$UNIT_FILE.new"; then t unit "$UNIT_FILE.new"; fi
-for f in "$SPEC_FILE" "$SPEC_FILE.new"; do if there "$f"; then t config "$f"; fi; done
+for f in "$SPEC_FILE" "$SPEC_FILE.new" "$SWAP_BLOCK" "$STOP_BLOCK"; do if there "$f"; then t config "$f"; fi; done
 if there "$RETIRED"; then t record "$RETIRED"; fi
 for f in etcd etcdctl etcdutl; do
   f=$BIN/$f

@@ -37,6 +37,7 @@ pub use privilege::{Password, Refusal};
 pub use resources::read_resources;
 pub use run::Script;
 pub use script::{
-    AS_USER, ORIGIN, RETIRE, SELINUX, STARTED, SUDO_LOG, UNTRUSTED, VISIBLE, WAL_HEAD, member_script, rollback_script,
+    AS_USER, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, SUDO_LOG, UNTRUSTED, VISIBLE, WAL_HEAD, member_script,
+    rollback_script,
 };
 pub use stream::Stream;

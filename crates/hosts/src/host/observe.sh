@@ -319,6 +319,8 @@ for at in "$CONFIG/restore" "$CONFIG/restore.previous"; do
   v "$key" "{\"stage\": \"$(cat "$at/stage")\", $line, \"record\": $(cat "$at/record")}"
   key=restore.previous
 done
+if [ -e "$SWAP_BLOCK" ]; then v start-block swap; fi
+if [ -e "$STOP_BLOCK" ]; then v start-block stop; fi
 if [ -e "$RETIRED" ]; then
   v retired "$RETIRED"
   if is_retired_by destroy; then v destroyed yes; fi

@@ -17,6 +17,8 @@ pub const ORIGIN: &str = include_str!("origin.sh");
 pub const STARTED: &str = include_str!("started.sh");
 /// `retire KIND CAUSE`, `is_retired_by KIND` and `unretire`: write, read and remove the mark at `$RETIRED`.
 pub const RETIRE: &str = include_str!("retire.sh");
+/// `block_start FILE`, `unblock_start` and `stop_unit`: keep other units from starting a stopped member.
+pub const START_BLOCK: &str = include_str!("start_block.sh");
 /// `file_contexts` and `path_in_policy`: where and under which path the SELinux policy has the rule for a folder.
 pub const SELINUX: &str = include_str!("selinux.sh");
 /// `input_logged`, `output_logged` and `refuse_logged_output`.
@@ -30,8 +32,12 @@ pub(super) const WORK: &str = include_str!("work.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// Functions to start, ask and roll back a member.
-pub(super) const MEMBER: &str =
-    concat!(include_str!("spawning.sh"), include_str!("dependents.sh"), include_str!("member.sh"));
+pub(super) const MEMBER: &str = concat!(
+    include_str!("spawning.sh"),
+    include_str!("dependents.sh"),
+    include_str!("start_block.sh"),
+    include_str!("member.sh")
+);
 /// The functions of each script that works on a member.
 pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
     LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());
@@ -42,6 +48,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
     let parts = [
         WORK,
         RETIRE,
+        START_BLOCK,
         OF_DISK,
         AS_USER,
         STARTED,

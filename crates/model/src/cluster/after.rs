@@ -102,6 +102,7 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
         drop_ins: facts.unit.drop_ins.clone(),
         ..UnitState::default()
     };
+    facts.service.start_blocks.clear();
     facts.process = Some(Process {
         generation: facts.config.active.as_deref().map(|active| digest_of(active).to_owned()),
         variables: options_in(facts.config.environment.as_deref().unwrap_or_default()),

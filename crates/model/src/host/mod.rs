@@ -19,6 +19,7 @@ mod resources;
 mod restore;
 mod script;
 mod spec_record;
+mod start_block;
 mod started;
 mod unit;
 
@@ -46,5 +47,6 @@ pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage, UnreadRestore};
 pub use script::{ENTER, LISTENS, OPEN_ETCDCTL, RECEIVE, SYNC, enter_own, run_own, with_parameters};
 pub use spec_record::{Deploy, Deployed, FormerNames, SPEC_RECORD, SpecRecord, SpecState, Undo};
+pub use start_block::StartBlock;
 pub use started::{CertificateSource, Started, decode};
 pub use unit::{UnitState, units_in};

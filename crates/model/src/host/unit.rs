@@ -1,5 +1,6 @@
 //! The state of etcd's systemd unit.
 
+use super::start_block::drop_blocks_from;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The output of `systemctl show` for a unit (systemd's D-Bus properties).
@@ -25,7 +26,7 @@ pub struct UnitState {
     pub fragment: String,
     /// Whether the file has changed since systemd read it.
     pub needs_reload: bool,
-    /// Drop-in files of the unit.
+    /// Drop-in files of the unit, without our blocks of its start.
     pub drop_ins: String,
     /// The units of other programs that systemd stops and restarts with this one.
     pub dependents: BTreeSet<String>,
@@ -71,7 +72,7 @@ impl UnitState {
             enabled: text("UnitFileState"),
             fragment: text("FragmentPath"),
             needs_reload: text("NeedDaemonReload") == "yes",
-            drop_ins: text("DropInPaths"),
+            drop_ins: drop_blocks_from(&text("DropInPaths")),
             started_at,
             ready_at,
         }

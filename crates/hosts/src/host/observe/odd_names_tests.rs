@@ -47,7 +47,7 @@ fn odd_names_are_neither_evaluated_nor_read_as_facts() {
             (&survey, "in-data data/member"),
         ] {
             for shell in shells(&SHELLS) {
-                let said = run(shell, root, &[parameters, RETIRE, script].concat());
+                let said = run(shell, root, &[parameters, RETIRE, crate::host::START_BLOCK, script].concat());
                 let said = said.unwrap_or_else(|errors| panic!("{shell}, {name:?}, {line}: {errors}"));
                 let said = if script.contains("DELIMITER") { expand(said.as_bytes()) } else { said };
                 let is_forged = said.lines().any(|line| line.ends_with("forged yes"));

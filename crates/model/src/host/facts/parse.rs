@@ -4,7 +4,7 @@ use super::sections::expand;
 use crate::host::facts::{FileHealth, IN_MEMORY};
 use crate::host::{
     BackupTimer, CertificateSource, DataDir, FileKind, FileState, HostFacts, HostRestore, OtherEtcd, OtherHost,
-    Package, Process, Release, Space, SpecRecord, UnitState, decode, units_in,
+    Package, Process, Release, Space, SpecRecord, StartBlock, UnitState, decode, units_in,
 };
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -85,6 +85,7 @@ impl HostFacts {
                 "left-out" => facts.restores.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.retirement.successors.extend(OtherHost::read(value)),
                 "dependents" => facts.service.stopped_dependents.extend(units_in(value)),
+                "start-block" => facts.service.start_blocks.extend(StartBlock::from_word(value)),
                 "destroyed" => facts.retirement.destroyed = true,
                 "retired" => facts.retirement.mark = Some(value.to_owned()),
                 "old-data" => facts.retirement.old_data = true,
@@ -220,6 +221,10 @@ impl HostFacts {
         facts.mounts.space = layout.into_iter().zip(spaces).collect();
         facts.releases =
             unpacked.into_iter().filter_map(|(version, lines)| release(version, &lines, &stamps)).collect();
+        if !facts.service.start_blocks.is_empty() {
+            // A start that another unit has queued is about to fail.
+            properties.remove("Job");
+        }
         facts.unit = UnitState::parse(&properties);
         if facts.unit.runs() {
             facts.process = Some(process);

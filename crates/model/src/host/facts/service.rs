@@ -1,6 +1,6 @@
 //! The facts about the processes and units of etcd on a host.
 
-use crate::host::{SpecRecord, Started};
+use crate::host::{SpecRecord, StartBlock, Started};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the member is started, and how its start goes.
@@ -16,6 +16,8 @@ pub struct Service {
     pub started: Option<Started>,
     /// The units that ran until a command stopped the member, and that were not seen active since.
     pub stopped_dependents: BTreeSet<String>,
+    /// What keeps systemd from starting the member.
+    pub start_blocks: BTreeSet<StartBlock>,
     /// How much the process has worked, if it is still starting: CPU time in hundredths of a second, plus pages read
     /// from disk.
     pub work: Option<u64>,

@@ -1,6 +1,6 @@
 //! `command`: runs a command of the user, without a shell.
 
-use super::member_unit::{Changed, change, changed_by, guard, judge, misplaced};
+use super::member_unit::{Changed, change, changed_by, guard, judge, lift_stop_block, misplaced};
 use super::template::Template;
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
 use common::shell::quote;
@@ -104,6 +104,7 @@ impl HostTask for Command {
             let argv: Vec<String> = self.argv.iter().map(|word| word.expand(node)).collect();
             return on_controller(&argv, command).await;
         }
+        lift_stop_block(node, &self.changed(|word| word.expand(node)), context).await?;
         let what = format!("`{command}`");
         context.run(Script::new(&what, &apart(&format!("{command} </dev/null"))).in_own_shell()).await
     }

@@ -4,10 +4,14 @@
 //! names are checked when the playbook is read ([`misplaced`]). Aliases are checked on the host, which resolves them ([`guard`]).
 
 use crate::tasks::Mode;
+use crate::tasks::TaskContext;
+use crate::tasks::service::start::unblock_script;
 use common::shell::quote;
 use diagnosis::refusal::{ChangeObstacle, USE_GATED_TASKS};
 use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
+use model::host::StartBlock;
 use model::host::UNIT;
 
 /// The exit status of a probe that found etcd's unit.
@@ -90,6 +94,19 @@ fn is_name(name: &str) -> bool {
 pub(super) fn change(node: &HostNode<'_>, units: &[Changed]) -> Change {
     let unit = node.layout().unit;
     if units.iter().any(|changed| changed.is(&unit)) { Change::Restart } else { Change::Harmless }
+}
+
+/// Lifts the block that the task `stop` has set, if one of the units is etcd's. A playbook may start the member by `systemctl`.
+pub(super) async fn lift_stop_block(
+    node: &HostNode<'_>,
+    units: &[Changed],
+    context: &TaskContext<'_>,
+) -> Result<(), TaskError> {
+    let is_only_stopped = node.facts.service.start_blocks == [StartBlock::Stop].into();
+    if !is_only_stopped || change(node, units) == Change::Harmless {
+        return Ok(());
+    }
+    context.run(Script::new("lift the block of etcd's start", &unblock_script(node))).await
 }
 
 /// Why a play with this mode must not contain a task that changes these units.

@@ -1,6 +1,6 @@
 //! `systemd`: starts, stops or restarts a unit. In plays that are not rolling, it refuses etcd's unit.
 
-use super::member_unit::{Changed, change, guard, judge, misplaced};
+use super::member_unit::{Changed, change, guard, judge, lift_stop_block, misplaced};
 use super::template::Template;
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
 use common::shell::quote;
@@ -115,7 +115,11 @@ impl HostTask for Systemd {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let unit = quote(&self.unit.expand(node));
+        let name = self.unit.expand(node);
+        if self.state != State::Stopped {
+            lift_stop_block(node, &self.changed(&name), context).await?;
+        }
+        let unit = quote(&name);
         let enable = self.enable().map_or_else(String::new, |verb| format!("systemctl {verb} --quiet {unit}\n"));
         let verb = self.state.verb();
         let what = format!("`systemctl {verb} {unit}`");

@@ -29,7 +29,9 @@ if [ -z "$KEPT" ]; then
   printf '%s' "$ENVIRONMENT" >"$new/etcd.conf"
   cp -a "generations/$STAGED/ssl" "$new"
   if [ -e "$UNIT_FILE" ]; then cp -a "$UNIT_FILE" "$new/unit"; fi
-  for file in "$UNIT_FILE".d/*.conf; do if [ -f "$file" ]; then cp -L "$file" "$new/drop-ins"; fi; done
+  for file in "$UNIT_FILE".d/*.conf; do
+    if [ -f "$file" ] && [ "$file" != "$SWAP_BLOCK" ]; then cp -L "$file" "$new/drop-ins"; fi
+  done
   if [ -n "$OWNER" ] && [ "$OLD_USER" != "$(id -u "$ACCOUNT")" ]; then
     printf '%s' "$OWNER" >"$new/drop-ins/etcd-ha-owner.conf"
   fi

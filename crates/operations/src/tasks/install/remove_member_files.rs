@@ -7,7 +7,7 @@ use crate::tasks::check::check_owner::{objections, refused};
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::{RETIRE, Script};
+use hosts::host::{RETIRE, START_BLOCK, Script};
 use model::cluster::bootstrap::Found;
 use model::cluster::{Change, HostNode, Needs};
 use model::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR, with_parameters};
@@ -131,6 +131,6 @@ pub(crate) fn script(node: &HostNode<'_>, files: &[&InstalledFile]) -> String {
             ("KEEPS_DATA", &if node.facts.has_wal() && list(&[Data]).is_empty() { "yes" } else { "" }),
             ("TRASH", &TRASH_DIR),
         ],
-        &[ENTER, RETIRE, include_str!("remove_member_files.sh")].concat(),
+        &[ENTER, RETIRE, START_BLOCK, include_str!("remove_member_files.sh")].concat(),
     )
 }

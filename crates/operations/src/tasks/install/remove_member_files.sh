@@ -5,8 +5,10 @@
 printf '%s\n' "$DATA" "$FILES" | while IFS= read -r path; do if [ -n "$path" ] && [ -d "${path%/*}" ]; then enter "${path%/*}"; fi; done
 systemctl stop "$TIMER.timer" "$TIMER.service" 2>/dev/null || :
 if [ -n "$UNITS" ]; then
+  # A full disk must not prevent the removal.
+  block_start "$SWAP_BLOCK" || :
   # `sync` first, so that a reboot never starts an incomplete member.
-  if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; sync "${UNIT_FILE%/*}"; systemctl stop "$UNIT"; fi
+  if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; sync "${UNIT_FILE%/*}"; stop_unit; fi
   printf '%s\n' "$UNITS" | while IFS= read -r path; do rm -f "$path"; done
   sync "${UNIT_FILE%/*}"
   systemctl daemon-reload
@@ -27,6 +29,7 @@ printf '%s\n' "$DATA" | while IFS= read -r path; do
   rm -rf "$TRASH"
   sync .
 done
+unblock_start
 printf '%s\n' "$FILES" | while IFS= read -r path; do
   if [ -n "$path" ] && [ -d "${path%/*}" ]; then enter "${path%/*}"; rm -rf "./${path##*/}"; fi
 done

@@ -34,7 +34,8 @@ impl HostTask for RemoveMember {
         let answers =
             node.member().is_some_and(|member| !matches!(member.probe.issue(), Some(HealthIssue::Unreachable(_))));
         if !answers && !node.facts.unit.stopped() {
-            stop(node, context).await?;
+            let blocks_start = true;
+            stop(node, context, blocks_start).await?;
         }
         remove(node.cluster, context.fleet, node.host, id).await
     }

@@ -12,7 +12,7 @@ use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::ClusterHealth;
 use model::cluster::left_out::host_of;
 use model::cluster::{Change, HostNode, MemberState};
-use model::host::{HostLayout, OLD_DATA, OtherHost};
+use model::host::{HostLayout, Installation, OLD_DATA, OtherHost};
 use serde::Deserialize;
 use std::fmt::Display;
 
@@ -91,7 +91,9 @@ impl HostTask for RetireData {
         };
         let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
         let staying: Vec<OtherHost> = members.flat_map(|members| members.list()).filter_map(host_of).collect();
-        let own: [(&str, &dyn Display); 5] = [
+        let has_our_unit = if node.facts.installation() == Installation::Ours { "yes" } else { "" };
+        let own: [(&str, &dyn Display); 6] = [
+            ("HAS_OUR_UNIT", &has_our_unit),
             ("DATA", &node.host.paths.data),
             ("WAL", &wal),
             ("OLD", &OLD_DATA),

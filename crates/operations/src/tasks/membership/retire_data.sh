@@ -1,11 +1,22 @@
 # shellcheck shell=sh disable=SC2153,SC2154
 # Stops a removed member, and moves its data aside, within its folder: that may be the top of a disk.
-if [ -n "$SUCCESSORS" ]; then retire removal 'the removal of the member'; fi
+if [ -n "$SUCCESSORS" ]; then
+  retire removal 'the removal of the member'
+else
+  # A full disk must not prevent the removal.
+  block_start "$SWAP_BLOCK" || :
+fi
 if [ -n "$REST_OF" ]; then
   # There was only the rest of its data. etcd may have started since then, and have data of its own.
+  reload
   stop_member
   for file in "$REST_OF"/*.wal; do
-    if [ -e "$file" ]; then echo "etcd has started in the meantime, and has data again" >&2; unretire; systemctl start --no-block "$UNIT"; exit 1; fi
+    if [ -e "$file" ]; then
+      echo "etcd has started in the meantime, and has data again" >&2
+      unblock_start; unretire; reload
+      systemctl start --no-block "$UNIT"
+      exit 1
+    fi
   done
 elif has_unit; then
   # Disabled first, so that a reboot does not start it.
@@ -19,3 +30,5 @@ now=$(date -u +%Y%m%dT%H%M%SZ)
 # The write-ahead log first: without it, etcd does not start.
 if [ -n "$WAL" ] && [ -d "$WAL" ]; then enter "$WAL"; if [ -e wal ]; then mv -T wal "$OLD$now"; sync .; fi; fi
 if [ -d "$DATA" ]; then enter "$DATA"; if [ -e member ]; then mv -T member "$OLD$now"; sync .; fi; fi
+# Our unit refuses to start without data. Another one would found an empty cluster, so it stays blocked until the new member starts.
+if [ -e "$RETIRED" ] || [ -n "$HAS_OUR_UNIT" ]; then unblock_start; fi

@@ -54,7 +54,7 @@ stop_with_others() {
   systemctl reset-failed "$UNIT" 2>/dev/null || :
 }
 
-# take_down STAGE: stops the member so that neither a reboot nor a rollback starts it.
+# take_down STAGE: stops the member so that no reboot, no rollback and no other unit starts it.
 take_down() {
   stop_timer
   if [ "$(cat restore/stage)" = staged ]; then
@@ -63,6 +63,7 @@ take_down() {
     if [ -d active ]; then cp -a "$(readlink active)" restore/generation; find restore/generation ! -type l -exec sync ${SYNC_FLAG:+-d} {} +; fi
   fi
   write restore/stage "$1"
+  block_start "$SWAP_BLOCK"
   if has_unit; then
     systemctl disable --quiet "$UNIT"
     sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants
@@ -74,6 +75,8 @@ take_down() {
 drop_history() { rm -f fallback newer previous join rollback.sh rolled-back; }
 
 require_stopped() {
+  # The user may have lifted the block, and earlier releases set none.
+  if [ ! -e "$SWAP_BLOCK" ]; then block_start "$SWAP_BLOCK"; systemctl daemon-reload; fi
   if [ "$(systemctl show "$UNIT" -p MainPID --value)" != 0 ]; then echo "etcd was started again in the meantime" >&2; exit 1; fi
 }
 
@@ -145,11 +148,15 @@ swap_back() {
   fi
   if [ -e "$RETIRED" ] && [ -d active ]; then
     install_unit yes
+    unblock_start
   elif [ -e active/etcd.service ] || [ -d active/drop-ins ]; then
     install_unit ''
+    unblock_start
+    reload
     systemctl start --no-block "$UNIT"
   else
     rm -f "$UNIT_FILE"
+    unblock_start
     systemctl daemon-reload
   fi
   prune

@@ -6,7 +6,7 @@ sleep 2
 note_dependents
 systemctl kill --signal=KILL "$UNIT"
 # Without this, systemd would restart it at once.
-systemctl stop "$UNIT"
+stop_unit
 sleep 5
 systemctl reset-failed "$UNIT" 2>/dev/null || :
 systemctl start "$UNIT"

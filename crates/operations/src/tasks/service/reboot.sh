@@ -5,6 +5,7 @@ stop_dependents
 drain
 stop_member
 if ! systemctl reboot >/dev/null; then
+  unblock_start
   systemctl start --no-block "$UNIT"
   exit 1
 fi

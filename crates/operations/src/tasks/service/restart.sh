@@ -2,6 +2,7 @@
 # Restarts the member, and waits a moment until it is ready, as most members are. `timeout` ends the wait, but not the start.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi
+unblock_start
 reload
 systemctl reset-failed "$UNIT" 2>/dev/null || :
 # Their timer starts the dependent units again if the gate takes long.

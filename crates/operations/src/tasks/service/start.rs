@@ -10,7 +10,7 @@ use diagnosis::cause::Obstacle;
 use diagnosis::fitness::unusable_data;
 use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{START_BLOCK, Script};
 use model::cluster::bootstrap::has_member;
 use model::cluster::{Change, HostNode};
 use model::desired::Membership;
@@ -56,6 +56,9 @@ impl HostTask for Start {
         if !unit.is_enabled() && has_unit {
             changes.push(Summary::new(format!("enable {}, so that a reboot starts it", node.layout().unit)));
         }
+        if has_leftover_block(node) {
+            changes.push(Summary::new("lift the block of its next start"));
+        }
         if later {
             return Ok(Decision::all(Change::Harmless, changes));
         }
@@ -84,13 +87,25 @@ impl HostTask for Start {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         if self.leaves_to_turn(node) {
-            let text = format!("systemctl enable --quiet {}\n", node.layout().unit);
+            let mut text = if has_leftover_block(node) { unblock_script(node) } else { String::new() };
+            text += &format!("systemctl enable --quiet {}\n", node.layout().unit);
             return context.run(Script::new("enable etcd", &text)).await;
         }
         let listens = start(node, context).await?;
         context.look_now.set(!listens);
         Ok(())
     }
+}
+
+/// Whether the member runs although its start is blocked, as after an interrupted stop. systemd would not restart it after a crash.
+fn has_leftover_block(node: &HostNode<'_>) -> bool {
+    node.facts.unit.runs() && !node.facts.service.start_blocks.is_empty()
+}
+
+/// The script that lets systemd start the member again.
+pub(crate) fn unblock_script(node: &HostNode<'_>) -> String {
+    let text = format!("{START_BLOCK}unblock_start\nsystemctl daemon-reload\n");
+    with_parameters(&[("UNIT_FILE", &node.layout().unit_file())], &text)
 }
 
 /// Starts the member. Returns whether its process listens on its peer port.

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2164,SC2154
 # Starts the unit from any state, without waiting.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
+unblock_start
 # Before its takeover, a unit stays as it is.
 if [ -L active ] && [ "$(systemctl is-enabled "$UNIT" 2>/dev/null)" != enabled ]; then
   systemctl enable --quiet "$UNIT"

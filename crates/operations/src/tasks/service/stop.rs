@@ -1,12 +1,13 @@
-//! `stop`: stops the member. A reboot starts it again.
+//! `stop`: stops the member. If another unit would start it again, its start is blocked. A reboot starts it again.
 //!
 //! The engine checks the quorum gate first, unless the user confirmed an outage.
 
 use crate::tasks::install::rollback::parameters;
-use crate::tasks::{Decision, HostTask, TaskContext};
+use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
+use model::host::with_parameters;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -18,23 +19,42 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 #[serde(deny_unknown_fields)]
 pub struct Stop {}
 
+/// Whether the probe has found a unit that would start the member again, and nothing blocks that start yet.
+fn needs_block(node: &HostNode<'_>) -> bool {
+    node.probe == Some(0) && node.facts.service.start_blocks.is_empty()
+}
+
 impl HostTask for Stop {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        if !node.facts.unit.is_loaded() || !node.facts.service.start_blocks.is_empty() {
+            return None;
+        }
+        Some(with_parameters(&[("UNIT", &node.layout().unit)], include_str!("would_be_started.sh")))
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = &node.facts.unit;
         // A crashed member has no process now, but systemd is about to start it again, unless it has given up.
         let idle = unit.stopped() || unit.active == "failed";
-        Ok(if idle { Decision::Nothing } else { Decision::one(Change::Stop, "stop etcd") })
+        let mut changes = Vec::new();
+        if !idle {
+            changes.push(Summary::new("stop etcd"));
+        }
+        if needs_block(node) {
+            changes.push(Summary::new("block its start, since another unit would start it again"));
+        }
+        Ok(Decision::all(Change::Stop, changes))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        stop(node, context).await
+        stop(node, context, needs_block(node)).await
     }
 }
 
-/// Stops the member, and waits until it has ended.
-pub(crate) async fn stop(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+/// Stops the member, and waits until it has ended. With `blocks_start`, no other unit can start it before a reboot.
+pub(crate) async fn stop(node: &HostNode<'_>, context: &TaskContext<'_>, blocks_start: bool) -> Result<(), TaskError> {
     context.progress("waiting until it has ended");
-    // The rollback timer must not start the member. An unconfirmed change stays unconfirmed.
-    let text = "note_dependents\nsystemctl stop \"$TIMER.timer\" 2>/dev/null || :\nstop_member\n";
-    context.run(Script::new("stop etcd", &parameters(node.host, &[], text)).extend_limit(LIMIT)).await
+    let blocks = if blocks_start { "yes" } else { "" };
+    let text = parameters(node.host, &[("BLOCKS", &blocks)], include_str!("stop.sh"));
+    context.run(Script::new("stop etcd", &text).extend_limit(LIMIT)).await
 }

@@ -28,7 +28,7 @@ impl HostTask for StopFound {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let stop = "systemctl disable --quiet \"$UNIT\"\nsync \"${UNIT_FILE%/*}\"\nstop_member\n\
+        let stop = "block_start \"$SWAP_BLOCK\"\nsystemctl disable --quiet \"$UNIT\"\nsync \"${UNIT_FILE%/*}\"\nstop_member\n\
                     systemctl reset-failed \"$UNIT\" 2>/dev/null || :\n";
         let text = [stop, &give_data_command(node.host, &format!("{USER}:{USER}")), "\n"].concat();
         context.run(Script::new("stop etcd", &parameters(node.host, &[], &text)).extend_limit(LIMIT)).await

@@ -7,7 +7,7 @@ use model::cluster::gate::MAX_LAG;
 use model::cluster::scene::{Scene, crash, run, starting, stop};
 use model::cluster::testing::FRONT;
 use model::cluster::testing::State::*;
-use model::host::{Generation, HostFacts, Release};
+use model::host::{Generation, HostFacts, Release, StartBlock};
 
 /// A host whose process was started with other files than the active ones.
 fn outdated() -> Scene {
@@ -38,6 +38,17 @@ fn unconfirmed(facts: &mut HostFacts) {
     facts.config.fallback = Some("older-1".into());
 }
 
+fn blocked(facts: &mut HostFacts) {
+    facts.service.start_blocks.insert(StartBlock::Stop);
+}
+
+/// The probe of `stop` has found a unit that would start the member.
+fn wanted(scene: Scene) -> Scene {
+    Scene { probe: Some(0), ..scene }
+}
+
+const BLOCK: &str = "block its start, since another unit would start it again";
+const LIFT: &str = "lift the block of its next start";
 const OUTDATED: &str = "restart etcd: the binary, unit or CA was changed";
 const CRASHED: &str = "etcd does not stay up: activating (auto-restart), last result exit-code with status 1, \
     restarted 3 times by systemd; last message: discovery failed: listen tcp 10.19.0.55:2380: bind: address already in use; \
@@ -53,6 +64,13 @@ fn start() -> Vec<Case> {
         case("start", "it serves", Scene::deployed(), nothing()),
         case("start", "it serves with an older configuration", outdated(), nothing()),
         case("start", "it was stopped", stopped(), changes(["start etcd"])),
+        case("start", "it was stopped and blocked", stopped().facts(blocked), changes(["start etcd"])),
+        case("start", "a stop was interrupted", Scene::deployed().facts(blocked), changes([LIFT])),
+        case(NEW, "a stop was interrupted", Scene::deployed().facts(blocked), changes([LIFT])),
+        case(NEW, "its turn lifts the block", stopped().facts(blocked), nothing()),
+        case("stop", "a unit would start it", wanted(Scene::deployed()), changes(["stop etcd", BLOCK])),
+        case("stop", "a unit is about to start it", wanted(stopped()), changes([BLOCK])),
+        case("stop", "it is blocked", wanted(stopped()).facts(blocked), nothing()),
         case("start", "it crashes", Scene::deployed().facts(crash), changes(["start etcd"])),
         case(
             "start",

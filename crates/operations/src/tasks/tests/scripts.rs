@@ -361,7 +361,7 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
         root.program("timeout", "exit 124");
         let script = format!(
             "RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
-            stop_dependents() {{ :; }}; queue_dependents() {{ :; }}\n{}",
+            stop_dependents() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}\n{}",
             include_str!("../service/restart.sh")
         );
         for (case, job, pid, state, expected) in [
