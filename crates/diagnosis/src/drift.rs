@@ -1,5 +1,6 @@
 //! The differences between a host and the inventory, as far as they can be told without the release.
 
+use crate::fitness::overrides;
 use etcd::identity::ClusterId;
 use model::desired::{CertificateFile, config, unit};
 use model::host::{HostFacts, HostLayout, Installation, is_ours};
@@ -94,6 +95,9 @@ pub fn drift(
         "the unit file",
     );
     add_if(!unit.drop_ins.is_empty(), "drop_ins", &format!("drop-ins of the unit ({})", unit.drop_ins));
+    for objection in overrides::objections(host, facts, desired) {
+        add_if(true, "overridden", &objection.message);
+    }
     if let Some((pki, now)) = pki_at {
         let has = |file: &CertificateFile| facts.generation().is_some_and(|active| file.is_in(active));
         let files = CertificateFile::all(host, facts, pki, now);

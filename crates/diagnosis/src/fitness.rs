@@ -2,6 +2,7 @@
 
 pub mod foreign;
 pub mod objection;
+pub mod overrides;
 pub mod setting_files;
 pub mod surroundings;
 pub mod taken_ports;
@@ -90,6 +91,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
         .chain(unfit(node))
         .chain(foreign(node.host, node.facts))
         .chain(setting_files::unusable_files(node.host, node.facts))
+        .chain(overrides::objections(node.host, node.facts, &node.cluster.inventory.version))
         .chain(behind(node.cluster).map(|reason| Objection::warning(Subject::Version, reason)))
         .chain(notes(node.host, node.facts))
         .chain(unlisted_mounts(node.host, node.facts))
@@ -140,6 +142,7 @@ pub fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
 pub fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut notes = surroundings::notes(host, facts);
     notes.extend(setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Warning));
+    notes.extend(overrides::warn_of_dropped_settings(host, facts));
     let mut note = |subject, message: String| notes.push(Objection::warning(subject, message));
     if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
         note(Subject::Clock, format!("its clock is {:.1} s {} the controller's", skew.abs(), direction(skew)));

@@ -88,6 +88,7 @@ impl HostCheck<'_> {
             ("last change", Subject::LastChange),
             ("dependent units", Subject::Dependents),
             ("files of settings", Subject::Files),
+            ("drop-ins", Subject::DropIns),
         ] {
             if self.objects(subject) {
                 all.push(self.or_objection(ok(name, ""), &[subject]));

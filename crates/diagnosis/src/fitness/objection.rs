@@ -34,6 +34,8 @@ pub enum Subject {
     Dependents,
     /// Files that settings name.
     Files,
+    /// Options that the unit's drop-ins set or remove.
+    DropIns,
 }
 
 /// Whether an objection stops a deploy.

@@ -138,6 +138,8 @@ fn is_this_machine(system: &System) -> bool {
 }
 
 #[cfg(test)]
+mod drop_in_tests;
+#[cfg(test)]
 mod layout1_tests;
 #[cfg(test)]
 mod odd_names_tests;

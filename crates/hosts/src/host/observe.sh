@@ -138,6 +138,7 @@ if [ -d /run/systemd/system ]; then
   for drop_in in "$UNIT_FILE".d/*.conf /run/systemd/system/"$UNIT".d/*.conf /usr/lib/systemd/system/"$UNIT".d/*.conf; do
     if [ -f "$drop_in" ] && grep -q '^ExecStart=.' "$drop_in"; then v replaces "$drop_in"; fi
   done
+  report_drop_ins
   try=0 environ=
   set -- "$UNIT"
   if [ -d "$BACKUP_JOB" ]; then set -- "$UNIT" "$BACKUP_UNIT.timer"; fi

@@ -54,6 +54,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         STARTED,
         SELINUX,
         include_str!("packages.sh"),
+        include_str!("drop_ins.sh"),
         WAL_HEAD,
         include_str!("never_started.sh"),
         include_str!("spawning.sh"),

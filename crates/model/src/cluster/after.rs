@@ -5,7 +5,7 @@ use crate::desired::Desired;
 use crate::desired::config::options_in;
 use crate::host::facts::{DataFiles, UnitOwner};
 use crate::host::{
-    BINARIES, FOUND, FileKind, FileState, HostFacts, HostLayout, Process, Release, UnitState, digest_of,
+    BINARIES, DropIns, FOUND, FileKind, FileState, HostFacts, HostLayout, Process, Release, UnitState, digest_of,
 };
 
 /// The predicted facts about the node's host after `change`.
@@ -72,6 +72,10 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     facts.unit.enabled = "enabled".into();
     if !facts.unit.is_masked() {
         facts.unit.load = "loaded".into();
+    }
+    if facts.service.unit_owner != UnitOwner::Ours {
+        // A takeover puts the old unit's drop-ins aside.
+        facts.service.drop_ins = DropIns::default();
     }
     facts.service.unit_owner = UnitOwner::Ours;
     facts.retirement.destroyed = false;

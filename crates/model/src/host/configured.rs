@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 type Variables = BTreeMap<String, String>;
 
 /// Splits a text into words as a shell does. Quotes and backslashes are removed, and line breaks outside of them are words.
-fn words(text: &str) -> Vec<String> {
+pub(super) fn words(text: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     let mut characters = text.chars();
     while let Some(c) = characters.next() {
@@ -35,7 +35,7 @@ fn assignment(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The variables of an environment file (systemd.exec(5)). Only quotes at the beginning of a value count.
-fn in_file(text: &str) -> Variables {
+pub(super) fn in_file(text: &str) -> Variables {
     let (mut variables, text) = (Variables::new(), text.replace("\r\n", "\n").replace("\\\n", ""));
     let mut lines = text.lines();
     while let Some(line) = lines.next() {

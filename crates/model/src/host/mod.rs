@@ -5,6 +5,7 @@ mod access;
 mod backup_timer;
 mod close_up;
 mod configured;
+mod drop_ins;
 pub mod facts;
 mod firewall;
 mod installation;
@@ -27,6 +28,7 @@ pub use abilities::Inabilities;
 pub use access::{BECOME_ROOT, HostAccess, HostFailure};
 pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine};
+pub use drop_ins::{DropIns, OverriddenOption};
 pub use facts::{
     DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,
     digest_of,

@@ -195,6 +195,7 @@ fn objections_of_a_deploy_replace_findings() {
         (Subject::LastChange, "last change"),
         (Subject::Dependents, "dependent units"),
         (Subject::Files, "files of settings"),
+        (Subject::DropIns, "drop-ins"),
     ];
     for (subject, name) in subjects {
         for (weight, verdict) in [(Weight::Warning, Verdict::Warning), (Weight::Failed, Verdict::Failed)] {

@@ -196,6 +196,7 @@ impl HostFacts {
                     facts.network.addresses.extend(interface_address(value));
                 }
                 "former-route" => facts.network.former_routes.extend(former_route(value)),
+                _ if key.starts_with("drop-in") => facts.service.drop_ins.read(key, value),
                 _ => {
                     if let Some(key) = key.strip_prefix("started-") {
                         facts.service.started.get_or_insert_default().read(key, value);

@@ -1,6 +1,6 @@
 //! The facts about the processes and units of etcd on a host.
 
-use crate::host::{SpecRecord, StartBlock, Started};
+use crate::host::{DropIns, SpecRecord, StartBlock, Started};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the member is started, and how its start goes.
@@ -12,6 +12,7 @@ pub struct Service {
     pub unit_text: Option<String>,
     /// A drop-in that replaces the program of etcd's unit.
     pub replaces: Option<String>,
+    pub drop_ins: DropIns,
     /// How the process of an adopted member was started, or else how its unit would start one, unless that is ours.
     pub started: Option<Started>,
     /// The units that ran until a command stopped the member, and that were not seen active since.

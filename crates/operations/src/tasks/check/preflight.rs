@@ -7,7 +7,7 @@ use diagnosis::cause::Obstacle;
 use diagnosis::fitness::foreign::{foreign, occupant};
 use diagnosis::fitness::setting_files::unusable_files;
 use diagnosis::fitness::{
-    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
+    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, overrides, quota_below_database, unfit,
     version_objection,
 };
 use diagnosis::refusal::Refusal;
@@ -29,7 +29,7 @@ pub struct Preflight {
     /// Whether the member's version does not matter, since its data is moved by a snapshot.
     #[serde(default)]
     pub any_version: bool,
-    /// Whether the user's own tasks may bring the files that the settings name. The command sets it.
+    /// Whether the user's own tasks may bring the files that the settings name, or edit drop-ins. The command sets it.
     #[serde(skip)]
     pub files_may_follow: bool,
 }
@@ -75,6 +75,7 @@ impl HostTask for Preflight {
         refuse(unfit(node).into_iter().chain(tried(node, Weight::Failed)).collect(), ExitStatus::Failed)?;
         refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
         if !self.files_may_follow {
+            refuse(overrides::objections(node.host, node.facts, &node.cluster.inventory.version), ExitStatus::Refused)?;
             refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
         }
         Ok(match behind(node.cluster).filter(|_| !self.any_version) {

@@ -5,7 +5,10 @@
 
 use super::keep_found;
 use super::rollback::{GRACE, parameters, script};
+use crate::tasks::check::preflight::refuse;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
+use common::error::ExitStatus;
+use diagnosis::fitness::{overrides, quota_below_database};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::bootstrap::has_member;
@@ -137,6 +140,14 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     changes
 }
 
+/// Repeats the checks whose failure no rollback of the turn would undo. A user's playbook may lack `preflight`, and the database
+/// may have grown since that task.
+fn require_usable_options(node: &HostNode<'_>) -> Result<(), TaskError> {
+    let mut objections = overrides::objections(node.host, node.facts, &node.cluster.inventory.version);
+    objections.extend(quota_below_database(node));
+    refuse(objections, ExitStatus::Refused)
+}
+
 impl HostTask for Activate {
     fn needs(&self) -> Needs {
         Needs { desired: true, ..Needs::default() }
@@ -155,6 +166,9 @@ impl HostTask for Activate {
             (same && facts.installation() == Installation::Rewritten) || heals(node, desired, facts.generation());
         if node.turn.is_none() && (member || node.is_to_be_added()) && !is_urgent {
             return Ok(Decision::Nothing);
+        }
+        if !same {
+            require_usable_options(node)?;
         }
         Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
     }

@@ -6,6 +6,7 @@ use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::foreign::{foreign, occupant};
+use diagnosis::fitness::overrides::{find_overridden_options, object_to_override};
 use diagnosis::fitness::setting_files::unusable_files;
 use diagnosis::fitness::{DATA_SPACE, unfit};
 use diagnosis::refusal::RestoreObstacle;
@@ -54,6 +55,10 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     refuse(unfit(node), ExitStatus::Failed)?;
     refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
     refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
+    // Another address or folder would defeat the restore. A mere setting must not hold it up.
+    let mut overridden = find_overridden_options(node.host, node.facts, &node.cluster.inventory.version);
+    overridden.retain(|overridden| !node.host.settings.contains_key(&overridden.option));
+    refuse(overridden.iter().map(object_to_override).collect(), ExitStatus::Refused)?;
     if node.restore_stage() >= Some(Stage::Staged) {
         return Ok(());
     }
