@@ -2,7 +2,7 @@
 
 use crate::broken::assert_no_leftovers;
 use crate::members::{Members, node};
-use crate::site::Site;
+use crate::site::{Inventory, Site};
 use crate::waiting::{eventually, nothing_left};
 use std::time::Duration;
 
@@ -113,4 +113,50 @@ pub fn a_member_that_was_stopped_stays_stopped() {
         assert_interval(&members, &interval.to_string());
         assert_no_leftovers(&site);
     }
+}
+
+/// The host and the data change between a deploy and its rollback.
+pub fn a_rollback_is_refused_if_the_earlier_files_no_longer_fit() {
+    let site = Site::up(1).with_release();
+    let members = Members::of(&site, 1);
+    let write = |etcd: &str, settings: &str| {
+        site.write(&Inventory { etcd: etcd.to_owned(), settings: settings.to_owned(), ..site.inventory(1..=1) });
+    };
+    let assert_refused = |command: &str, words: &[&str]| {
+        let before = site.host_states(1..=1);
+        site.run(&format!("{command} --dry-run")).exits(4).says(words);
+        site.run(command).exits(4).says(words);
+        site.assert_unchanged(&before);
+    };
+    write("metrics: { port: 2391 }", "quota-backend-bytes: 8MiB");
+    site.run("deploy").exits(0);
+    write("", "quota-backend-bytes: 64MiB");
+    site.run("deploy").exits(0);
+
+    site.lab.read("node01", "systemd-run -q -u other --socket-property=ListenStream=0.0.0.0:2391 true");
+    assert_refused("rollback", &["listens on the metrics port 2391"]);
+    site.lab.read("node01", "systemctl stop other.socket etcd");
+    // The file of a small database is larger than this quota.
+    site.run("rollback --dry-run").exits(0);
+    site.run("start").exits(0);
+
+    let fill =
+        format!("for n in $(seq 11); do head -c 1000000 /dev/zero | {} put big$n; done", members.etcdctl_line(1));
+    site.lab.read("node01", &fill);
+    assert_refused("rollback", &["no more writes would be accepted"]);
+    members.etcdctl(1, "put still accepted");
+    site.run("stop --yes").exits(0);
+    assert_refused("rollback", &["no more writes would be accepted"]);
+    site.run("start").exits(0);
+
+    site.lab.read(
+        "node01",
+        "cd /etc/systemd/system; mkdir etcd.service.d; echo ETCD_SNAPSHOT_COUNT=3000 >/etc/default/tuning
+         printf '[Service]\\nEnvironmentFile=/etc/default/tuning\\n' >etcd.service.d/own.conf",
+    );
+    write("", "quota-backend-bytes: 64MiB\nsnapshot-count: 5000");
+    assert_refused("deploy", &["`snapshot-count`", "/etc/default/tuning", "own.conf"]);
+    site.lab.read("node01", ": >/etc/default/tuning");
+    site.run("deploy").exits(0);
+    members.assert_variable("ETCD_SNAPSHOT_COUNT", Some("5000"));
 }

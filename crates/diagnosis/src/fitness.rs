@@ -1,6 +1,7 @@
 //! Why a host cannot run a member, or may cause problems. The task `preflight` refuses such hosts, and `check` reports them.
 
 pub mod foreign;
+pub mod kept_files;
 pub mod objection;
 pub mod overrides;
 pub mod setting_files;
@@ -17,7 +18,7 @@ use foreign::{foreign, later_package, occupant};
 use model::cluster::bootstrap::strays::forced_by;
 use model::cluster::bootstrap::{BootstrapError, DataProblem, Found};
 use model::cluster::health::{ClusterHealth, MemberHealth};
-use model::cluster::space::{quota_in_settings, quota_in_use, setting_for};
+use model::cluster::space::{quota_in_file, quota_in_settings, quota_in_use, setting_for};
 use model::cluster::{Cluster, HostNode, MemberState};
 use model::desired::config::listening;
 use model::desired::{Membership, upgrade};
@@ -117,15 +118,36 @@ pub fn behind(cluster: &Cluster<'_>) -> Option<String> {
     behind.then(|| format!("the members have agreed on etcd {}.{}, not on 3.{needed} yet", agreed.major, agreed.minor))
 }
 
-/// Why the host must not get its desired quota: it is lower than the current one, and a member's database has already
-/// reached it, so etcd would refuse writes.
-pub fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
-    let process = node.facts.process.as_ref()?;
-    let report = node.member()?.probe.report.as_ref().ok();
-    let (size, quota) = (node.cluster.members.as_deref()?.largest_database(), quota_in_settings(&node.host.settings));
-    if size < quota || quota >= quota_in_use(report, Some(&process.variables)) {
+/// The size of the largest database in bytes. Members that are down count, too.
+fn largest_database(cluster: &Cluster<'_>) -> u64 {
+    let of_running = cluster.members.as_deref().map_or(0, ClusterHealth::largest_database);
+    let of_stopped = cluster.observed().map(|(_, facts)| facts.data_files.database_size);
+    of_stopped.fold(of_running, u64::max)
+}
+
+/// The quota with which the member runs, or would start. `None` on a host without a member.
+fn present_quota(node: &HostNode<'_>) -> Option<u64> {
+    let report = node.member().and_then(|member| member.probe.report.as_ref().ok());
+    match node.facts.process_variables() {
+        Some(variables) => Some(quota_in_use(report, Some(variables))),
+        None => node.facts.config.environment.as_deref().map(quota_in_file),
+    }
+}
+
+/// The size of the largest database, if `next_quota` is lower than the member's present one, and that database has reached it.
+/// One member with such a quota makes the whole cluster refuse writes.
+fn database_above_lowered_quota(node: &HostNode<'_>, next_quota: u64) -> Option<u64> {
+    let size = largest_database(node.cluster);
+    if size < next_quota || next_quota >= present_quota(node)? {
         return None;
     }
+    Some(size)
+}
+
+/// Why the host must not get the inventory's quota.
+pub fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
+    let quota = quota_in_settings(&node.host.settings);
+    let size = database_above_lowered_quota(node, quota)?;
     let message = format!(
         "the inventory lowers its quota to {}, and the database has {} already: no more writes would be accepted",
         human_bytes(quota),

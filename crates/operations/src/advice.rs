@@ -140,7 +140,8 @@ fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
     let cluster = &Cluster { inventory: &pass.scope.inventory, ..cluster.clone() };
     // A start of all members helps even if it is refused on some hosts.
     let decides = |task: &HostTaskKind| {
-        matches!(task, HostTaskKind::Preflight(_)) || (matches!(task, HostTaskKind::Start(_)) && !pass.limit.is_empty())
+        matches!(task, HostTaskKind::Preflight(_) | HostTaskKind::CheckPrevious(_))
+            || (matches!(task, HostTaskKind::Start(_)) && !pass.limit.is_empty())
     };
     for (host, facts) in cluster.observed().filter(|(host, _)| pass.limit.is_empty() || pass.limit.contains(&host.name))
     {

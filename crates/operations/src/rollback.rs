@@ -143,8 +143,10 @@ impl Decision<'_> {
             Playbook::built_in("rollback")?
         };
         for task in playbook.host_tasks_mut() {
-            if let HostTaskKind::ActivatePrevious(task) = task {
-                task.deploy = deploy;
+            match task {
+                HostTaskKind::CheckPrevious(check) => check.activation.deploy = deploy,
+                HostTaskKind::ActivatePrevious(activation) => activation.deploy = deploy,
+                _ => {}
             }
         }
         let selected = self.request.limit.iter().filter_map(|name| self.request.inventory.host(name));

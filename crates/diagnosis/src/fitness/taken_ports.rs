@@ -53,13 +53,18 @@ fn foreign_sockets(facts: &HostFacts) -> Vec<SocketAddr> {
 
 /// `hint` is the advice for a host without a running member.
 pub fn objections(host: &Host, facts: &HostFacts, hint: &str) -> Vec<Objection> {
-    let others = foreign_sockets(facts);
-    if others.is_empty() {
+    if foreign_sockets(facts).is_empty() {
         return Vec::new();
     }
     let desired: Options = values(&environment(host, facts, &etcd::version::recommended(), "", ClusterId(0)));
+    object_to_listeners(&desired, host, facts, hint)
+}
+
+/// Why a member with these options could not listen. `hint` is the advice for a host without a running member.
+pub(super) fn object_to_listeners(options: &Options, host: &Host, facts: &HostFacts, hint: &str) -> Vec<Objection> {
+    let others = foreign_sockets(facts);
     let objection = |(option, whose, subject): (&str, &str, Subject)| {
-        let wanted = listeners(&desired, option);
+        let wanted = listeners(options, option);
         let taken = others.iter().find(|other| wanted.iter().any(|own| overlap(own.socket, **other)))?;
         let mut message = format!("something else listens on the {whose} port {}", taken.port());
         let can_avoid =

@@ -65,11 +65,12 @@ impl Fleet {
         }
         if cluster.has_other_minors() {
             cluster.agreed_version = self.cluster_version().await;
-        } else if host.is_none()
-            && cluster.answering().next().is_none()
-            && cluster.observed().any(|(_, facts)| facts.installation().is_foreign())
-        {
-            cluster.agreed_version = self.stored_version(&cluster).await;
+        } else if cluster.answering().next().is_none() {
+            let has_foreign_unit =
+                host.is_none() && cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+            if has_foreign_unit || (needs.stored_version && cluster.keeps_earlier_minor()) {
+                cluster.agreed_version = self.stored_version(&cluster).await;
+            }
         }
         Ok(cluster)
     }

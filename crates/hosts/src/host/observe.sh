@@ -280,6 +280,9 @@ done
 f=$CONFIG/previous
 if [ -L "$CONFIG/fallback" ]; then f=$CONFIG/fallback; fi
 want file previous-environment "$f/etcd.conf"
+report_missing_files "$f/etcd.conf"
+# A member that runs tells the size itself.
+if [ "${active:-}" != active ]; then report_database_pages "$DATA/member/snap/db"; fi
 # Only a copy from elsewhere is closed to other users, and may have a key beside the certificate.
 if [ -f "$f/ssl/server.pem" ]; then
   case $stats in
@@ -314,6 +317,7 @@ for at in "$CONFIG/restore" "$CONFIG/restore.previous"; do
   if [ -d "$DATA/$name" ] && { [ "$WAL" = "$DATA/member/wal" ] || [ -d "${WAL%/*}/$name" ]; }; then there=true; fi
   if [ -s "$DATA/$name/old/snap/db" ]; then old=$there; fi
   for entry in "$at"/generation/*; do
+    report_missing_files "$entry/etcd.conf"
     if [ -f "$entry/etcd.conf" ]; then release=$(readlink "$entry/bin") || :; options=$(base64 -w 0 <"$entry/etcd.conf"); fi
   done
   line="\"has_data\": $there, \"has_old\": $old, \"old_release\": \"${release##*/}\", \"old_environment\": \"$options\""

@@ -55,6 +55,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         SELINUX,
         include_str!("packages.sh"),
         include_str!("drop_ins.sh"),
+        include_str!("kept_files.sh"),
         WAL_HEAD,
         include_str!("never_started.sh"),
         include_str!("spawning.sh"),

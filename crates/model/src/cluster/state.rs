@@ -25,6 +25,8 @@ pub struct Needs {
     /// A comparison of the members' hashes, however large the database is. A run repeats it only for members that it has missed.
     /// The files of a member that crashes for an unknown reason are examined instead.
     pub hashes: bool,
+    /// The cluster version in the databases, if no member answers, and a host keeps files of an earlier minor version.
+    pub stored_version: bool,
     /// The files that the host should have. The release has to be on the controller.
     pub desired: bool,
     /// All files of the member on the host.

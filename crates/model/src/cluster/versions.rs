@@ -61,6 +61,32 @@ impl Cluster<'_> {
         reports.filter_map(|(_, report)| report.status.version.parse().ok())
     }
 
+    /// Whether the rollback of a host's last change would lead to an earlier minor version.
+    #[must_use]
+    pub fn keeps_earlier_minor(&self) -> bool {
+        self.observed().any(|(_, facts)| {
+            let kept = facts.config.fallback.as_ref().or(facts.config.previous.as_ref());
+            let kept_version = kept.and_then(|generation| facts.version_of(generation));
+            kept_version.zip(facts.active_version()).is_some_and(|(kept, active)| kept.minor < active.minor)
+        })
+    }
+
+    /// The minor version that the data requires. If neither a member nor a database tells it, the hosts' files do: the cluster
+    /// version rises seconds after the last member has become healthy with a new minor version.
+    #[must_use]
+    pub fn version_of_data(&self) -> Option<Version> {
+        if self.agreed_version.is_some() || self.answering().next().is_some() {
+            return self.agreed_version.clone();
+        }
+        let with_data = self.observed().filter(|(_, facts)| facts.has_wal());
+        let confirmed_versions = with_data.filter_map(|(_, facts)| {
+            let confirmed = facts.config.fallback.as_ref().or(facts.config.active.as_ref())?;
+            facts.version_of(confirmed)
+        });
+        let lowest = confirmed_versions.min()?;
+        Some(Version::new(lowest.major, lowest.minor, 0))
+    }
+
     /// Whether the cluster version matters: a member runs another minor version than the inventory's, or a rollback
     /// or the program of another unit would lead to one.
     #[must_use]

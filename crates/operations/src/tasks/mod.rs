@@ -67,6 +67,8 @@ tasks! {
         install::activate::Activate,
         /// Activate the staged files at once if only the member's own certificates are new.
         install::activate_certificates::ActivateCertificates,
+        /// Check that the files from before the last change still fit the host and the data.
+        check::check_previous::CheckPrevious,
         /// Activate the files from before the last change. With `spec_only`, only store the earlier spec if it has the same files.
         install::activate_previous::ActivatePrevious,
         /// Start the member. With `new`, only if its cluster is new, or before its next minor version.

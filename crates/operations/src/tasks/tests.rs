@@ -6,6 +6,7 @@ mod controller;
 mod firewall;
 mod general;
 mod joining;
+mod kept_files;
 mod nodes;
 mod occupied;
 mod preflight;
@@ -96,6 +97,7 @@ fn all() -> Vec<Case> {
         running::cases(),
         general::cases(),
         joining::cases(),
+        kept_files::cases(),
         controller::cases(),
         firewall::cases(),
         removing::cases(),

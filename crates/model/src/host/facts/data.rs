@@ -63,6 +63,8 @@ pub struct DataFiles {
     pub database: FileHealth,
     /// The number of WAL files.
     pub wal_count: u64,
+    /// The size of the database in bytes, as etcd counts it. It is only read while the member is not ready, and else 0.
+    pub database_size: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

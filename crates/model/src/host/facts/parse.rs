@@ -95,6 +95,10 @@ impl HostFacts {
                 "marks-unit" => facts.backups.marks_unit = Some(decode(value)),
                 "notes-marks" => facts.backups.notes_marks = true,
                 "wal-files" => facts.data_files.wal_count = value.parse().unwrap_or_default(),
+                "database-pages" => {
+                    let size = database_size(value).unwrap_or_default();
+                    facts.data_files.database_size = size.max(facts.data_files.database_size);
+                }
                 "without-wal" => facts.data_files.wal = FileHealth::Missing,
                 "without-database" => facts.data_files.database = FileHealth::Missing,
                 "exposed" => facts.path_problems.exposed = Some(value.to_owned()),
@@ -232,6 +236,12 @@ impl HostFacts {
         }
         facts
     }
+}
+
+/// The size in bytes for `PAGE_SIZE PAGE_COUNT`.
+fn database_size(line: &str) -> Option<u64> {
+    let (page_size, page_count) = line.split_once(' ')?;
+    page_size.parse::<u64>().ok()?.checked_mul(page_count.trim().parse().ok()?)
 }
 
 /// Finds the generations and the links to them among the files.

@@ -74,7 +74,7 @@ impl KeyChange {
         let old = self.old.as_ref()?;
         match (self.key.as_str(), self.new.as_deref()) {
             ("paths.install", _) => Some(format!("the releases in {old} stay there")),
-            ("version", Some(new)) if new.split('.').nth(1) != old.split('.').nth(1) => {
+            ("version", Some(new)) if new.split('.').nth(1) > old.split('.').nth(1) => {
                 Some("no rollback crosses a minor version".to_owned())
             }
             ("paths.bin", _) => Some(format!("the links in {old} stay there")),

@@ -1,6 +1,10 @@
 # What `etcd-ha rollback` does if the earlier spec also has other ports, addresses, firewall rules or backups.
 name: earlier-spec
 plays:
+  - name: Check the earlier files
+    mode: parallel
+    tasks: [check_previous]
+
   - name: Open the earlier ports
     hosts: controller
     tasks: [firewall]

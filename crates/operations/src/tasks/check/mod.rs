@@ -2,6 +2,7 @@
 
 pub(super) mod check_owner;
 pub(super) mod check_peers;
+pub(super) mod check_previous;
 pub(super) mod compare_members;
 pub(super) mod health;
 pub(super) mod marked_removed;

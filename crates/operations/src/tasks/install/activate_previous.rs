@@ -4,15 +4,17 @@
 
 use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
+use crate::tasks::check::preflight::refuse;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
+use diagnosis::fitness::kept_files::object_to_rollback;
 use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::health::MemberHealth;
 use model::cluster::last_deploy::HostRollback;
-use model::cluster::{Change, HostNode};
+use model::cluster::{Change, HostNode, Needs};
 use model::desired::config::value_of;
 use model::desired::next_record::Occasion;
 use model::desired::upgrade::DOWNGRADES_FROM;
@@ -20,7 +22,7 @@ use model::host::{FOUND, SpecRecord, Undo};
 use serde::Deserialize;
 
 /// Activate the files from before the last change.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ActivatePrevious {
     /// Only store the earlier spec, if it has the same files. That needs no turn.
@@ -41,6 +43,10 @@ impl ActivatePrevious {
 }
 
 impl HostTask for ActivatePrevious {
+    fn needs(&self) -> Needs {
+        Needs { stored_version: true, ..Needs::default() }
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
         match HostRollback::of(facts, self.deploy) {
@@ -56,6 +62,7 @@ impl HostTask for ActivatePrevious {
             if node.member().is_some_and(MemberHealth::serves) {
                 keeps_trust(node, fallback)?;
             }
+            require_usable(node, fallback)?;
             return Ok(Decision::one(Change::RollBack, "roll back the last change, which is not confirmed yet"));
         }
         let Some(previous) = previous(node) else { return Ok(Decision::Nothing) };
@@ -77,10 +84,7 @@ impl HostTask for ActivatePrevious {
             let hint = format!("set `etcd.version: {then}` and deploy");
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
-        if let Some(cluster) = node.cluster.agreed_version.as_ref().filter(|cluster| cluster.minor > then.minor) {
-            let can_downgrade = cluster.minor >= DOWNGRADES_FROM;
-            return Err(Obstacle::BelowClusterVersion { old: then, cluster: cluster.clone(), can_downgrade }.into());
-        }
+        require_usable(node, previous)?;
         let version = match facts.active_version() {
             Some(now) if now != then => format!("etcd {then} instead of {now}"),
             _ => format!("etcd {then} as now"),
@@ -125,6 +129,18 @@ impl HostTask for ActivatePrevious {
         let script = Script::new("activate the files from before the last change", &text).extend_limit(LIMIT);
         context.run(script).await
     }
+}
+
+/// Refuses a kept generation that no longer fits the cluster's data, or the host.
+fn require_usable(node: &HostNode<'_>, generation: &str) -> Result<(), TaskError> {
+    if let Some(kept_version) = node.facts.version_of(generation)
+        && let Some(data_version) = node.cluster.version_of_data()
+        && data_version.minor > kept_version.minor
+    {
+        let can_downgrade = data_version.minor >= DOWNGRADES_FROM;
+        return Err(Obstacle::BelowClusterVersion { old: kept_version, cluster: data_version, can_downgrade }.into());
+    }
+    refuse(object_to_rollback(node, generation), ExitStatus::Refused)
 }
 
 /// Refuses a generation with other CAs or revocations, or with certificates of a CA that is being dropped.

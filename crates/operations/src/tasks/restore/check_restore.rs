@@ -6,6 +6,7 @@ use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::foreign::{foreign, occupant};
+use diagnosis::fitness::kept_files::object_to_start;
 use diagnosis::fitness::overrides::{find_overridden_options, object_to_override};
 use diagnosis::fitness::setting_files::unusable_files;
 use diagnosis::fitness::{DATA_SPACE, unfit};
@@ -14,7 +15,7 @@ use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, HostNode};
-use model::host::Stage;
+use model::host::{Stage, decode};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -66,6 +67,16 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     require_space(node, needed, true)
 }
 
+/// Refuses an undo that would take a restored cluster down for files with which a member could not start. Before the restored
+/// members serve, and once the undo has begun, the cluster is down anyway, and the other members still help.
+fn check_files_from_before(node: &HostNode<'_>) -> Result<(), TaskError> {
+    if node.restore_stage() < Some(Stage::Verified) || node.cluster.restore_reached(Stage::Undoing) {
+        return Ok(());
+    }
+    let Some(restore) = &node.facts.restores.last else { return Ok(()) };
+    refuse(object_to_start(node, &decode(&restore.old_environment)), ExitStatus::Refused)
+}
+
 impl HostTask for CheckRestore {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (cluster, name) = (node.cluster, &node.host.name);
@@ -89,6 +100,7 @@ impl HostTask for CheckRestore {
                     joined_later: is_restored,
                 }));
             }
+            check_files_from_before(node)?;
         } else if !cluster.restore_reached(Stage::Stopped) {
             check_host(node, restore)?;
         } else if !node.has_restored_data() {

@@ -425,6 +425,18 @@ fn how_a_run_ends_and_what_to_do_next() {
                      Only if no other cluster has taken the place of this one: `etcd-ha exec node01 -- rm /mark`, then `etcd-ha start`",
                 ),
             ),
+            "a drop-in overrides the edit" => (
+                ExitStatus::Refused,
+                Some(
+                    "delete that line from `/own.conf` on the host; options of etcd belong into the inventory's `etcd.settings`",
+                ),
+            ),
+            "a lower quota for members that are down" => (
+                ExitStatus::Refused,
+                Some(
+                    "if this is an older copy of the inventory, get the current one; else write `quota-backend-bytes: 1GiB` into its `etcd.settings`",
+                ),
+            ),
             "3.4 on arm64" => (ExitStatus::Failed, Some("set `etcd.version` to 3.5 or later")),
             _ => (ExitStatus::Failed, None),
         };

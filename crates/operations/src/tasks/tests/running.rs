@@ -20,7 +20,7 @@ fn new(facts: &mut HostFacts) {
 }
 
 /// A host that had this version and other settings before its last change.
-fn kept(version: &str) -> Scene {
+pub(super) fn kept(version: &str) -> Scene {
     let desired =
         |scene: &Scene| -> Generation { scene.desired().as_generation(&format!("/opt/etcd/releases/{version}")) };
     let scene = Scene::deployed();
