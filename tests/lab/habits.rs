@@ -38,11 +38,11 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
     let files = || shell(&site.path(""), "ls lab-*.db; cat lab.yaml lab.pki/clients/app.pem");
     let before = (site.pids(), files(), members.etcdctl(1, "member list"));
     for (words, plan) in [
+        ("rollback", "150ms → default"),
         ("deploy", "150ms → 160ms"),
         ("deploy --allow-outage", "150ms → 160ms"),
         ("restart", "one member at a time"),
         ("restart -o json", "one member at a time"),
-        ("rollback", "150ms → default"),
         ("remove node03", "voters: 3 → 2"),
         ("stop node02", "node02"),
         ("stop", "stops all 3 members"),
