@@ -122,7 +122,12 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
     let CommandPath { args, words, .. } = CommandPath::of(&root, &line.args);
     let cli = match root.try_get_matches_from_mut(args).and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => return print_clap(&with_tip(error, &CommandPath::of(&root, &line.args)), &around, &output),
+        Err(error) => {
+            if error.use_stderr() {
+                super::attempt::record_usage_error(&words, &line.args);
+            }
+            return print_clap(&with_tip(error, &CommandPath::of(&root, &line.args)), &around, &output);
+        }
     };
     let context = Context {
         global: cli.global,

@@ -1,5 +1,6 @@
 //! `etcd-ha deploy` and `plan`.
 
+use crate::cli::attempt::run_as_attempt;
 use crate::cli::context::Context;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::hosts::HostArguments;
@@ -25,7 +26,7 @@ pub(super) struct Deploy {
     #[command(flatten)]
     upgrade: UpgradeArgs,
     #[command(flatten)]
-    rolling: RollingArgs,
+    pub rolling: RollingArgs,
     /// With `--dry-run`: exit with 10 if changes are pending.
     #[arg(long, requires = "dry_run", hide_short_help = true)]
     detailed_exitcode: bool,
@@ -104,9 +105,13 @@ impl Deploy {
     }
 
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let inventory = self.operation.target.load()?;
-        let (operation, options) = self.into_run("deploy", &inventory)?;
-        operation.run_on(inventory, &context, options)
+        let target = self.operation.target.clone();
+        run_as_attempt(&target, self.rolling.dry_run, |begin_attempt| {
+            let inventory = target.load()?;
+            begin_attempt(&inventory.cluster);
+            let (operation, options) = self.into_run("deploy", &inventory)?;
+            operation.run_on(inventory, &context, options)
+        })
     }
 }
 

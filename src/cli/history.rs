@@ -233,6 +233,7 @@ mod tests {
             version: "3.5.16".into(),
             inventory: None,
             specs: None,
+            deploy_begun: None,
             exit: end.map(|(exit, _)| exit),
             result: end.map(|(_, result)| result.into()),
             from: "10.0.0.1".into(),

@@ -1,6 +1,7 @@
 //! The command line. Each subcommand is one file with its flags and its `run`, and one line in `commands.rs`.
 
 mod adopt;
+mod attempt;
 mod backup;
 mod backups;
 mod certs;

@@ -21,6 +21,9 @@ pub(super) struct Rollback {
     rolling: RollingArgs,
     #[command(flatten)]
     provisioning: Provisioning,
+    /// Undo the last deploy that changed a member, even if a later deploy has failed before it changed any.
+    #[arg(long)]
+    last_applied: bool,
     /// Go on although no member would keep what a connected or recorded client uses.
     #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
@@ -36,7 +39,7 @@ impl Rollback {
                 let reminder = "the inventory was not changed: the next `etcd-ha deploy` applies it again";
                 Ok((summary.outcome.run.changes > 0).then(|| reminder.to_owned()).into_iter().collect())
             }),
-            ..RunOptions::of("rollback", Intent::Rollback)
+            ..RunOptions::of("rollback", Intent::Rollback { last_applied: self.last_applied })
         };
         self.hosts.applied_to(self.operation).run(&context, options)
     }

@@ -2,6 +2,7 @@
 
 mod list;
 
+use crate::cli::attempt::run_as_attempt;
 use crate::cli::context::Context;
 use crate::cli::deploy::Deploy;
 use crate::cli::failure::usage;
@@ -63,7 +64,7 @@ struct Rewrite {
 
 impl Upgrade {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let Some(version) = self.to else {
+        let Some(version) = self.to.clone() else {
             return list::run(
                 self.deploy.operation.query(),
                 &self.deploy.provisioning.source,
@@ -71,6 +72,18 @@ impl Upgrade {
                 &context,
             );
         };
+        let target = self.deploy.operation.target.clone();
+        run_as_attempt(&target, self.deploy.rolling.dry_run, |begin_attempt| {
+            self.deploy_version(version, &context, begin_attempt)
+        })
+    }
+
+    fn deploy_version(
+        self,
+        version: Version,
+        context: &Context,
+        begin_attempt: &mut dyn FnMut(&str),
+    ) -> Result<ExitStatus, Error> {
         let path = self.deploy.operation.target.path()?;
         let old = read_inventory_text(&path)?;
         let Some(new) = with_version(&old, &version) else {
@@ -82,6 +95,7 @@ impl Upgrade {
             return Err(usage(problem, format!("{}, then `etcd-ha deploy`", by_hand(&version))));
         };
         let inventory = parse_inventory(&path, &new)?;
+        begin_attempt(&inventory.cluster);
         let (operation, mut options) = self.deploy.into_run("upgrade", &inventory)?;
         if let Intent::Deploy { upgrade, .. } = &mut options.intent {
             upgrade.is_requested = true;
@@ -89,7 +103,7 @@ impl Upgrade {
         let rewrite = Rewrite { path, version, text: RefCell::new(old) };
         let on_success = Box::new(|summary: &RunSummary| rewrite.write(summary));
         let on_stopover = Box::new(|version: &Version| rewrite.write_stopover(version));
-        operation.run_on(inventory, &context, RunOptions { on_success, on_stopover, ..options })
+        operation.run_on(inventory, context, RunOptions { on_success, on_stopover, ..options })
     }
 }
 

@@ -160,3 +160,58 @@ pub fn a_rollback_is_refused_if_the_earlier_files_no_longer_fit() {
     site.run("deploy").exits(0);
     members.assert_variable("ETCD_SNAPSHOT_COUNT", Some("5000"));
 }
+
+/// `deploy || rollback`, for the ways in which a deploy can fail without a lasting change.
+pub fn a_rollback_after_a_failed_deploy_keeps_the_good_one() {
+    let site = Site::up(1).with_release();
+    let members = Members::of(&site, 1);
+    let write = |settings: &str| site.write(&Inventory { settings: settings.to_owned(), ..site.inventory(1..=1) });
+    let as_another_machine = || std::fs::remove_dir_all(site.path("state")).unwrap();
+    let failures: [(&str, &dyn Fn()); 6] = [
+        ("a wrong flag", &|| _ = site.run("deploy --no-such-flag").exits(2)),
+        ("an invalid inventory", &|| {
+            write("no-such-option: 1");
+            site.run("deploy").exits(2);
+            write("");
+        }),
+        ("an unknown host", &|| _ = site.run("deploy --limit node09").exits(2)),
+        ("a refusal", &|| {
+            write("client-crl-file: /etc/missing");
+            site.run("deploy").exits(4);
+            as_another_machine();
+        }),
+        ("a kill after the upload", &|| {
+            let tasks = "[stage_config, { wait_for: { path: /never } }]";
+            site.write_file("own.yaml", &format!("name: own\nplays: [{{ name: own, tasks: {tasks} }}]"));
+            write("snapshot-count: 5000");
+            site.start("deploy --playbook own.yaml").kill_at(" stage_config: changed");
+            as_another_machine();
+        }),
+        ("a member that does not start", &|| {
+            write("listen-metrics-urls: http://192.0.2.2:2381");
+            site.run("deploy").exits(6);
+        }),
+    ];
+    site.run("deploy").exits(0);
+    for (what, fail) in failures {
+        eprintln!("{what}");
+        write("heartbeat-interval: 120");
+        site.run("deploy").exits(0);
+        fail();
+        site.run("rollback --dry-run").exits(0).says(&["only cleans up"]);
+        let offer = site.run("rollback").exits(0).line_with("--last-applied");
+        assert_interval(&members, "120");
+        assert_eq!(site.lab.read("node01", "ls /etc/etcd/generations | wc -l"), "2");
+        site.run_printed_line(offer.split('`').nth(1).unwrap().trim_start_matches("etcd-ha ")).exits(0);
+        members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+    }
+
+    // Neither a plan nor a deploy with nothing to do is an attempt.
+    write("heartbeat-interval: 120");
+    site.run("deploy").exits(0);
+    site.run("deploy").exits(0).is_unchanged(1);
+    write("client-crl-file: /etc/missing");
+    site.run("plan").exits(4);
+    site.run("rollback").exits(0).never_says(&["--last-applied"]);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+}

@@ -123,6 +123,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
         HostTaskKind::ActivatePrevious(task) => {
             activate(node, node.facts.config.previous.clone().expect("it is checked"), true, None, task.record(node))
         }
+        HostTaskKind::DeleteStaged(_) => vec![Step::Prune],
         HostTaskKind::Stop(_) => vec![Step::StopTimer, Step::Stop],
         HostTaskKind::Crash(_) => vec![Step::Kill],
         HostTaskKind::Reboot(_) => vec![Step::Stop, Step::Reboot],

@@ -38,6 +38,7 @@ pub enum Command {
     Upgrade(String),
     Playbook(&'static str),
     Rollback,
+    RollbackLastApplied,
     Repair,
     /// The same with `--take-over`.
     TakingOver(Box<Command>),
@@ -92,7 +93,8 @@ impl Command {
             }
             Self::Discarding(command) => return Request { discards_writes: true, ..command.request(inventory, nonce) },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
-            Self::Rollback => Intent::Rollback,
+            Self::Rollback => Intent::Rollback { last_applied: false },
+            Self::RollbackLastApplied => Intent::Rollback { last_applied: true },
             Self::Repair => Intent::Repair,
             Self::PutBack => Intent::PutBack(Wanted {
                 values: etcd_ha::backup::Values::Backup("latest".to_owned()),
@@ -163,6 +165,7 @@ impl Command {
             ["destroy"] => return Self::Destroy { data: false },
             ["repair"] => return Self::Repair,
             ["rollback"] => return Self::Rollback,
+            ["rollback", "--last-applied"] => return Self::RollbackLastApplied,
             ["remove", word] => return Self::Remove { host: host(word), forget: false },
             ["replace", word] => return Self::Replace { host: host(word), with: None },
             ["recover", ..] => Data::Survivor { from: value("--from").map(str::to_owned) },

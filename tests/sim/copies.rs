@@ -142,6 +142,7 @@ impl Site {
                 | Command::Upgrade(_)
                 | Command::Playbook(_)
                 | Command::Rollback
+                | Command::RollbackLastApplied
         );
         let undone = [
             (18, "accepts the revoked client"),

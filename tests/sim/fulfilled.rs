@@ -57,12 +57,13 @@ impl Runner {
                     _ => change.all("was not rebooted", |host| is(host).boot > was(host).boot),
                 }
             }
-            Command::Rollback => {
+            Command::Rollback | Command::RollbackLastApplied => {
                 // A host that only the inventory has does not join.
                 let mut hosts = change.hosts.clone();
                 hosts.retain(|host| change.members().contains(host) || is(*host).disk.data.is_some());
                 change.all("is not healthy", |host| !hosts.contains(&host) || after.is_healthy(host))?;
-                after.has_undone_last_deploy(before, &hosts)
+                let only_cleans_up = before.ledger.failed_early && matches!(command, Command::Rollback);
+                after.has_undone_last_deploy(before, &hosts, only_cleans_up)
             }
             Command::Repair => {
                 let members = change.members();

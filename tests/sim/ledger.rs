@@ -28,6 +28,8 @@ impl Setup {
 pub struct Ledger {
     /// The inventory of the current run, if that is a deploy.
     pub deploying: Option<String>,
+    /// Whether a history has begun a deploy that is to fail, and no host has begun an activation since.
+    pub failed_early: bool,
     /// The inventory of the last deploy, as long as another run can continue that deploy.
     unfinished: Option<String>,
     /// The hosts that the last deploy has changed, by place.
@@ -49,6 +51,7 @@ impl Ledger {
         if self.deploying.is_none() {
             return;
         }
+        self.failed_early = false;
         if self.unfinished != self.deploying {
             self.unfinished.clone_from(&self.deploying);
             self.changed.clear();
@@ -97,14 +100,16 @@ impl Site {
     }
 
     /// Whether the last deploy is undone on these hosts since `before`, and nothing else.
-    pub fn has_undone_last_deploy(&self, before: &Self, hosts: &[usize]) -> Result<(), String> {
+    pub fn has_undone_last_deploy(&self, before: &Self, hosts: &[usize], only_cleans_up: bool) -> Result<(), String> {
         if self.member_ids() != before.member_ids() {
             return Err("the cluster has other members".to_owned());
         }
         for &place in hosts {
             let (was, is) = (&before.machines[place], &self.machines[place]);
+            let target =
+                if only_cleans_up { Setup::confirmed(&was.disk) } else { before.ledger.target(place, &was.disk) };
             // A running timer may confirm a change, or roll it back, at any moment.
-            if let Some(target) = before.ledger.target(place, &was.disk).filter(|_| was.timer.is_none()) {
+            if let Some(target) = target.filter(|_| was.timer.is_none()) {
                 self.runs_with(place, &target)?;
             }
             let lets_back_in = |(old, new): (&HostFiles, &HostFiles)| {

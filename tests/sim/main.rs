@@ -149,6 +149,11 @@ fn no_history_of_an_outvoted_member_loses_its_writes() {
 }
 
 #[test]
+fn no_history_of_a_failed_deploy_undoes_the_good_one() {
+    check("no_history_of_a_failed_deploy", Runner::run_failed_deploy, |histories| histories.div_ceil(50));
+}
+
+#[test]
 fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
     check("no_history_of_a_rollback", Runner::run_rollback, |histories| histories.div_ceil(200));
 }

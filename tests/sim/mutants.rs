@@ -287,7 +287,7 @@ fn a_rollback_of_an_older_deploy_is_detected() {
     /// Has each host undo its own last change.
     fn per_host(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
         let mut request = request.clone();
-        if matches!(request.intent, Intent::Rollback) {
+        if matches!(request.intent, Intent::Rollback { .. }) {
             request.intent = Intent::Playbook(Playbook::built_in("rollback").unwrap());
         }
         next_pass(&request, cluster, evidence)
@@ -313,7 +313,7 @@ fn every_mutant_of_an_edit_is_detected() {
         })
     }
     fn unmoved(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
-        let task = if matches!(request.intent, Intent::Rollback) { "move_member" } else { "" };
+        let task = if matches!(request.intent, Intent::Rollback { .. }) { "move_member" } else { "" };
         with_passes(next_pass(request, cluster, evidence), |pass| delete_task(task, &mut pass.playbook))
     }
     let mutant = |what, edit, apply, invariants| Mutant { what, from: seed_of(edit), apply, invariants };

@@ -2,16 +2,25 @@
 
 use crate::command::Command;
 use crate::copies::SETTING;
+use crate::fault::{Fault, Trigger};
 use crate::host_files::{address, name};
 use crate::invariants::Violation;
 use crate::random::Random;
 use crate::runner::Runner;
 use crate::sequence::Sequence;
+use etcd_ha::cluster::last_deploy::unix_millis;
 use etcd_ha::operations::CertificateAction;
 
 const HOSTS: usize = 4;
 
 impl Runner {
+    pub fn run_failed_deploy(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+        let mut random = Random::new(seed);
+        self.on_cluster(3, random.next(), with_trace, async |sequence| {
+            sequence.roll_back_failed_deploy(&mut random).await
+        })
+    }
+
     pub fn run_rollback(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
         let mut random = Random::new(seed);
         self.on_cluster(HOSTS, random.next(), with_trace, async |sequence| sequence.roll_back(&mut random).await)
@@ -42,6 +51,33 @@ fn later_commands(random: &mut Random) -> Vec<Command> {
 }
 
 impl Sequence<'_> {
+    fn edit_inventory(&self, (old, new): &(String, String)) {
+        let text = self.site.borrow().inventory.replace(old, new);
+        self.site.borrow_mut().inventory = text;
+    }
+
+    /// A good deploy, and then `deploy || rollback` with a kill at one of the first steps.
+    async fn roll_back_failed_deploy(&self, random: &mut Random) {
+        self.edit_inventory(&edits()[1]);
+        self.succeed(&Command::Deploy { prune: false }).await;
+        self.pause(1000).await;
+        self.edit_inventory(&edits()[0]);
+        {
+            let mut site = self.site.borrow_mut();
+            site.failed_deploy = Some(unix_millis(self.shared.clock.date()));
+            site.ledger.failed_early = true;
+            site.faults = vec![(Trigger::Step(1 + random.below(16)), Fault::Killed)];
+        }
+        self.run(&Command::Deploy { prune: false }, true).await;
+        self.pause(120_000).await;
+        for _ in 0..2 {
+            self.succeed(&Command::Rollback).await;
+        }
+        if self.site.borrow().ledger.failed_early {
+            self.succeed(&Command::RollbackLastApplied).await;
+        }
+    }
+
     async fn roll_back(&self, random: &mut Random) {
         let (mut edits, mut has_changed_members) = (edits(), false);
         for _ in 0..2 {

@@ -73,6 +73,8 @@ pub struct Site {
     pub invariants: Invariants,
     pub clients: Clients,
     pub ledger: Ledger,
+    /// The controller's record of the last deploy that did not succeed.
+    pub failed_deploy: Option<i64>,
     /// The text of the user's inventory, in a sequence.
     pub inventory: String,
     /// The backups, the oldest first.
@@ -144,6 +146,7 @@ impl Site {
             invariants: Invariants::default(),
             clients: Clients::default(),
             ledger: Ledger::default(),
+            failed_deploy: None,
             inventory: String::new(),
             backups: Vec::new(),
             folder: Folder::First,

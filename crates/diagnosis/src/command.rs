@@ -29,6 +29,8 @@ pub enum Command {
     Repair,
     Maintain,
     Rollback,
+    /// Undoes the last deploy that has changed a member, although a later one has failed.
+    RollbackLastApplied,
     /// The host as `NAME=ADDRESS`.
     Remove(String),
     /// Removes a member although it may have writes that the others lack.
@@ -87,6 +89,7 @@ impl Command {
             Self::TakeOver
             | Self::Maintain
             | Self::Rollback
+            | Self::RollbackLastApplied
             | Self::TakingOver(_)
             | Self::UpgradeAtOnce(_)
             | Self::Start(_)
@@ -135,6 +138,7 @@ impl Command {
             Self::Repair => ("repair", String::new()),
             Self::Maintain => ("maintain", String::new()),
             Self::Rollback => ("rollback", String::new()),
+            Self::RollbackLastApplied => ("rollback", "--last-applied".to_owned()),
             Self::Remove(host) => ("remove", host.clone()),
             Self::RemoveDiscarding(host) => ("remove", format!("{host} --discard-writes")),
             Self::Replace(host) => ("replace", host.clone()),

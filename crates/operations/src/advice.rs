@@ -77,7 +77,8 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         Command::Supersede => Intent::Certificates { action: CertificateAction::Supersede, allow_outage: false },
         Command::Repair => Intent::Repair,
         Command::Maintain => Intent::Maintain,
-        Command::Rollback => Intent::Rollback,
+        Command::Rollback => Intent::Rollback { last_applied: false },
+        Command::RollbackLastApplied => Intent::Rollback { last_applied: true },
         Command::Remove(host) | Command::RemoveDiscarding(host) => {
             let host = host.parse().map_err(|problem: String| TaskError::problem(ExitStatus::Usage, problem, ""))?;
             Intent::Remove { host, forget: false }
@@ -229,6 +230,10 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
 
 /// The command as it would be accepted, which may be with `--take-over`, or why it is refused.
 fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Result<Command, TaskError>, Halt> {
+    // Advice means the members' earlier files, to which a mere clean-up does not return.
+    if *command == Command::Rollback && cluster.last_deploy_changed_no_member(evidence.failed_deploy()?) {
+        return runnable(&Command::RollbackLastApplied, cluster, evidence);
+    }
     let Some(error) = refusal(command, cluster, evidence)? else { return Ok(Ok(command.clone())) };
     Ok(match (command.taking_over(), restriction(cluster)) {
         (Some(other), Some(Restriction::NotTakenOver { .. })) => {

@@ -95,7 +95,7 @@ impl Decision<'_> {
     /// Whether the request does without the folder. A deploy does so only to complete what would keep a rotation from beginning.
     fn may_keep_certificates(&self) -> bool {
         match self.request.intent {
-            Intent::Repair | Intent::Rollback | Intent::Replace { .. } | Intent::Restore { .. } => true,
+            Intent::Repair | Intent::Rollback { .. } | Intent::Replace { .. } | Intent::Restore { .. } => true,
             Intent::Deploy { prune, .. } => {
                 let (cluster, versions) = (self.cluster, self.cluster.versions());
                 let is_lost = cluster.unfit_folder().is_some_and(|pki| pki.new_ca && pki.other_cas.is_empty());

@@ -86,6 +86,7 @@ pub enum Need {
     /// A backup with later writes than this host's member has, or than the revision if that is known.
     NewerBackup(Box<Host>, Option<i64>),
     OwnWrites(Box<Suspect>),
+    FailedDeploy,
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
 }
@@ -177,6 +178,8 @@ pub struct Evidence {
     pub own_writes: Vec<(Suspect, OwnWrites)>,
     /// How much the command does to find that out.
     pub effort: Effort,
+    /// When the last deploy began that did not succeed, if there is one, in milliseconds since the epoch.
+    pub failed_deploy: Option<Option<i64>>,
     /// The user's answer to the offer of a takeover.
     pub takes_over: Option<bool>,
 }
@@ -190,6 +193,7 @@ impl Evidence {
     pub(super) fn forget_members(&mut self) {
         (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
         self.own_writes.clear();
+        self.failed_deploy = None;
     }
 
     /// Keeps a snapshot, without what was known of another one.
@@ -207,6 +211,10 @@ impl Evidence {
     pub(super) fn require_hashes(&self, members: bool) -> Result<(), Halt> {
         let needs = Needs { hashes: true, members: members || self.needs.members, ..self.needs };
         or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
+    }
+
+    pub(super) fn failed_deploy(&self) -> Result<Option<i64>, Halt> {
+        or_ask(self.failed_deploy, || Need::FailedDeploy)
     }
 
     /// Requires that observations include the PKI folder.

@@ -6,6 +6,7 @@
 pub mod adopt;
 mod advice;
 mod as_running;
+pub mod attempts;
 mod certificates;
 mod client_effects;
 mod clients;

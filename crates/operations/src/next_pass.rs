@@ -4,8 +4,8 @@ use super::evidence::{Evidence, Halt};
 use super::maintain::maintain;
 use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
-use crate::playbook::Playbook;
-use crate::tasks::HostTaskKind;
+use crate::playbook::{Playbook, Tasks};
+use crate::tasks::{ControllerTaskKind, HostTaskKind};
 use backup::PutBack;
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
@@ -73,6 +73,18 @@ fn allow_for_own_tasks(passes: &mut [Pass]) {
     }
 }
 
+/// Tells the tasks that this run removes the members that the inventory lacks, so that no warning advises that.
+fn announce_pruning(passes: &mut [Pass]) {
+    for play in passes.iter_mut().flat_map(|pass| &mut pass.playbook.plays) {
+        let Tasks::Controller(tasks) = &mut play.tasks else { continue };
+        for named in tasks {
+            if let ControllerTaskKind::CompareMembers(comparison) = &mut named.task {
+                comparison.is_pruning = true;
+            }
+        }
+    }
+}
+
 impl Decision<'_> {
     fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
         let Request { inventory, limit, intent, .. } = self.request;
@@ -88,7 +100,7 @@ impl Decision<'_> {
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         let mut passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
-            Intent::Rollback => self.rollback()?,
+            Intent::Rollback { last_applied } => self.rollback(*last_applied)?,
             Intent::Maintain => vec![maintain(self.request, self.cluster)?],
             Intent::PutBack(wanted) => Vec::from_iter(self.put_back(wanted)?),
             Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
@@ -119,6 +131,9 @@ impl Decision<'_> {
             self.plan_deploy(&mut passes)?;
             self.prepare_moves(&mut passes)?;
             allow_for_own_tasks(&mut passes);
+        }
+        if matches!(intent, Intent::Deploy { prune: true, .. }) {
+            announce_pruning(&mut passes);
         }
         self.announce_takeover(&passes);
         let passes = self.with_missing_certificates(passes)?;

@@ -29,6 +29,8 @@ pub struct Pass {
     pub loss: Option<String>,
     /// One sentence each.
     pub warnings: Vec<String>,
+    /// What the user is told at the end of the run, or of its preview.
+    pub closing_notes: Vec<String>,
     /// The keys that get other values, each with its host.
     pub key_changes: Vec<(String, KeyChange)>,
     /// What this pass and those after it do to clients.
@@ -139,6 +141,7 @@ impl Pass {
             edit: None,
             loss: None,
             warnings,
+            closing_notes: Vec::new(),
             key_changes: Vec::new(),
             client_effects: Vec::new(),
         }

@@ -102,6 +102,9 @@ impl<'a> Remote<'a> {
                 finished.findings = self.findings(request).await;
             }
             if matches!(request.intent, Intent::Deploy { .. }) {
+                if self.is_locked && run.exit() != ExitStatus::Done {
+                    Box::pin(fleet.note_failed_attempt(run.exit())).await;
+                }
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
                 let has_job =
                     fleet.inventory.backup.schedule.is_some() && run.changes > 0 && run.exit() == ExitStatus::Done;

@@ -38,7 +38,10 @@ pub enum Intent {
         prune: bool,
     },
     /// Return to the specs from before the last deploy.
-    Rollback,
+    Rollback {
+        /// Whether to undo the last deploy that has changed a member, even if a later one has failed before that.
+        last_applied: bool,
+    },
     /// Free space in the database, and apply nothing else of the inventory.
     Maintain,
     /// Write keys of a backup, and apply nothing of the inventory.

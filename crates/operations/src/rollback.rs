@@ -2,6 +2,8 @@
 //!
 //! A host that still has the files of its earlier spec activates those, so the controller needs no release and no CA key.
 
+mod remarks;
+
 use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
@@ -9,16 +11,15 @@ use super::restore::refused;
 use crate::playbook::Playbook;
 use crate::tasks::HostTaskKind;
 use diagnosis::refusal::ConnectionObstacle;
-use model::cluster::last_deploy::HostRollback;
+use model::cluster::Cluster;
+use model::cluster::last_deploy::{HostRollback, RollbackScope};
 use model::cluster::offer::{Offer, listeners};
 use model::desired::config::values;
 use model::desired::deployed::deployed_entry;
 use model::desired::next_record::{Occasion, present_state, reaches_beyond_files};
-use model::host::{Deploy, Deployed, HostFacts, Undo};
-use model::inventory::{ClientNetworks, Host, Inventory, MemberSpec};
-use report::visible;
+use model::host::{Deployed, HostFacts, Undo};
+use model::inventory::{ClientNetworks, Host, Inventory, KeyChange, MemberSpec};
 use std::sync::Arc;
-use time::OffsetDateTime;
 
 /// One observed host.
 struct Member<'a> {
@@ -30,11 +31,13 @@ struct Member<'a> {
 }
 
 impl<'a> Member<'a> {
-    fn of(host: &'a Host, facts: &'a HostFacts, deploy: Option<u64>) -> Self {
-        let rollback = HostRollback::of(facts, deploy);
+    fn of(host: &'a Host, facts: &'a HostFacts, scope: RollbackScope) -> Self {
+        let rollback = HostRollback::of(facts, scope);
         let target = match (rollback, facts.spec_state()) {
             (HostRollback::KeptFiles(previous) | HostRollback::NewFiles(previous), _) => Some(previous),
-            (_, Some(state)) if Some(state.deploy.number) == deploy && matches!(state.undo, Undo::Done { .. }) => {
+            (_, Some(state))
+                if scope == RollbackScope::Deploy(state.deploy.number) && matches!(state.undo, Undo::Done { .. }) =>
+            {
                 Some(&state.deployed)
             }
             _ => None,
@@ -60,41 +63,97 @@ impl<'a> Member<'a> {
         }
     }
 
+    /// Whether the host has an earlier spec or earlier files to return to.
+    fn has_change_to_undo(&self) -> bool {
+        match self.rollback {
+            HostRollback::Nothing => false,
+            HostRollback::LastChange => self.facts.config.previous.is_some(),
+            HostRollback::KeptFiles(_) | HostRollback::NewFiles(_) => true,
+        }
+    }
+
     fn changes_more_than_files(&self) -> bool {
         let Some((state, target)) = self.facts.spec_state().zip(self.target) else { return false };
         state.undo == Undo::Done { beyond_files: true } || reaches_beyond_files(&state.deployed.spec, &target.spec)
     }
 }
 
+/// The observed hosts within the limit, each with what a rollback of this scope does there.
+fn select_members<'a>(cluster: &'a Cluster<'_>, limit: &[String], scope: RollbackScope) -> Vec<Member<'a>> {
+    let selected = cluster.observed().filter(|(host, _)| limit.is_empty() || limit.contains(&host.name));
+    selected.map(|(host, facts)| Member::of(host, facts, scope)).collect()
+}
+
+/// Whether the specs have different keys for the whole cluster, such as `backup` and `firewall`.
+fn differ_in_shared_keys(specs: &[&Deployed]) -> bool {
+    specs.windows(2).any(|pair| pair[0].spec.shared != pair[1].spec.shared)
+}
+
+/// The keys to which the pass gives their earlier values, each with its host.
+fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) -> Vec<(String, KeyChange)> {
+    let targets: Vec<&Deployed> = members.iter().filter_map(|member| member.target).collect();
+    let mut key_changes = Vec::new();
+    for member in members.iter().filter(|member| pass.entry_for(member.host).is_some()) {
+        let Some(present) = present_state(inventory, member.host, member.facts) else { continue };
+        let Some(mut next) = member.next_spec(inventory) else { continue };
+        if differ_in_shared_keys(&targets) {
+            // The pass applies none of the earlier values then.
+            next.shared = present.deployed.spec.shared.clone();
+        }
+        let changes = present.deployed.spec.changes_to(&next);
+        key_changes.extend(changes.into_iter().map(|change| (next.name.clone(), change)));
+    }
+    key_changes
+}
+
 impl Decision<'_> {
-    pub(super) fn rollback(&mut self) -> Result<Vec<Pass>, Halt> {
-        let (cluster, limit) = (self.cluster, &self.request.limit);
-        let deploy = cluster.deploy_to_undo();
-        let number = deploy.map(|deploy| deploy.number);
-        let selected = cluster.observed().filter(|(host, _)| limit.is_empty() || limit.contains(&host.name));
-        let members: Vec<Member<'_>> = selected.map(|(host, facts)| Member::of(host, facts, number)).collect();
+    /// With `last_applied`, a later deploy that has changed no member does not count.
+    pub(super) fn rollback(&mut self, last_applied: bool) -> Result<Vec<Pass>, Halt> {
+        let cluster = self.cluster;
+        let limit = &self.request.limit;
+        let applied_deploy = cluster.deploy_to_undo();
+        let applied_scope =
+            applied_deploy.map_or(RollbackScope::LastChanges, |deploy| RollbackScope::Deploy(deploy.number));
+        let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(self.evidence.failed_deploy()?);
+        let scope = if only_cleans_up { RollbackScope::CleanUp } else { applied_scope };
+
+        let members = select_members(cluster, limit, scope);
         members.iter().try_for_each(require_addresses)?;
         let needs_new_files = members.iter().any(|member| matches!(member.rollback, HostRollback::NewFiles(_)));
-        let mut pass =
-            if needs_new_files { self.with_new_files(&members)? } else { self.with_kept_files(&members, number)? };
+        let mut pass = if needs_new_files {
+            self.with_new_files(&members, scope)?
+        } else {
+            self.with_kept_files(&members, scope)?
+        };
         pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&Occasion::Rollback));
-        for member in &members {
-            let present = present_state(cluster.inventory, member.host, member.facts);
-            if let Some((present, next)) = present.zip(member.next_spec(cluster.inventory))
-                && pass.entry_for(member.host).is_some()
-            {
-                let changes = present.deployed.spec.changes_to(&next);
-                pass.key_changes.extend(changes.into_iter().map(|change| (next.name.clone(), change)));
+        pass.key_changes = list_key_changes(cluster.inventory, &members, &pass);
+
+        let silent_hosts = remarks::find_silent_hosts(cluster);
+        self.remarks.extend(silent_hosts.iter().map(|host| remarks::warn_of_silent_host(host)));
+        if silent_hosts.iter().any(|host| pass.entry_for(host).is_some()) {
+            // The pass fails on that host before any change, so there is nothing to announce.
+            pass.key_changes.clear();
+        } else if only_cleans_up {
+            self.remarks.push(remarks::announce_clean_up());
+            if select_members(cluster, limit, applied_scope).iter().any(Member::has_change_to_undo) {
+                pass.closing_notes.push(remarks::offer_last_applied(self.request, applied_deploy));
             }
+        } else {
+            self.remarks.extend(remarks::announce_undo(
+                applied_deploy,
+                &members,
+                &pass.key_changes,
+                self.request.dry_run,
+            ));
+            self.remarks.extend(members.iter().filter_map(|member| remarks::warn_of_kept_edit(member, &members)));
         }
-        self.announce(deploy, &members, &pass);
         let mut passes = vec![pass];
         self.prepare_moves(&mut passes)?;
         Ok(passes)
     }
 
     /// The inventory of the earlier specs. The other members stay as they were deployed, and no host joins.
-    fn earlier_inventory(&mut self, members: &[Member<'_>]) -> Inventory {
+    fn earlier_inventory(&mut self, members: &[Member<'_>], scope: RollbackScope) -> Inventory {
         let mut inventory = Inventory::clone(&self.request.inventory);
         inventory.hosts.retain(|host| !self.cluster.is_pending(host) || self.request.limit.contains(&host.name));
         for host in &mut inventory.hosts {
@@ -106,10 +165,14 @@ impl Decision<'_> {
             };
             *host = entry.unwrap_or_else(|| host.clone());
         }
-        let targets: Vec<&Deployed> = members.iter().filter_map(|member| member.target).collect();
+        let mut targets: Vec<&Deployed> = members.iter().filter_map(|member| member.target).collect();
+        if scope == RollbackScope::CleanUp {
+            // The inventory may have the firewall rules of the deploy that has failed.
+            targets = members.iter().filter_map(|member| Some(&member.facts.spec_state()?.deployed)).collect();
+        }
         let Some(first) = targets.first() else { return inventory };
         // No single host decides what the others get.
-        if targets.iter().any(|other| other.spec.shared != first.spec.shared) {
+        if differ_in_shared_keys(&targets) {
             let warning = "the hosts had different `backup` or `firewall` keys, so those of the inventory stay";
             self.remarks.push(Remark::Warning(warning.to_owned()));
             return inventory;
@@ -129,13 +192,15 @@ impl Decision<'_> {
         inventory
     }
 
-    fn with_kept_files(&mut self, members: &[Member<'_>], deploy: Option<u64>) -> Result<Pass, Halt> {
-        let inventory = Arc::new(self.earlier_inventory(members));
+    fn with_kept_files(&mut self, members: &[Member<'_>], scope: RollbackScope) -> Result<Pass, Halt> {
+        let inventory = Arc::new(self.earlier_inventory(members, scope));
         let changes_more = members.iter().any(Member::changes_more_than_files);
         let stores_spec = |member: &Member<'_>| {
             matches!(member.rollback, HostRollback::KeptFiles(_)) && member.with_kept_files().is_none()
         };
-        let mut playbook = if changes_more {
+        let mut playbook = if scope == RollbackScope::CleanUp {
+            Playbook::built_in("clean-up")?
+        } else if changes_more {
             Playbook::built_in("earlier-spec")?
         } else if members.iter().any(stores_spec) {
             Playbook::built_in("earlier-spec")?.without_backup_job()
@@ -144,8 +209,8 @@ impl Decision<'_> {
         };
         for task in playbook.host_tasks_mut() {
             match task {
-                HostTaskKind::CheckPrevious(check) => check.activation.deploy = deploy,
-                HostTaskKind::ActivatePrevious(activation) => activation.deploy = deploy,
+                HostTaskKind::CheckPrevious(check) => check.activation.scope = scope,
+                HostTaskKind::ActivatePrevious(activation) => activation.scope = scope,
                 _ => {}
             }
         }
@@ -158,11 +223,11 @@ impl Decision<'_> {
         Ok(pass)
     }
 
-    fn with_new_files(&mut self, members: &[Member<'_>]) -> Result<Pass, Halt> {
+    fn with_new_files(&mut self, members: &[Member<'_>], scope: RollbackScope) -> Result<Pass, Halt> {
         self.cluster.require_valid_ca()?;
         let changed = || members.iter().filter(|member| member.target.is_some());
         let version = changed().filter_map(|member| Some(member.target?.spec.version.clone())).max();
-        let mut inventory = self.earlier_inventory(members);
+        let mut inventory = self.earlier_inventory(members, scope);
         inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
         let inventory = Arc::new(inventory.at(version.unwrap_or_else(|| inventory.version.clone())));
         let mut playbook = Playbook::built_in("deploy")?;
@@ -173,30 +238,6 @@ impl Decision<'_> {
         let mut pass = Pass::new(Step::Deploy, playbook, &inventory).within(&limit);
         pass.client_effects = self.spare_clients_of_deploy(&pass)?;
         Ok(pass)
-    }
-
-    /// Says which deploy is undone. A run that shows no plan names the keys, too.
-    fn announce(&mut self, deploy: Option<&Deploy>, members: &[Member<'_>], pass: &Pass) {
-        let is_recorded =
-            |member: &Member<'_>| matches!(member.rollback, HostRollback::KeptFiles(_) | HostRollback::NewFiles(_));
-        let mut text = match deploy.and_then(|deploy| OffsetDateTime::from_unix_timestamp(deploy.time).ok()) {
-            Some(time) if members.iter().any(is_recorded) => {
-                format!("This undoes the deploy of {}.\n", pki::format_time(time))
-            }
-            _ if pass.key_changes.is_empty() => return,
-            _ => "This undoes the last change of each member's files.\n".to_owned(),
-        };
-        if !self.request.dry_run {
-            for (host, change) in &pass.key_changes {
-                text += &format!("  {host}  {}\n", visible(&change.to_string()));
-            }
-        }
-        self.remarks.push(Remark::Note(text));
-        if pass.key_changes.is_empty() && members.iter().all(|member| member.with_kept_files().is_none()) {
-            let warning = "that deploy has changed only the backup job's credentials, which no spec has: take them back in the \
-                           inventory, and deploy";
-            self.remarks.push(Remark::Warning(warning.to_owned()));
-        }
     }
 }
 

@@ -76,7 +76,7 @@ impl Decision<'_> {
             }
             Intent::Playbook(_) | Intent::Maintain | Intent::PutBack(_) => return Ok(Some(restriction)),
             _ if restriction == Restriction::ReadOnly => return Err(restriction.into()),
-            Intent::Rollback if restriction.allows(Change::RollBack, None) => return Ok(Some(restriction)),
+            Intent::Rollback { .. } if restriction.allows(Change::RollBack, None) => return Ok(Some(restriction)),
             // These finish or undo a restore, whose user has agreed to the takeover.
             Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => {}
             Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {

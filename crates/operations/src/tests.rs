@@ -80,6 +80,7 @@ fn decide_with(
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 1),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::OwnWrites(suspect) => evidence.own_writes.push((*suspect, own_writes.clone())),
+            Need::FailedDeploy => evidence.failed_deploy = Some(None),
             Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }

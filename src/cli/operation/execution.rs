@@ -184,6 +184,7 @@ impl Execution<'_> {
         if run.exit() == ExitStatus::Done && !run.founded {
             notes.extend(self.notes_on_endpoints(outcome, finished));
         }
+        notes.extend(outcome.passes.iter().flat_map(|planned| planned.pass.closing_notes.clone()));
         notes.extend(after_refusal(&finished.findings, &inventory.shell_path()));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
         Conclusion { exit, message, notes }

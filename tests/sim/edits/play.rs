@@ -254,7 +254,7 @@ impl Player<'_> {
 
     /// `None` if the run was killed, or has broken an invariant.
     async fn execute(&self, request: &Request) -> Option<Ended> {
-        let command = if matches!(request.intent, Intent::Rollback) { "rollback" } else { "deploy" };
+        let command = if matches!(request.intent, Intent::Rollback { .. }) { "rollback" } else { "deploy" };
         self.site.borrow_mut().advance(self.shared.clock.now());
         self.site.borrow_mut().record(|| format!("RUN {command}, dry run {}", request.dry_run));
         self.runner.execute(&self.site, request, Variant::Base, &Agrees, &self.shared).await

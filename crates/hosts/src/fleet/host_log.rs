@@ -52,6 +52,9 @@ pub struct Note {
     /// The digest of the members' specs, which have more keys than that one covers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub specs: Option<String>,
+    /// For a deploy: when it began, in milliseconds since the epoch. A rollback compares that with the hosts' records of specs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deploy_begun: Option<i64>,
     /// The exit code for this host, once the run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<u8>,
@@ -85,6 +88,7 @@ impl Note {
             version: version.to_owned(),
             inventory: None,
             specs: None,
+            deploy_begun: None,
             exit: None,
             result: None,
             from: String::new(),
@@ -97,6 +101,12 @@ impl Note {
     pub fn ends(self, time: OffsetDateTime, exit: ExitStatus, failure: Option<&str>) -> Self {
         let result = failure.unwrap_or_else(|| exit.word()).to_owned();
         Self { time, exit: Some(exit.code()), result: Some(result), ..self }.limited()
+    }
+
+    /// Whether this is the record of a deploy that has failed before it changed any host.
+    #[must_use]
+    pub fn is_mere_attempt(&self) -> bool {
+        self.deploy_begun.is_some() && self.inventory.is_none()
     }
 
     /// Makes every text a single line of limited width.

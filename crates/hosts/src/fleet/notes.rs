@@ -7,6 +7,8 @@ use crate::host::{Connection, Script};
 use common::boxed;
 use common::error::{Error, ExitStatus, NewerFormat, line};
 use futures::future::join_all;
+use model::cluster::bootstrap::Found;
+use model::cluster::last_deploy::unix_millis;
 use model::desired::config;
 use model::desired::next_record::digest_of_specs;
 use model::host::{OtherHost, RunName};
@@ -98,6 +100,31 @@ impl Fleet {
         self.end_with(exit, failure, Self::note).await;
     }
 
+    /// Records a deploy that has failed before it changed any host, so that a rollback on another machine knows of that deploy.
+    /// Only the hosts of this cluster's deployed members get the record.
+    pub async fn note_failed_attempt(&self, exit: ExitStatus) {
+        let Some(run) = &self.options.run else { return };
+        let has_changed_a_host = !self.recorded().is_empty();
+        if has_changed_a_host {
+            return;
+        }
+        // Without the digests, no later run takes this inventory for one that was deployed.
+        let note = Note { inventory: None, specs: None, ..self.note(run) }.ends(OffsetDateTime::now_utc(), exit, None);
+        let appends = self.inventory.hosts.iter().map(async |host| {
+            let Some(facts) = self.last_facts(host).await else { return };
+            let is_deployed = facts.config.active.is_some() && facts.has_wal();
+            let is_of_cluster = Found::on(host, &facts).cluster_name() == Some(&self.inventory.cluster);
+            if is_deployed
+                && is_of_cluster
+                && let Ok(connection) = self.connection(host).await
+            {
+                // If this fails, the controller still has its own record.
+                let _ = self.append(&connection, &note).await;
+            }
+        });
+        let _ = tokio::time::timeout(LIMIT, join_all(appends)).await;
+    }
+
     async fn end_with(&self, exit: ExitStatus, failure: impl Fn(&str) -> Option<(ExitStatus, String)>, note: NoteFn) {
         let Some(run) = &self.options.run else { return };
         let hosts = self.inventory.hosts.iter().filter(|host| self.recorded().remove(&OtherHost::of(host)));
@@ -117,7 +144,13 @@ impl Fleet {
     fn note(&self, run: &RunName) -> Note {
         let inventory = deploys(run).then(|| digest(&self.inventory));
         let specs = deploys(run).then(|| digest_of_specs(&self.inventory));
-        Note { inventory, specs, ..Note::begins(run, &self.inventory.version.to_string(), OffsetDateTime::now_utc()) }
+        let deploy_begun = deploys(run).then(|| unix_millis(self.started));
+        Note {
+            inventory,
+            specs,
+            deploy_begun,
+            ..Note::begins(run, &self.inventory.version.to_string(), OffsetDateTime::now_utc())
+        }
     }
 
     /// Such a change does not look for the cluster's version, so it records none if the inventory names none.
@@ -182,15 +215,17 @@ impl Fleet {
         Ok(())
     }
 
-    /// The records in a host's log, the oldest first.
+    /// The records of the runs that have changed a host, the oldest first.
     ///
     /// # Errors
     /// The host cannot be reached.
     pub async fn notes(&self, host: &Host) -> Result<Vec<Note>, TaskError> {
-        Ok(self.log(host).await?.0)
+        let (mut notes, _) = self.log(host).await?;
+        notes.retain(|note| !note.is_mere_attempt());
+        Ok(notes)
     }
 
-    /// The same, and why records are missing if a newer program wrote some.
+    /// All records in a host's log, and why records are missing if a newer program wrote some.
     ///
     /// # Errors
     /// The host cannot be reached.

@@ -4,6 +4,25 @@ use super::state::{Cluster, HostNode};
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
 use crate::host::{Deploy, Deployed, FOUND, HostFacts, SpecRecord, SpecState, Undo};
 use crate::inventory::{Host, MemberSpec};
+use time::OffsetDateTime;
+
+/// What a rollback undoes in the whole cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum RollbackScope {
+    /// The last change of each host, since that is not the change of a recorded deploy.
+    #[default]
+    LastChanges,
+    /// The deploy with this number.
+    Deploy(u64),
+    /// Only what a deploy has left behind that has failed without a lasting change of a member.
+    CleanUp,
+}
+
+/// A time in milliseconds since the epoch, as the records of deploys have it.
+#[must_use]
+pub fn unix_millis(time: OffsetDateTime) -> i64 {
+    time.unix_timestamp() * 1000 + i64::from(time.millisecond())
+}
 
 /// What a rollback does on one host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,10 +38,19 @@ pub enum HostRollback<'a> {
 }
 
 impl<'a> HostRollback<'a> {
-    /// `deploy` is the number of the deploy to undo. Without one, each host undoes its last change.
     #[must_use]
-    pub fn of(facts: &'a HostFacts, deploy: Option<u64>) -> Self {
-        let Some(number) = deploy else { return Self::LastChange };
+    pub fn of(facts: &'a HostFacts, scope: RollbackScope) -> Self {
+        match scope {
+            RollbackScope::LastChanges => Self::LastChange,
+            RollbackScope::Deploy(number) => Self::of_deploy(facts, number),
+            RollbackScope::CleanUp if facts.config.fallback.is_some() && facts.unconfirmed().is_some() => {
+                Self::LastChange
+            }
+            RollbackScope::CleanUp => Self::Nothing,
+        }
+    }
+
+    fn of_deploy(facts: &'a HostFacts, number: u64) -> Self {
         let state = facts.spec_state().filter(|state| state.deploy.number == number);
         let is_undone = state.is_some_and(|state| matches!(state.undo, Undo::Done { .. }));
         if facts.config.fallback.is_some() && facts.unconfirmed().is_some() && !is_undone {
@@ -54,10 +82,33 @@ impl<'a> HostRollback<'a> {
 }
 
 impl Cluster<'_> {
+    /// The states in all hosts' records, also those that a host has rolled back.
+    fn recorded_states(&self) -> impl Iterator<Item = &SpecState> {
+        self.observed().flat_map(|(_, facts)| &facts.config.specs).flat_map(|specs| &specs.states)
+    }
+
     /// The latest deploy that any host has begun, even if the host has rolled it back.
     fn last_deploy(&self) -> Option<&Deploy> {
-        let states = self.observed().flat_map(|(_, facts)| &facts.config.specs).flat_map(|specs| &specs.states);
-        states.map(|state| &state.deploy).max_by_key(|deploy| deploy.number)
+        self.recorded_states().map(|state| &state.deploy).max_by_key(|deploy| deploy.number)
+    }
+
+    /// Whether the last deploy has ended without a lasting change of a member: it failed before it activated any files, or each host
+    /// has rolled those back. `failed_run_begun` is the beginning of the last deploy that did not succeed, from [`unix_millis`].
+    #[must_use]
+    pub fn last_deploy_changed_no_member(&self, failed_run_begun: Option<i64>) -> bool {
+        let begun = |state: &SpecState| state.run_begun.unwrap_or(state.deploy.time.saturating_mul(1000));
+        let activating_run_begun = self.recorded_states().map(begun).max().unwrap_or_default();
+        if failed_run_begun.is_some_and(|failed| failed > activating_run_begun) {
+            return true;
+        }
+        let Some(last) = self.last_deploy() else { return false };
+        self.states_of(last).next().is_none() && !self.has_unrecorded_files()
+    }
+
+    /// Whether a member's record lacks its active files. An earlier release of etcd-ha writes files without a record.
+    fn has_unrecorded_files(&self) -> bool {
+        self.observed()
+            .any(|(_, facts)| facts.config.specs.is_some() && facts.has_wal() && facts.spec_state().is_none())
     }
 
     fn states_of<'s>(&'s self, deploy: &'s Deploy) -> impl Iterator<Item = &'s SpecState> {
@@ -80,16 +131,14 @@ impl Cluster<'_> {
         Deploy { number: last.number.saturating_add(1), target, time: self.local.begun.unix_timestamp() }
     }
 
-    /// The deploy that a rollback undoes. `None` if the last change to undo is not that of a recorded deploy.
+    /// The last deploy that has changed a member. `None` if the last change to undo is not that of a recorded deploy.
     #[must_use]
     pub fn deploy_to_undo(&self) -> Option<&Deploy> {
-        let last = self.last_deploy()?;
-        // An earlier release of etcd-ha writes files without a record.
-        let is_unrecorded =
-            |facts: &HostFacts| facts.config.specs.is_some() && facts.has_wal() && facts.spec_state().is_none();
-        if self.observed().any(|(_, facts)| is_unrecorded(facts)) {
+        if self.has_unrecorded_files() {
             return None;
         }
+        let active_states = self.observed().filter_map(|(_, facts)| facts.spec_state());
+        let last = active_states.map(|state| &state.deploy).max_by_key(|deploy| deploy.number)?;
         let has_earlier_spec = self.states_of(last).any(|state| state.previous().is_some());
         // A repair or a replacement may have taken some members over before the deploy took the rest.
         let ends_takeover = self.observed().any(|(_, facts)| {
@@ -117,6 +166,12 @@ impl HostNode<'_> {
         // A deploy that only deletes leftovers or repairs a link has nothing for a rollback to undo.
         let occasion =
             if has_both && matches!(occasion, Occasion::Deploy(_)) { &Occasion::Maintenance } else { occasion };
-        next_record(occasion, self.cluster.inventory, self.host, self.facts, generation)
+        let mut record = next_record(occasion, self.cluster.inventory, self.host, self.facts, generation);
+        if matches!(occasion, Occasion::Deploy(_))
+            && let Some(newest) = record.states.first_mut()
+        {
+            newest.run_begun = Some(unix_millis(self.cluster.local.begun));
+        }
+        record
     }
 }

@@ -47,7 +47,13 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
         return None;
     }
     let deployed = Deployed { generation, spec, former: FormerNames::default(), is_open_to_all: is_open_to_all(facts) };
-    Some(SpecState { deployed, deploy: Deploy::default(), undo: Undo::Nothing, is_changed_since: true })
+    Some(SpecState {
+        deployed,
+        deploy: Deploy::default(),
+        undo: Undo::Nothing,
+        is_changed_since: true,
+        run_begun: None,
+    })
 }
 
 /// Whether the way from one spec to the other concerns the backup job or the firewall.
@@ -110,7 +116,7 @@ fn next_state(occasion: &Occasion, facts: &HostFacts, present: Option<&SpecState
         Some(present) => SpecState { deployed, is_changed_since: false, ..present.clone() },
         None => {
             let undo = if facts.has_wal() { Undo::Files } else { Undo::Nothing };
-            SpecState { deployed, deploy: Deploy::default(), undo, is_changed_since: false }
+            SpecState { deployed, deploy: Deploy::default(), undo, is_changed_since: false, run_begun: None }
         }
     };
     match (occasion, present) {

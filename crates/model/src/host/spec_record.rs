@@ -28,6 +28,9 @@ pub struct SpecState {
     pub undo: Undo,
     /// Whether the generation comes from a later command, such as `certs renew`.
     pub is_changed_since: bool,
+    /// When the run of that deploy began that has changed this host, in milliseconds since the epoch. Earlier releases stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_begun: Option<i64>,
 }
 
 /// A spec on a host.

@@ -94,14 +94,14 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     sleep(INTERVAL).await;
     evidence.samples = [first, sample(fleet, host, facts, answers).await];
     read_log(fleet, host, facts, period, &mut evidence).await;
-    let notes = timeout(LIMIT, fleet.log(host)).await.ok().and_then(Result::ok);
+    let notes = timeout(LIMIT, fleet.notes(host)).await.ok().and_then(Result::ok);
     if notes.is_none() {
         evidence.problems.push("its record of the runs of etcd-ha was not read".to_owned());
     }
     if evidence.samples.iter().any(|sample| !sample.counters.contains_key(&Counter::Uptime)) {
         evidence.problems.push("the counters of its kernel were not read".to_owned());
     }
-    (evidence, notes.map(|(notes, _)| notes).unwrap_or_default())
+    (evidence, notes.unwrap_or_default())
 }
 
 async fn sample(fleet: &Fleet, host: &Host, facts: &HostFacts, answers: bool) -> Sample {

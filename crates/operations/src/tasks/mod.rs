@@ -71,6 +71,8 @@ tasks! {
         check::check_previous::CheckPrevious,
         /// Activate the files from before the last change. With `spec_only`, only store the earlier spec if it has the same files.
         install::activate_previous::ActivatePrevious,
+        /// Delete the files that were staged, but never activated.
+        install::delete_staged::DeleteStaged,
         /// Start the member. With `new`, only if its cluster is new, or before its next minor version.
         service::start::Start,
         /// Restart the member if it is down or its process does not match the active files, with `always` in any case.

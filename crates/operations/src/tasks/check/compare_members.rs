@@ -16,7 +16,11 @@ use std::sync::Arc;
 /// If the version is about to change, check that all members have the same data.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CompareMembers {}
+pub struct CompareMembers {
+    /// Whether a later pass removes the members that the inventory lacks. The command sets it.
+    #[serde(skip)]
+    pub is_pruning: bool,
+}
 
 impl ControllerTask for CompareMembers {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
@@ -40,7 +44,7 @@ impl ControllerTask for CompareMembers {
         let unknown = cluster.nodes().filter(|node| node.host().is_none());
         let unknown: Vec<String> = unknown.map(|node| node.to_string()).collect();
         let mut warnings = Vec::new();
-        if !unknown.is_empty() {
+        if !unknown.is_empty() && !self.is_pruning {
             warnings.push(format!(
                 "the cluster has members that the inventory lacks: {}; only `etcd-ha deploy --prune` removes them",
                 unknown.join(", ")

@@ -13,7 +13,7 @@ use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::health::MemberHealth;
-use model::cluster::last_deploy::HostRollback;
+use model::cluster::last_deploy::{HostRollback, RollbackScope};
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::config::value_of;
 use model::desired::next_record::Occasion;
@@ -28,16 +28,16 @@ pub struct ActivatePrevious {
     /// Only store the earlier spec, if it has the same files. That needs no turn.
     #[serde(default)]
     pub spec_only: bool,
-    /// The number of the deploy to undo, which `etcd-ha rollback` sets. Without one, each host undoes its last change.
+    /// `etcd-ha rollback` sets it. In any other run, each host undoes its last change.
     #[serde(skip)]
-    pub deploy: Option<u64>,
+    pub scope: RollbackScope,
 }
 
 impl ActivatePrevious {
     /// The host's next record, if it returns to a recorded spec.
     #[must_use]
     pub fn record(&self, node: &HostNode<'_>) -> Option<SpecRecord> {
-        let HostRollback::KeptFiles(previous) = HostRollback::of(node.facts, self.deploy) else { return None };
+        let HostRollback::KeptFiles(previous) = HostRollback::of(node.facts, self.scope) else { return None };
         Some(node.next_record(&Occasion::Rollback, &previous.generation))
     }
 }
@@ -49,7 +49,7 @@ impl HostTask for ActivatePrevious {
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
-        match HostRollback::of(facts, self.deploy) {
+        match HostRollback::of(facts, self.scope) {
             HostRollback::KeptFiles(previous) if facts.config.active.as_ref() == Some(&previous.generation) => {
                 let store = Decision::one(Change::Harmless, "store the member's earlier spec");
                 return Ok(if self.spec_only { store } else { Decision::Nothing });
@@ -101,9 +101,9 @@ impl HostTask for ActivatePrevious {
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let facts = node.facts;
         let is_undone = facts.spec_state().is_some_and(|state| matches!(state.undo, Undo::Done { .. }));
-        let warning = match HostRollback::of(facts, self.deploy) {
+        let warning = match HostRollback::of(facts, self.scope) {
             _ if self.spec_only || facts.unconfirmed().is_some() => None,
-            HostRollback::Nothing if is_undone => None,
+            HostRollback::Nothing if is_undone || self.scope == RollbackScope::CleanUp => None,
             HostRollback::Nothing if previous(node).is_some() => Some(
                 "the last deploy has left no change to roll back; to undo an earlier one, edit the inventory, and deploy",
             ),

@@ -7,6 +7,7 @@ pub(super) mod certificates;
 pub(super) mod change_pki;
 pub(super) mod confirm;
 mod copy_release;
+pub(super) mod delete_staged;
 pub(super) mod fetch_release;
 pub(super) mod firewall;
 pub(super) mod keep_found;

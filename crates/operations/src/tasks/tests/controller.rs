@@ -369,7 +369,7 @@ fn a_missing_comparison_or_snapshot_is_reported() {
         [""; 0]
     );
     assert_eq!((Snapshot { before: Some(Occasion::Upgrade) }).warnings(&upgrade("3.6.14").cluster()), [""; 0]);
-    let said = (CompareMembers {}).warnings(&unwanted(silent(upgrade("3.6.14"), stop)).cluster());
+    let said = (CompareMembers { is_pruning: false }).warnings(&unwanted(silent(upgrade("3.6.14"), stop)).cluster());
     assert_eq!(said, ["no member runs, so their data is not compared before etcd goes from 3.5.16 to 3.6.14"]);
 }
 

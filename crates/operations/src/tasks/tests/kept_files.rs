@@ -1,7 +1,7 @@
 //! Whatever activates files passes the checks of a deploy.
 
 use super::running::kept;
-use super::{Case, case, fails, nothing};
+use super::{Case, case, changes, fails, nothing};
 use crate::playbook::{Playbook, Tasks, names};
 use model::cluster::scene::{Scene, stop};
 use model::cluster::testing::State::Down;
@@ -70,7 +70,15 @@ pub(super) fn cases() -> Vec<Case> {
     let edited = Scene::deployed().wanting_another_setting().facts(without_heartbeat);
     let mut lowered = all_down(Scene::deployed());
     lowered.inventory.hosts[0].settings.insert("quota-backend-bytes".into(), "8388608".into());
+    let staged = kept("3.5.16").facts(|facts| facts.config.previous = None);
     let mut cases = vec![
+        case("delete_staged", "a rollback needs them", kept("3.5.16"), nothing()),
+        case(
+            "delete_staged",
+            "no link leads there",
+            staged,
+            changes(["delete files that an interrupted run left staged"]),
+        ),
         case("check_previous", "there is no quorum", all_down(had("ETCD_QUOTA_BACKEND_BYTES=16777216")), nothing()),
         case("check_previous", "the upgrade has failed here", all_down(kept("3.4.23")).facts(unconfirmed), nothing()),
         case(
