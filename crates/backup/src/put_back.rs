@@ -20,12 +20,14 @@ use entries::Entry;
 use etcd::snapshot::KeyFile;
 use hosts::fleet::TaskError;
 use hosts::fleet::blocking;
-use model::inventory::Inventory;
+use model::inventory::{Host, Inventory};
+use model::kubernetes::Uid;
 use plan::{Limits, Scene, Terminating};
 use report::count;
-use rpc::Writes;
-use sides::Present;
+use rpc::{Unwritten, Writes};
+use sides::{Present, Selected};
 use source::Source;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -33,6 +35,8 @@ use tokio::sync::watch;
 /// etcd's defaults of `max-txn-ops` and `max-request-bytes`.
 const MAX_OPERATIONS: usize = 128;
 const MAX_REQUEST: usize = 3 << 19;
+/// The bytes of a request that are reserved for its header.
+const HEADER: usize = 1024;
 
 /// Where the values come from.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,10 +68,16 @@ pub struct PutBack {
 }
 
 impl PutBack {
-    /// The keys that another client has written first. `None` until all others are written.
+    /// `None` until all transactions are sent.
     #[must_use]
-    pub fn overtaken(&self) -> Option<&[Vec<u8>]> {
-        self.writes.overtaken.get().map(Vec::as_slice)
+    pub fn unwritten(&self) -> Option<&Unwritten> {
+        self.writes.unwritten.get()
+    }
+
+    /// Whether etcd has rejected a key.
+    #[must_use]
+    pub fn has_rejections(&self) -> bool {
+        self.unwritten().is_some_and(|unwritten| !unwritten.rejected.is_empty())
     }
 }
 
@@ -79,8 +89,31 @@ pub(crate) fn limits(inventory: &Inventory) -> Limits {
     // The transaction around each key counts as one more operation, and the request has a header.
     Limits {
         keys: lowest("max-txn-ops", MAX_OPERATIONS).saturating_sub(1),
-        bytes: lowest("max-request-bytes", MAX_REQUEST).saturating_sub(1024),
+        bytes: lowest("max-request-bytes", MAX_REQUEST).saturating_sub(HEADER),
     }
+}
+
+/// The owners and claims of the planned objects. Kubernetes deletes an object without its owner, and releases a volume without its claim.
+fn find_prerequisites(backup: &Selected, plan: &Plan) -> BTreeSet<Vec<u8>> {
+    let mut places = BTreeSet::new();
+    for object in plan.transactions.iter().flatten().filter_map(|place| backup.at(*place).object) {
+        let claim = object.claim.as_ref().map(|claim| Uid::of(&claim.uid));
+        places.extend(object.owners.iter().chain(&claim).filter_map(|uid| backup.place_of(*uid)));
+    }
+    places.into_iter().map(|place| backup.keys[place].to_vec()).collect()
+}
+
+/// Only the member knows the exact size of a request, so a plan cannot tell whether such values fit.
+fn warn_of_large_values(backup: &Selected, plan: &Plan, inventory: &Inventory) -> Option<String> {
+    let setting = |host: &Host| host.settings.get("max-request-bytes")?.parse().ok();
+    let limit = inventory.hosts.iter().map(|host| setting(host).unwrap_or(MAX_REQUEST)).min()?;
+    // A request has the key twice: in the guard and in the put.
+    let request_size = |place: usize| HEADER + 2 * backup.keys[place].len() + backup.size(place);
+    let large = plan.transactions.iter().flatten().filter(|place| request_size(**place) > limit).count();
+    if large == 0 {
+        return None;
+    }
+    Some(format!("{} may be too large for `max-request-bytes`, which is {limit}", count(large, "value")))
 }
 
 fn refusal(terminating: Terminating) -> TaskError {
@@ -144,6 +177,7 @@ impl Backups<'_> {
         let scene = Scene { backup, now: &now, registry, overwrite, limits };
         let mut plan = scene.plan().map_err(refusal)?;
         plan.warnings.extend(require_readable(&scene, &plan, wanted)?);
+        plan.warnings.extend(warn_of_large_values(backup, &plan, &self.fleet.inventory));
         let written = plan.transactions.iter().flatten();
         if let leased @ 1.. = written.clone().filter(|place| backup.has_living_lease(**place)).count() {
             plan.warnings.push(format!(
@@ -168,6 +202,7 @@ impl Backups<'_> {
         let file = File::options().read(true).write(true).open(self.temporary()?.path());
         let mut writes = Writes::new(file.map_err(|source| self.scratch_error(source))?, written.count(), bytes, stop);
         if !dry {
+            writes.prerequisites = find_prerequisites(backup, &plan);
             // The values are copied, since the backup may change while the user thinks about the question.
             let (registry, name, file) = (registry.clone(), source.name.clone(), source.file.clone());
             let copied = blocking(move || {

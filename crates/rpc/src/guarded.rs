@@ -51,20 +51,15 @@ impl MemberClient {
         Ok(lives.into_iter().map(|lives| lives && written.next() == Some(true)).collect())
     }
 
-    /// As [`Self::put_guarded`], but each key at a revision of its own. Before 3.3, a nested transaction crashes the member.
+    /// As [`Self::put_guarded`], but for one key, and without a nested transaction. Before 3.3, nesting crashes the member.
     ///
     /// # Errors
-    /// A call failed. `written` then has the results of the keys before it.
-    pub async fn put_each_guarded(&self, puts: Vec<GuardedPut>, written: &mut Vec<bool>) -> Result<(), CallError> {
-        for put in puts {
-            written.push(
-                match self.patient().call("transaction", self.client.kv_client().txn(put.transaction())).await {
-                    Err(error) if error.is_lease_not_found() => false,
-                    answer => answer?.succeeded(),
-                },
-            );
+    /// The call failed. The key may have been written nevertheless.
+    pub async fn put_one_guarded(&self, put: GuardedPut) -> Result<bool, CallError> {
+        match self.patient().call("transaction", self.client.kv_client().txn(put.transaction())).await {
+            Err(error) if error.is_lease_not_found() => Ok(false),
+            answer => Ok(answer?.succeeded()),
         }
-        Ok(())
     }
 
     async fn transact(&self, puts: Vec<GuardedPut>) -> Result<Vec<bool>, CallError> {

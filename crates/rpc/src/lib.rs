@@ -24,4 +24,4 @@ pub use connection::{Access, MemberClient};
 pub use download::Download;
 pub use error::tunnel_error;
 pub use guarded::GuardedPut;
-pub use writes::Writes;
+pub use writes::{Unwritten, Writes};

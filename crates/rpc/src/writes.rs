@@ -1,7 +1,9 @@
 //! Transactions that wait in a file until they are sent, since they can be as large as a database.
 
 use super::guarded::GuardedPut;
+use etcd::api::CallError;
 use prost::Message;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -33,6 +35,15 @@ struct Put {
     lease: i64,
 }
 
+/// The planned keys that were sent, but not written.
+#[derive(Debug, Default)]
+pub struct Unwritten {
+    /// Another client has written these first, or their lease has ended.
+    pub overtaken: Vec<Vec<u8>>,
+    /// The member has rejected these, each with its reason.
+    pub rejected: Vec<(Vec<u8>, CallError)>,
+}
+
 /// Planned writes. A dry run has the numbers, but no transactions.
 #[derive(Debug)]
 pub struct Writes {
@@ -46,8 +57,10 @@ pub struct Writes {
     pub stop: watch::Receiver<bool>,
     /// The number of keys that are written so far.
     pub written: AtomicUsize,
-    /// After the last transaction: the keys that another client has written first.
-    pub overtaken: OnceLock<Vec<Vec<u8>>>,
+    /// Later keys would do harm without these, so the work ends if one of these is rejected.
+    pub prerequisites: BTreeSet<Vec<u8>>,
+    /// Is set after the last transaction.
+    pub unwritten: OnceLock<Unwritten>,
 }
 
 impl PartialEq for Writes {
@@ -69,7 +82,8 @@ impl Writes {
             bytes,
             stop,
             written: AtomicUsize::new(0),
-            overtaken: OnceLock::new(),
+            prerequisites: BTreeSet::new(),
+            unwritten: OnceLock::new(),
         }
     }
 

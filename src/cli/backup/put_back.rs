@@ -64,7 +64,7 @@ impl PutBack {
             Ok(match writer.put_back(wanted, dry_run, asks).await? {
                 Ok(written) => {
                     context.output.err(&summary(&written));
-                    ExitStatus::Done
+                    if written.planned.has_rejections() { ExitStatus::Failed } else { ExitStatus::Done }
                 }
                 Err(exit) => exit,
             })

@@ -201,18 +201,34 @@ impl Reviewer<'_> {
             ));
             return Ok(Err(ExitStatus::Failed));
         };
-        if planned.overtaken().is_none() && run.exit() != ExitStatus::Done {
+        if planned.unwritten().is_none() && run.exit() != ExitStatus::Done {
             output.err("Nothing was written.\n");
             return Ok(Err(run.exit()));
         }
-        for key in planned.overtaken().unwrap_or_default() {
-            output.warn(&format!(
-                "`{}` was written by another client meanwhile, and stays; or its lease has just ended",
-                escape(key)
-            ));
-        }
-        Ok(Ok(Written { keys: planned.overtaken().is_some().then_some(written), planned }))
+        name_unwritten_keys(self.context, &planned)?;
+        Ok(Ok(Written { keys: planned.unwritten().is_some().then_some(written), planned }))
     }
+}
+
+fn name_unwritten_keys(context: &Context, planned: &etcd_ha::backup::PutBack) -> Result<(), Error> {
+    let Some(unwritten) = planned.unwritten() else { return Ok(()) };
+    let output = &context.output;
+    for key in &unwritten.overtaken {
+        output.warn(&format!(
+            "`{}` was written by another client meanwhile, and stays; or its lease has just ended",
+            escape(key)
+        ));
+    }
+    for (key, error) in &unwritten.rejected {
+        output.warn(&format!("etcd rejects `{}`: {error}", escape(key)));
+        if context.is_json() {
+            output.out(&json(&json!({ "v": 1, "rejected": BASE64.encode(key), "reason": error.to_string() })))?;
+        }
+    }
+    if unwritten.rejected.iter().any(|(_, error)| !error.is_denied()) {
+        output.err("raise `max-request-bytes` in `etcd.settings`, deploy, and run the same command again\n");
+    }
+    Ok(())
 }
 
 /// Prints the counts or, as JSON, each key's fate.

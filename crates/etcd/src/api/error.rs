@@ -48,6 +48,14 @@ impl CallError {
         self.is_refused_with("requested lease not found")
     }
 
+    /// Whether a write was rejected for its size or its keys. It had no effect, and other writes can still succeed.
+    #[must_use]
+    pub fn rejects_only_this_write(&self) -> bool {
+        // gRPC itself rejects a request that is far above etcd's limit.
+        let texts = ["request is too large", "message larger than max", "too many operations", "permission denied"];
+        texts.iter().any(|text| self.is_refused_with(text))
+    }
+
     /// Whether the member has compacted the requested revision.
     #[must_use]
     pub fn is_compacted_revision(&self) -> bool {

@@ -2,13 +2,15 @@
 
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use common::words::quoted;
 use diagnosis::refusal::BackupObstacle;
+use etcd::api::CallError;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::space::{Database, OPTION, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
 use model::inventory::Host;
 use report::count;
-use rpc::Writes;
+use rpc::{GuardedPut, MemberClient, Unwritten, Writes};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -21,34 +23,78 @@ fn serving<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Host, TaskError> {
     })
 }
 
+/// Sends transactions, and notes what becomes of each key.
+struct Sender<'a> {
+    writes: &'a Writes,
+    may_nest: bool,
+    unwritten: Unwritten,
+}
+
+impl Sender<'_> {
+    fn note_answer(&mut self, key: Vec<u8>, is_written: bool) {
+        if is_written {
+            self.writes.written.fetch_add(1, Ordering::Relaxed);
+        } else {
+            self.unwritten.overtaken.push(key);
+        }
+    }
+
+    /// Such a rejection ends the work, so it can only be the last one.
+    fn rejected_prerequisite(&self) -> Option<&(Vec<u8>, CallError)> {
+        self.unwritten.rejected.last().filter(|(key, _)| self.writes.prerequisites.contains(key))
+    }
+
+    async fn send_transaction(&mut self, member: &MemberClient, puts: Vec<GuardedPut>) -> Result<(), CallError> {
+        if !self.may_nest {
+            return self.send_each_key(member, puts).await;
+        }
+        let answers = match member.put_guarded(puts.clone()).await {
+            // etcd does not say which key is the cause.
+            Err(error) if error.rejects_only_this_write() => return self.send_each_key(member, puts).await,
+            answers => answers?,
+        };
+        for (put, is_written) in puts.into_iter().zip(answers) {
+            self.note_answer(put.key, is_written);
+        }
+        Ok(())
+    }
+
+    async fn send_each_key(&mut self, member: &MemberClient, puts: Vec<GuardedPut>) -> Result<(), CallError> {
+        for put in puts {
+            let key = put.key.clone();
+            match member.put_one_guarded(put).await {
+                Err(error) if error.rejects_only_this_write() => self.unwritten.rejected.push((key, error)),
+                answer => self.note_answer(key, answer?),
+            }
+            if self.rejected_prerequisite().is_some() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Sends the transactions to the host's member, each only while the run has its lock.
 async fn send(writes: &Writes, fleet: &Fleet, host: &Host, may_nest: bool) -> Result<(), TaskError> {
-    let (mut overtaken, all) = (Vec::new(), writes.transactions().len());
+    let mut sender = Sender { writes, may_nest, unwritten: Unwritten::default() };
+    let all = writes.transactions().len();
     for (number, puts) in (1..).zip(writes.transactions()) {
         if *writes.stop.borrow() {
             return Err(TaskError::Interrupted);
         }
         let puts = puts.map_err(|source| TaskError::Local { path: "the copy of the values".to_owned(), source })?;
-        let keys: Vec<_> = puts.iter().map(|put| put.key.clone()).collect();
-        let mut written = Vec::new();
-        let sent = fleet
-            .change_member(host, async |member| {
-                if may_nest {
-                    written = member.put_guarded(puts).await?;
-                } else {
-                    member.put_each_guarded(puts, &mut written).await?;
-                }
-                Ok(())
-            })
-            .await;
-        writes.written.fetch_add(written.iter().filter(|is_written| **is_written).count(), Ordering::Relaxed);
-        sent?;
-        overtaken.extend(keys.into_iter().zip(written).filter(|(_, is_written)| !is_written).map(|(key, _)| key));
+        fleet.change_member(host, async |member| sender.send_transaction(&member, puts).await).await?;
+        if let Some((key, error)) = sender.rejected_prerequisite() {
+            let key = quoted(&String::from_utf8_lossy(key));
+            let problem = format!("etcd rejects {key}, without which Kubernetes would delete later objects: {error}");
+            let hint = "check `max-request-bytes` and the user's rights; then run the same command again";
+            return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
+        }
         if all > 1 && (number == 1 || number % 100 == 0) {
             fleet.progress("controller", "write_keys", format!("transaction {number} of {all}"));
         }
     }
-    writes.overtaken.get_or_init(|| overtaken);
+    writes.unwritten.get_or_init(|| sender.unwritten);
     Ok(())
 }
 
