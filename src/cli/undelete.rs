@@ -1,35 +1,40 @@
 //! `etcd-ha undelete`
 
-use crate::cli::backup::escapes::escape;
-use crate::cli::backup::events::{event, event_json, undelete_command};
+mod commands;
+mod deletions;
+mod remainders;
+mod skipped;
+
 use crate::cli::backup::replay_flags::ReplayFlags;
-use crate::cli::backup::selection::{Keys, described, flags_for};
-use crate::cli::backup::writing::{Written, to_write, with_writer};
+use crate::cli::backup::selection::{Keys, described, flags_for, prefix_flag};
+use crate::cli::backup::writing::{Writer, Written, to_write, with_writer};
 use crate::cli::backups::tell;
 use crate::cli::context::Context;
 use crate::cli::failure::usage;
 use crate::cli::query::Query;
-use crate::cli::terminal::confirm::answer;
+use crate::cli::terminal::confirm::require_terminal;
 use crate::cli::terminal::times::{self, Typed};
 use clap::{ArgGroup, Args, value_parser};
-use common::error::{Error, ExitStatus, Explain as _};
-use etcd_ha::backup::rewind::{Deletion, Search};
-use etcd_ha::backup::undelete::{Doubt, Found, Pick, Preceding};
-use etcd_ha::backup::{Fate, Values, Wanted};
+use commands::{CategoryArgument, Commands};
+use common::error::{Error, ExitStatus};
+use deletions::{ask_for_item, choose, show_deletions, warn_of_doubts};
+use etcd_ha::backup::rewind::Search;
+use etcd_ha::backup::undelete::{Category, Doubt, Found, Pick, drop_ended_leases};
+use etcd_ha::backup::{Fate, Selection, Values, Wanted};
 use etcd_ha::fleet::TaskError;
-use etcd_ha::report::{count, json, one_line};
-use serde_json::json;
+use etcd_ha::report::json;
+use serde_json::{Value, json};
+use skipped::Skipped;
 use std::ffi::OsString;
-use time::OffsetDateTime;
-use tokio::sync::watch;
+use std::sync::Arc;
 
-/// The text has so many deletions.
+/// A list in the text has so many deletions or keys.
 const SHOWN: usize = 10;
 
 /// Bring deleted keys back, also without a backup.
 ///
-/// Each key of the newest matching deletion gets the value that it had just before. No key is overwritten. Without an argument, the
-/// command lists the newest deletions.
+/// Each key of the newest matching deletion gets the value that it had just before. The last lines count the other deleted keys
+/// that are still absent. Without an argument, the command lists the newest deletions.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which"))]
 pub(super) struct Undelete {
@@ -47,212 +52,259 @@ pub(super) struct Undelete {
     /// Take all matching deletions from this revision on.
     #[arg(long, value_name = "REVISION", group = "which", value_parser = value_parser!(i64).range(2..), hide_short_help = true)]
     from_revision: Option<i64>,
-    /// Accept values of Kubernetes that are encrypted with a key that no live value has.
-    #[arg(long, hide_short_help = true)]
-    other_encryption: bool,
-    /// Show the deletion and the counts, without writing anything.
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask. Without a terminal, this is the default, unless the values may be old or incomplete.
-    #[arg(short, long)]
-    yes: bool,
+    /// With `--from-revision`: take only the keys that are still absent, and only from deletions of this category.
+    #[arg(long, value_name = "CATEGORY", requires = "from_revision", conflicts_with_all = ["since", "revision"], hide_short_help = true)]
+    only_absent: Option<CategoryArgument>,
+    #[command(flatten)]
+    options: Options,
     #[command(flatten)]
     replay: ReplayFlags,
     #[command(flatten)]
     query: Query,
 }
 
+// What to do with the keys.
+#[derive(Debug, Args)]
+struct Options {
+    /// Also write the keys that have a new value.
+    #[arg(long, hide_short_help = true)]
+    overwrite: bool,
+    /// Also write the keys whose lease has ended. They get no lease, so they never expire.
+    #[arg(long, hide_short_help = true)]
+    without_leases: bool,
+    /// Print the keys with their old values, without writing anything.
+    #[arg(long, conflicts_with_all = ["overwrite", "without_leases"], hide_short_help = true)]
+    show_values: bool,
+    /// Accept values of Kubernetes that are encrypted with a key that no live value has.
+    #[arg(long, hide_short_help = true)]
+    other_encryption: bool,
+    /// Show the deletion and the counts, without writing anything.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask. Without a terminal, this is the default, except with `--overwrite`, or if the values may be old or incomplete.
+    #[arg(short, long)]
+    yes: bool,
+}
+
 impl Undelete {
+    /// The deletions that a flag names.
+    fn pick_by_flags(&mut self, context: &Context) -> Option<Pick> {
+        if let Some(since) = self.since.take() {
+            return Some(Pick::Since(since.echoed("--since", context).unix_timestamp()));
+        }
+        match (self.from_revision, self.only_absent) {
+            (Some(first), Some(category)) => Some(Pick::AbsentFrom(first, category.into())),
+            (Some(first), None) => Some(Pick::From(first)),
+            (None, _) => self.revision.map(Pick::At),
+        }
+    }
+
     pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
         let context = &context;
+        let chosen = self.pick_by_flags(context);
         self.keys.prefix = self.keys.prefix.or(self.beginning);
-        let (has_prefix, selection) = (self.keys.prefix.is_some(), self.keys.selection()?);
+        let has_prefix = self.keys.prefix.is_some();
+        let selection = self.keys.selection()?;
         let has_keys = has_prefix || selection.namespace.is_some();
-        let since = self.since.map(|since| since.echoed("--since", context).unix_timestamp());
-        let chosen = self.revision.map(Pick::At).or(self.from_revision.map(Pick::From)).or(since.map(Pick::Since));
         let pick = chosen.unwrap_or(if has_keys { Pick::Newest } else { Pick::List });
         let lists = !has_keys && matches!(pick, Pick::List | Pick::Since(_));
-        let flags = flags_for(&selection) + &self.replay.text();
+        let mut flags = flags_for(&selection) + &self.replay.text();
+        // Even an empty prefix changes which deletions belong together, so printed commands need it.
+        if has_prefix && selection.prefix.is_empty() {
+            flags += &prefix_flag(b"");
+        }
         let (inventory, search) = self.replay.applied_to(self.query.target.load()?);
-        let (flags, mut search) =
-            (format!("{flags} -i {}", inventory.shell_path()), Search { is_dry: self.dry_run, ..search });
-        let may_ask = context.may_ask(inventory.confirm, self.yes);
-        let asks = !self.dry_run && may_ask;
+
+        let options = self.options;
+        let is_dry = options.dry_run || options.show_values;
+        let must_ask = options.overwrite && !options.yes && !is_dry;
+        if must_ask {
+            require_terminal(context, inventory.confirm, "undelete --overwrite", "without a terminal, use `--yes`")?;
+        }
+        // In a script, an empty prefix may be an unset variable.
+        let has_all_keys = selection.prefix.is_empty() && selection.namespace.is_none();
+        if options.overwrite && options.yes && has_all_keys && pick == Pick::Newest {
+            return Err(usage("the prefix is empty", "name the keys to overwrite, or the deletion with `--revision`"));
+        }
+        let commands = Commands {
+            common_flags: format!("{flags} -i {}", inventory.shell_path()),
+            other_encryption: options.other_encryption,
+            can_confirm: context.can_confirm(inventory.confirm),
+        };
+        let search = Search { is_dry, joins_folders: has_prefix, ..search };
+        let may_ask = must_ask || context.may_ask(inventory.confirm, options.yes);
+        let asks = may_ask && !is_dry;
+        let mut run = Run { context, options, selection, search, pick, commands, asks };
 
         with_writer("undelete", self.query, context, inventory, async |writer| {
-            let find = async |pick, search: &Search| {
-                writer
-                    .hosts
-                    .with_backups(&|notice| tell(context, notice), writer.stop.clone(), async |backups| {
-                        Ok(backups.find_deleted(&selection, pick, search).await?)
-                    })
-                    .await
-            };
-            let mut found = find(pick, &search).await?;
-            if found.deletions.is_empty() && found.values.is_none() {
-                let when = if chosen.is_some() { " then" } else { "" };
-                context.output.err(&format!("no key was deleted{when}{}\n", described(&selection)));
-                context.output.err("the ends of leases and of pods do not count; `etcd-ha backup timeline` shows those, and overwritten keys\n");
-                return Ok(if lists { ExitStatus::Done } else { ExitStatus::Failed });
-            }
-            let flags = found.earlier_cluster.map(|id| format!(" --cluster-id {id}")).unwrap_or_default() + &flags;
+            let mut found = run.find(&writer).await?;
             if lists {
+                if found.deletions.is_empty() {
+                    run.report_no_deletion(&found)?;
+                    return Ok(ExitStatus::Done);
+                }
+                let flags = run.commands.flags(&found);
                 let Some(revision) = choose(context, &found, &flags, may_ask, writer.stop.clone()).await? else {
                     return Ok(ExitStatus::Done);
                 };
-                search.cluster_id = found.earlier_cluster.or(search.cluster_id);
-                found = find(Pick::At(revision), &search).await?;
+                found = run.find_instead(Pick::At(revision), &found, &writer).await?;
             }
-            show(context, &found, &flags)?;
-            let keys: u64 = found.deletions.iter().map(|one| one.keys).sum();
-            let may_be_other = found.passed_over.as_ref().is_some_and(|newer| !newer.is_churn && newer.keys > keys);
-            if (found.doubt.is_some() || may_be_other) && !asks && !self.yes && !self.dry_run {
-                let hint = "`--yes` writes them nevertheless, and `--dry-run` counts them";
-                return Err(TaskError::problem(
-                    ExitStatus::Refused,
-                    "nothing was written, since the keys may be old or incomplete",
-                    hint,
-                )
-                .into());
+            run.show(&found)?;
+            if let Some(other) = run.offer_alternatives(&found, &writer).await? {
+                found = run.find_instead(other, &found, &writer).await?;
+                run.show(&found)?;
             }
-            let Some(values) = found.values else {
-                return Err(usage("that deletion was not found again", "run the same command again"));
-            };
-            let wanted = Wanted {
-                values: Values::Deleted(values),
-                selection: selection.clone(),
-                overwrite: false,
-                other_cluster: false,
-                other_encryption: self.other_encryption,
-            };
-            match writer.put_back(wanted, self.dry_run, asks).await? {
-                Ok(written) => conclude(context, &written, found.doubt.as_ref(), self.dry_run),
-                Err(exit) => Ok(exit),
-            }
+            run.bring_back(&found, writer).await
         })
     }
 }
 
-fn with_samples(deletion: &Deletion) -> String {
-    let mut text = event(deletion) + "\n";
-    if deletion.keys > 1 {
-        text.extend(deletion.samples.iter().map(|key| format!("  {}\n", escape(&key[..key.len().min(200)]))));
-        if let more @ 1.. = deletion.keys - deletion.samples.len() as u64 {
-            text += &format!("  and {more} more\n");
-        }
-    }
-    text
-}
-
-fn as_json(deletion: &Deletion, flags: &str) -> String {
-    json(&json!({ "v": 1, "deletion": event_json(deletion), "command": undelete_command(deletion, flags) }))
-}
-
-/// Lists the deletions. Returns a revision of the one that the user chooses.
-async fn choose(
-    context: &Context,
-    found: &Found,
-    flags: &str,
+/// What the user has asked for, by flags or by answers.
+struct Run<'a> {
+    context: &'a Context,
+    options: Options,
+    selection: Selection,
+    search: Search,
+    pick: Pick,
+    commands: Commands,
+    /// Whether the user confirms the writes.
     asks: bool,
-    stop: watch::Receiver<bool>,
-) -> Result<Option<i64>, Error> {
-    for (index, deletion) in found.deletions.iter().enumerate().rev() {
-        let text =
-            format!("{}. {}  {}\n", index + 1, with_samples(deletion), one_line(&undelete_command(deletion, flags)));
-        context.print(&if context.is_json() { as_json(deletion, flags) } else { text })?;
+}
+
+impl Run<'_> {
+    async fn find(&self, writer: &Writer<'_>) -> Result<Found, Error> {
+        let notify = |notice| tell(self.context, notice);
+        let search = writer.hosts.with_backups(&notify, writer.stop.clone(), async |backups| {
+            let mut found = backups.find_deleted(&self.selection, self.pick, &self.search).await?;
+            if self.options.without_leases
+                && let Some(values) = &mut found.values
+            {
+                *values = Arc::new(drop_ended_leases(backups, values, &self.selection.registry).await?);
+            }
+            Ok(found)
+        });
+        Box::pin(search).await
     }
-    context.output.err("`etcd-ha undelete PREFIX` and `etcd-ha backup timeline` look further back\n");
-    if !asks {
-        return Ok(None);
+
+    /// Finds what the user has chosen among the results of an earlier search.
+    async fn find_instead(&mut self, pick: Pick, earlier: &Found, writer: &Writer<'_>) -> Result<Found, Error> {
+        self.pick = pick;
+        self.options.without_leases |= matches!(pick, Pick::AbsentFrom(_, Category::Expired));
+        self.search.cluster_id = earlier.earlier_cluster.or(self.search.cluster_id);
+        let found = self.find(writer).await?;
+        Ok(Found { earlier_cluster: found.earlier_cluster.or(earlier.earlier_cluster), ..found })
     }
-    let question = format!("Which deletion? [1-{}, or Enter for none] ", found.deletions.len());
-    loop {
-        let typed = answer(&context.output, &question, stop.clone()).await.ok_or(TaskError::Interrupted)?;
-        if typed.trim().is_empty() {
+
+    fn show(&self, found: &Found) -> Result<(), Error> {
+        if found.values.is_none() {
+            return Ok(());
+        }
+        if !self.options.show_values {
+            show_deletions(self.context, found, &self.commands.flags(found))?;
+        }
+        warn_of_doubts(self.context, found);
+        Ok(())
+    }
+
+    /// The newest deletion is only a guess, so a user at a terminal can take others before anything is written.
+    async fn offer_alternatives(&self, found: &Found, writer: &Writer<'_>) -> Result<Option<Pick>, Error> {
+        if !self.asks || self.pick != Pick::Newest || found.remainders.is_empty() {
             return Ok(None);
         }
-        let chosen = typed.trim().parse::<usize>().ok().and_then(|number| found.deletions.get(number.checked_sub(1)?));
-        if let Some(deletion) = chosen {
-            return Ok(Some(deletion.last));
+        let alternatives = remainders::list_alternatives(found);
+        self.context.output.err(&remainders::describe(found));
+        for (number, (_, words)) in (1..).zip(&alternatives) {
+            self.context.output.err(&format!("{number}. {words}\n"));
         }
+        let default = if found.values.is_some() { "this deletion alone" } else { "none" };
+        let question = format!("Which keys? [1-{}, or Enter for {default}] ", alternatives.len());
+        let chosen = ask_for_item(self.context, &question, &alternatives, writer.stop.clone()).await?;
+        Ok(chosen.map(|(pick, _)| *pick))
     }
-}
 
-fn show(context: &Context, found: &Found, flags: &str) -> Result<(), Error> {
-    let output = &context.output;
-    if context.is_json() {
-        found.deletions.iter().try_for_each(|deletion| output.out(&as_json(deletion, flags)))?;
-    } else {
-        if let more @ 1.. = found.deletions.len().saturating_sub(SHOWN) {
-            output.out(&format!("{}, and:\n", count(more, "earlier deletion")))?;
+    async fn bring_back(&self, found: &Found, writer: Writer<'_>) -> Result<ExitStatus, Error> {
+        let Options { overwrite, show_values, other_encryption, dry_run, yes, .. } = self.options;
+        let Some(values) = &found.values else {
+            self.report_no_deletion(found)?;
+            return Ok(ExitStatus::Failed);
+        };
+        if show_values {
+            skipped::print_values(self.context, values)?;
+            return Ok(ExitStatus::Done);
         }
-        found.deletions.iter().take(SHOWN).rev().try_for_each(|deletion| output.show(&with_samples(deletion)))?;
-    }
-    if let Some(Preceding { first, keys }) = found.preceding {
-        output.warn(&one_line(&format!(
-            "a separate deletion of {} shortly before stays; `etcd-ha undelete --from-revision {first}{flags}` includes it", count(keys as usize, "key"))));
-    }
-    if let Some(newer) = &found.passed_over {
-        output.warn(&one_line(&format!(
-            "a newer deletion looks like routine, and stays: {}; `{}` selects it",
-            event(newer),
-            undelete_command(newer, flags)
-        )));
-    }
-    let others =
-        found.others.iter().filter(|other| found.preceding.is_none_or(|preceding| other.last < preceding.first));
-    if let Some(other) = others.max_by_key(|other| (other.keys, other.last)) {
-        let command = one_line(&undelete_command(other, flags));
-        output.err(&format!(
-            "other deletions stay; this brings back the one of {} at revision {}:\n  {command}\n",
-            count(other.keys as usize, "key"),
-            other.last
-        ));
-    }
-    if found.earlier_cluster.is_some() {
-        output.warn("the deletion is from before a restore");
-    }
-    if let Some(error) = found.unseen.clone().map(TaskError::from) {
-        output.warn(&one_line(&format!("{error}; {}", error.hint().unwrap_or_default())));
-    }
-    match &found.doubt {
-        None => {}
-        Some(Doubt::MayHaveBegunBy(revision)) => {
-            output.warn(&format!("more keys may have been deleted up to revision {revision}"))
+        if found.doubt.is_some() && !self.asks && !yes && !dry_run {
+            self.context.output.err(&remainders::advise(found, &self.commands));
+            let problem = "nothing was written, since the keys may be old or incomplete";
+            let hint = "`--yes` writes them nevertheless, and `--dry-run` counts them";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
         }
-        Some(Doubt::MayNotBeNewest) => output.warn("a later deletion may lie in the time that cannot be read"),
-        Some(Doubt::Older { backup, taken }) => {
-            let age = taken
-                .map(|taken| format!(", taken {}", times::age(OffsetDateTime::now_utc() - taken)))
-                .unwrap_or_default();
-            output.warn(&one_line(&format!("the values come from the older backup {backup}{age}; it lacks later writes, and has the keys that were deleted \
-                 on purpose since")));
+        if values.count() == 0 && matches!(self.pick, Pick::AbsentFrom(..)) {
+            self.context.output.err("no key is still absent because of these deletions\n");
+            self.print_ending(found, self.summary(found, 0, 0))?;
+            return Ok(if found.doubt.is_none() { ExitStatus::Done } else { ExitStatus::Failed });
+        }
+        let wanted = Wanted {
+            values: Values::Deleted(Arc::clone(values)),
+            selection: self.selection.clone(),
+            overwrite,
+            other_cluster: false,
+            other_encryption,
+        };
+        match writer.put_back(wanted, dry_run, self.asks).await? {
+            Ok(written) => self.conclude(found, &written),
+            Err(exit) => Ok(exit),
         }
     }
-    Ok(())
-}
 
-/// A key that has its old value already counts as back, so that a second run ends like the first.
-fn conclude(context: &Context, written: &Written, doubt: Option<&Doubt>, dry_run: bool) -> Result<ExitStatus, Error> {
-    let plan = &written.planned.plan;
-    let all = plan.keys().count();
-    let back =
-        plan.keys().filter(|(_, fate)| *fate == Fate::Same).count() + written.keys.unwrap_or_else(|| to_write(plan));
-    let (is_older, is_partial) =
-        (matches!(doubt, Some(Doubt::Older { .. })), matches!(doubt, Some(Doubt::MayHaveBegunBy(_))));
-    if context.is_json() {
-        context
-            .output
-            .out(&json(&json!({ "v": 1, "keys": all, "back": back, "exact": doubt.is_none(), "dry_run": dry_run })))?;
+    /// Fails if the deletion may lie in a time that cannot be read.
+    fn report_no_deletion(&self, found: &Found) -> Result<(), Error> {
+        let output = &self.context.output;
+        if found.unseen.is_none() {
+            let when = if matches!(self.pick, Pick::List | Pick::Newest) { "" } else { " then" };
+            output.err(&format!("no key was deleted{when}{}\n", described(&self.selection)));
+            output.err("the ends of leases and of pods do not count; `etcd-ha backup timeline` shows those, and overwritten keys\n");
+        }
+        if !found.remainders.is_empty() {
+            self.print_ending(found, self.summary(found, 0, 0))?;
+        }
+        match &found.unseen {
+            Some(unseen) => Err(TaskError::from(unseen.clone()).into()),
+            None => Ok(()),
+        }
     }
-    if let Some((key, _)) = plan.keys().find(|(_, fate)| !fate.writes() && *fate != Fate::Same) {
-        context.output.err(&format!(
-            "the first key that stays out is `{}`; `--dry-run -o json` lists each with its reason\n",
-            escape(key)
-        ));
+
+    /// A key that has its old value already counts as back, so that a second run ends like the first.
+    fn conclude(&self, found: &Found, written: &Written) -> Result<ExitStatus, Error> {
+        let output = &self.context.output;
+        let plan = &written.planned.plan;
+        let all = plan.keys().count();
+        let back = plan.keys().filter(|(_, fate)| *fate == Fate::Same).count()
+            + written.keys.unwrap_or_else(|| to_write(plan));
+        let skipped = Skipped::new(plan, &self.selection.registry, found, self.pick, &self.commands);
+        output.err(&skipped.describe());
+        output.err(&written.way_to_overwritten_values().unwrap_or_default());
+        let verb = if self.options.dry_run { "would be" } else { "are" };
+        let is_older = matches!(found.doubt, Some(Doubt::Older { .. }));
+        let values = if is_older { ", with the values of an older backup" } else { "" };
+        output.err(&format!("{back} of {all} keys {verb} back{values}\n"));
+        let mut summary = self.summary(found, all, back);
+        summary["commands"] = skipped.commands_by_name().into();
+        self.print_ending(found, summary)?;
+        let is_partial = matches!(found.doubt, Some(Doubt::MayHaveBegunBy(_)));
+        Ok(if back == all && !is_partial { ExitStatus::Done } else { ExitStatus::Failed })
     }
-    let verb = if dry_run { "would be" } else { "are" };
-    let values = if is_older { ", with the values of an older backup" } else { "" };
-    context.output.err(&format!("{back} of {all} keys {verb} back{values}\n"));
-    Ok(if back == all && !is_partial { ExitStatus::Done } else { ExitStatus::Failed })
+
+    fn summary(&self, found: &Found, all: usize, back: usize) -> Value {
+        json!({ "v": 1, "keys": all, "back": back, "exact": found.doubt.is_none(), "dry_run": self.options.dry_run })
+    }
+
+    /// Prints what is still absent, in JSON as a part of the summary.
+    fn print_ending(&self, found: &Found, mut summary: Value) -> Result<(), Error> {
+        if self.context.is_json() {
+            remainders::add_to_summary(&mut summary, found, &self.commands);
+            self.context.output.out(&json(&summary))?;
+        }
+        self.context.output.err(&remainders::advise(found, &self.commands));
+        Ok(())
+    }
 }

@@ -1,18 +1,23 @@
 //! Finds deletions and their values, in the cheapest source that has them. A put-back writes the values.
 
+mod absent;
+mod leases;
 mod older;
 mod origins;
 mod pick;
 mod recent;
 mod values;
 
-pub use pick::{Pick, Preceding};
+pub use absent::Remainder;
+pub use leases::{drop_ended_leases, may_outlive_lease};
+pub use pick::{Category, Pick};
 pub(crate) use recent::written_since;
 
 use crate::keys::Selection;
 use crate::live::LiveKeys;
 use crate::rewind::{Deletion, Period, Search, Unseen};
 use crate::session::{Backups, unreadable};
+use absent::AbsentKeys;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::identity::ClusterId;
@@ -20,6 +25,7 @@ use etcd::snapshot::KeyFile;
 use hosts::fleet::{TaskError, blocking};
 use pick::Window;
 use recent::{Recent, marks_of};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use time::OffsetDateTime;
 use values::{Deleted, Values};
@@ -41,11 +47,10 @@ pub struct Found {
     pub deletions: Vec<Deletion>,
     /// `None` for a list, and if nothing was deleted.
     pub values: Option<Arc<KeyFile>>,
-    /// The newest other deletions that were seen on the way.
-    pub others: Vec<Deletion>,
-    pub preceding: Option<Preceding>,
-    /// A newer deletion that was taken for routine.
-    pub passed_over: Option<Deletion>,
+    /// The deletions with absent keys that `values` lacks: by category, and then the newest first.
+    pub remainders: Vec<Remainder>,
+    /// The revisions that were searched for those. `None` stands for the cluster's whole past.
+    pub searched: Option<RangeInclusive<i64>>,
     /// The ID that the cluster had then, if a restore has changed it since.
     pub earlier_cluster: Option<ClusterId>,
     pub doubt: Option<Doubt>,
@@ -72,7 +77,12 @@ impl Found {
 
     /// The result of a further source, unless that has seen less of the deletion.
     fn or_better(self, next: Self) -> Self {
-        let Some(own) = self.deletions.first() else { return next };
+        let Some(own) = self.deletions.first() else {
+            if next.deletions.is_empty() && next.remainders.len() < self.remainders.len() {
+                return Self { doubt: next.doubt, ..self };
+            }
+            return next;
+        };
         let keys = |found: &Self| found.deletions.iter().map(|one| one.keys).sum::<u64>();
         let has_it = next.deletions.first().is_some_and(|other| other.last >= own.last);
         if has_it && (next.doubt.is_none() || keys(&next) > keys(&self)) { next } else { self }
@@ -83,19 +93,10 @@ impl Finder<'_> {
     /// The deletions in a window, and which values they need.
     fn judge(&self, window: &Window) -> (Found, Option<Deleted>) {
         let deletions = window.picked(self.pick, self.selection);
-        let mut others = window.picked(Pick::List, self.selection);
-        others.retain(|other| deletions.iter().all(|one| one.last != other.last));
         let doubt = (!window.settles(self.pick, &deletions)).then_some(Doubt::MayHaveBegunBy(window.after));
-        let preceding =
-            if matches!(self.pick, Pick::Newest | Pick::At(_)) { window.preceding(&deletions) } else { None };
-        let passed_over = if self.pick == Pick::Newest {
-            deletions.first().and_then(|chosen| window.passed_over(chosen))
-        } else {
-            None
-        };
         let deleted = (self.pick != Pick::List && !deletions.is_empty())
             .then(|| Deleted::of(&deletions, self.selection, self.pick));
-        (Found { deletions, others, preceding, passed_over, doubt, ..Found::default() }, deleted)
+        (Found { deletions, doubt, ..Found::default() }, deleted)
     }
 
     /// Whether no dearer source is needed.
@@ -106,7 +107,11 @@ impl Finder<'_> {
     /// Reads the members' history by a watch or, if that would burden a member, from a snapshot.
     async fn in_history(&self) -> Result<Found, TaskError> {
         let mut recent = Recent::new(self.live, self.selection).await?;
-        let (mut extended, marks) = tokio::join!(recent.extend(), marks_of(self.backups, self.live));
+        // A user who names a time has said where the accident begins.
+        let first_read = async {
+            if matches!(self.pick, Pick::Since(_)) { recent.extend().await } else { recent.extend_while_cheap().await }
+        };
+        let (mut extended, marks) = tokio::join!(first_read, marks_of(self.backups, self.live));
         if matches!(self.pick, Pick::Since(_)) && marks.is_empty() {
             let problem =
                 "`--since` does not work, because the members note times only with `backup: { rewind: true }`";
@@ -117,7 +122,7 @@ impl Finder<'_> {
         let found = loop {
             let is_last = !extended.inspect_err(|error| self.backups.warn(line(error))).unwrap_or(false)
                 || !recent.is_cut_short();
-            let window = recent.window(self.backups, &marks).await?;
+            let window = recent.window(self.backups, &marks, self.search).await?;
             let (mut found, deleted) = self.judge(&window);
             if let Some(deleted) = deleted
                 && (is_last || found.doubt.is_none())
@@ -126,6 +131,12 @@ impl Finder<'_> {
                     .with(deleted.in_cluster(&recent.changes, self.live, self.backups.key_file()?).await?, &window);
             }
             if is_last || found.doubt.is_none() {
+                let mut absent = AbsentKeys::from_changes(&recent.changes, self.selection);
+                absent.exclude_chosen(found.values.as_deref())?;
+                found.remainders = absent.count_by_deletion(&window.deletions, self.selection);
+                if window.after > 1 {
+                    found.searched = Some(window.after..=self.live.revision);
+                }
                 break found;
             }
             extended = recent.extend().await;
@@ -143,14 +154,46 @@ impl Finder<'_> {
             after: period.timeline.first,
             since: period.since,
             quiet_before: period.quiet_before,
+            joins_folders: self.search.joins_folders,
             deletions: period.timeline.deletions.clone(),
         };
-        let (found, deleted) = self.judge(&window);
-        let Some(deleted) = deleted else { return Ok(found) };
-        let (keys, file) = (period.keys.clone(), self.backups.key_file()?);
-        let read = blocking(move || deleted.in_database(&keys, file));
-        let values = self.backups.reading("reading the values", &[period.keys.file(); 2], read).await?;
-        Ok(found.with(values.map_err(|error| unreadable("the history", &error))?, &window))
+        let (mut found, deleted) = self.judge(&window);
+        if let Some(deleted) = deleted {
+            let keys = period.keys.clone();
+            let file = self.backups.key_file()?;
+            let read = blocking(move || deleted.in_database(&keys, file));
+            let values = self.backups.reading("reading the values", &[period.keys.file(); 2], read).await?;
+            found = found.with(values.map_err(|error| unreadable("the history", &error))?, &window);
+        }
+        found.remainders = self.find_remainders(period, found.values.as_deref()).await?;
+        if window.after > 1 || !self.reaches_present(period) {
+            found.searched = Some(window.after..=period.timeline.last);
+        }
+        Ok(found)
+    }
+
+    fn reaches_present(&self, period: &Period) -> bool {
+        let is_before_restore = period.timeline.earlier_cluster.is_some() || self.search.cluster_id.is_some();
+        !is_before_restore && period.timeline.last >= self.live.revision
+    }
+
+    /// The deletions of a period that have absent keys besides the chosen ones.
+    async fn find_remainders(&self, period: &Period, chosen: Option<&KeyFile>) -> Result<Vec<Remainder>, TaskError> {
+        let deletions = &period.timeline.deletions;
+        let deleted_keys: u64 = deletions.iter().map(|one| one.keys).sum();
+        if deleted_keys == chosen.map_or(0, KeyFile::count) as u64 {
+            return Ok(Vec::new());
+        }
+        let keys = period.keys.clone();
+        let selection = self.selection.clone();
+        let read = blocking(move || AbsentKeys::from_database(&keys, &selection));
+        let absent = self.backups.reading("counting the absent keys", &[period.keys.file()], read).await?;
+        let mut absent = absent.map_err(|error| unreadable("the history", &error))?;
+        absent.exclude_chosen(chosen)?;
+        if !self.reaches_present(period) {
+            absent.exclude_live(self.live).await?;
+        }
+        Ok(absent.count_by_deletion(deletions, self.selection))
     }
 
     /// The live history, and then the replay of as little as possible.
@@ -164,7 +207,7 @@ impl Finder<'_> {
             return Ok(found);
         }
         let (revision, time) = match self.pick {
-            Pick::At(revision) | Pick::From(revision) => (revision, None),
+            Pick::At(revision) | Pick::From(revision) | Pick::AbsentFrom(revision, _) => (revision, None),
             Pick::Since(time) => (i64::MAX, Some(time)),
             Pick::List | Pick::Newest => (i64::MAX, None),
         };
@@ -206,8 +249,13 @@ impl Finder<'_> {
             None if found.deletions.is_empty() => Ok(Found { doubt: None, ..found }),
             Some(unseen) if unseen.is_fixable => Err(unseen.into()),
             Some(unseen) if found.deletions.is_empty() => match self.in_backups().await? {
+                Some(older) if older.deletions.is_empty() && found.earlier_cluster.is_none() => {
+                    // A backup cannot bring back keys whose lease has ended, so those stay absent.
+                    found.remainders.retain(|one| one.category == Category::Expired);
+                    Ok(Found { unseen: Some(unseen), values: older.values, doubt: older.doubt, ..found })
+                }
                 Some(older) => Ok(Found { unseen: Some(unseen), ..older }),
-                None => Err(unseen.into()),
+                None => Ok(Found { unseen: Some(unseen), ..found }),
             },
             unseen => Ok(Found { unseen, ..found }),
         }
@@ -215,10 +263,10 @@ impl Finder<'_> {
 }
 
 impl Backups<'_> {
-    /// Finds deletions of the selected keys. The result is empty only if all of the past in question was read.
+    /// Finds deletions of the selected keys. If there is none, [`Found::unseen`] says whether all of the past in question was read.
     ///
     /// # Errors
-    /// No member is up to date, or the deletion may lie in a time that cannot be read.
+    /// No member is up to date, or this machine has failed to read a time in which the deletion may lie.
     #[boxed(?Send)]
     pub async fn find_deleted(&self, selection: &Selection, pick: Pick, search: &Search) -> Result<Found, TaskError> {
         let (live, search) = (&self.live_keys().await?, &Search { keeps_all_events: true, ..search.clone() });

@@ -10,7 +10,7 @@ use crate::cli::terminal::confirm::require_terminal;
 use clap::{ArgGroup, Args};
 use common::error::{Error, ExitStatus};
 use etcd_ha::backup::Values;
-use etcd_ha::backup::{Fate, Wanted};
+use etcd_ha::backup::Wanted;
 use etcd_ha::report::count;
 
 #[derive(Debug, Args)]
@@ -72,16 +72,9 @@ impl PutBack {
     }
 }
 
-fn summary(Written { planned, keys }: &Written) -> String {
-    let Some(keys) = keys else {
-        return format!("{} to put back; nothing was written\n", count(to_write(&planned.plan), "key"));
+fn summary(written: &Written) -> String {
+    let Some(keys) = written.keys else {
+        return format!("{} to put back; nothing was written\n", count(to_write(&written.planned.plan), "key"));
     };
-    let mut text = format!("put back {}\n", count(*keys, "key"));
-    if planned.plan.keys().any(|(_, fate)| fate == Fate::Overwrite) {
-        text += &format!(
-            "until the next compaction, `etcd-ha etcdctl get --rev {} KEY` reads a value that was overwritten\n",
-            planned.revision
-        );
-    }
-    text
+    format!("put back {}\n{}", count(keys, "key"), written.way_to_overwritten_values().unwrap_or_default())
 }

@@ -34,7 +34,8 @@ pub(super) struct ShowTimeline {
 impl ShowTimeline {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let (selection, replay, identity) = (self.keys.selection()?, self.replay.text(), self.replay.identity.flag());
-        let (inventory, search) = self.replay.applied_to(self.query.target.load()?);
+        let (inventory, mut search) = self.replay.applied_to(self.query.target.load()?);
+        search.joins_folders = !selection.prefix.is_empty();
         let file = format!(" -i {}", inventory.shell_path());
         let past = with_backups(self.query, context, inventory, async |backups| {
             Ok(backups.timeline(&selection, &search).await?)

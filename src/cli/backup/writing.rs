@@ -42,6 +42,19 @@ pub(crate) struct Written {
     pub keys: Option<usize>,
 }
 
+impl Written {
+    /// A line for the user, if values were overwritten.
+    pub fn way_to_overwritten_values(&self) -> Option<String> {
+        if self.keys.is_none() || self.planned.plan.keys().all(|(_, fate)| fate != Fate::Overwrite) {
+            return None;
+        }
+        Some(format!(
+            "until the next compaction, `etcd-ha etcdctl get --rev {} KEY` reads a value that was overwritten\n",
+            self.planned.revision
+        ))
+    }
+}
+
 /// The connections of a subcommand that writes keys.
 pub(crate) struct Writer<'a> {
     context: &'a Context,

@@ -72,6 +72,8 @@ impl Fate {
 pub struct Plan {
     keys: Arc<Keys>,
     fates: Vec<Fate>,
+    /// Whether the cluster has each key.
+    exists: Vec<bool>,
     /// The places in [`Plan::keys`] of what each transaction writes.
     pub transactions: Vec<Vec<usize>>,
     harms: Harms,
@@ -81,6 +83,12 @@ pub struct Plan {
 impl Plan {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.harms.sentences(&self.keys).chain(self.warnings.iter().cloned())
+    }
+
+    /// Whether this key is selected, and the cluster had it at the comparison.
+    #[must_use]
+    pub fn is_live(&self, key: &[u8]) -> bool {
+        self.keys.place(key).is_some_and(|place| self.exists[place])
     }
 
     /// Each selected key with its fate, sorted.
@@ -137,7 +145,8 @@ impl Scene<'_> {
         };
         let (fates, transactions) = Some(with(true)).filter(|(_, all)| all.len() <= 1).unwrap_or_else(|| with(false));
         let warnings = self.warnings(&fates)?;
-        Ok(Plan { keys: Arc::clone(&self.backup.keys), fates, transactions, harms, warnings })
+        let exists = self.backup.places().map(|place| self.now.at(place).is_some()).collect();
+        Ok(Plan { keys: Arc::clone(&self.backup.keys), fates, exists, transactions, harms, warnings })
     }
 
     /// Kubernetes deletes all custom resources together with their definition.

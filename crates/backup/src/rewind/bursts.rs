@@ -1,6 +1,8 @@
 //! Groups deleted keys into events. A script deletes key by key, and so does Kubernetes with a namespace.
 
-use super::cuts::{self, cuts};
+use super::cuts::{self, cuts, folder};
+use super::logs::Search;
+use super::queues::{Lifetime, find_queue_folders};
 use crate::put_back::MADE;
 use model::kubernetes::{DEFINITIONS, Object, Registry};
 use std::cmp::Reverse;
@@ -50,6 +52,8 @@ pub struct Deletion {
     pub samples: Vec<Vec<u8>>,
     /// Whether it has only kinds that Kubernetes deletes all the time, such as pods.
     pub is_churn: bool,
+    /// The folder of its keys, if clients have created and deleted them in turn.
+    pub queue: Option<Vec<u8>>,
     /// What all keys begin with.
     pub prefix: Vec<u8>,
     /// The namespace of Kubernetes that has all keys.
@@ -69,12 +73,12 @@ impl Deletion {
     }
 
     /// Whether one script can have made both: they have one actor and one place, and few revisions between them.
-    pub(crate) fn is_near(&self, other: &Self) -> bool {
+    pub(crate) fn is_near(&self, other: &Self, joins_folders: bool) -> bool {
         let is_close = self.first - other.last <= GAP.0 && other.first - self.last <= GAP.0;
         is_close
             && self.actor == other.actor
             && self.namespace == other.namespace
-            && first_part(&self.prefix) == first_part(&other.prefix)
+            && (joins_folders || first_part(&self.prefix) == first_part(&other.prefix))
     }
 
     fn add(&mut self, later: &Self) {
@@ -92,13 +96,24 @@ impl Deletion {
     }
 }
 
+/// Where a request deletes keys.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Namespace(String),
+    /// The kinds without a namespace that Kubernetes deletes all the time. They would make an older deletion look like the newest.
+    Churn,
+    /// Anywhere else below the user's prefix.
+    Prefix,
+    TopFolder(Vec<u8>),
+}
+
 /// The deletions that can belong together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
     /// Those of a namespace or a definition that was marked as deleted at this revision, however long they take.
     Terminating(i64),
-    /// Those in one namespace or below one first part of a key, by one actor, and the gap in revisions that ends them.
-    Near(Vec<u8>, Actor, i64),
+    /// Those in one place by one actor, and the gap in revisions that ends them.
+    Near(Place, Actor, i64),
 }
 
 impl Scope {
@@ -112,6 +127,8 @@ impl Scope {
 #[derive(Clone, Copy)]
 struct Write {
     revision: i64,
+    /// The revision at which the key was created.
+    created: i64,
     follows_deletion: bool,
 }
 
@@ -119,11 +136,37 @@ struct Write {
 #[derive(Default)]
 struct Burst {
     requests: Vec<Deletion>,
-    writes: Vec<Write>,
+    /// By the revision of the request.
+    writes: BTreeMap<i64, Vec<Write>>,
 }
 
 impl Burst {
-    fn into_events(self, scope: &Scope, registry: &Registry) -> Vec<Deletion> {
+    /// Removes the requests that belong to queues, and returns one event for each queue.
+    fn take_queues(&mut self, registry: &Registry) -> Vec<Deletion> {
+        let has_one_plain_key = |request: &Deletion| request.keys == 1 && registry.read(&request.prefix).is_none();
+        let lifetimes = self.requests.iter().filter(|request| has_one_plain_key(request)).map(|request| {
+            let write = self.writes.get(&request.last).and_then(|writes| writes.first());
+            Lifetime { key: &request.prefix, created: write.map(|write| write.created), deleted: request.last }
+        });
+        let folders = find_queue_folders(lifetimes);
+        let is_in_queue =
+            |request: &mut Deletion| has_one_plain_key(request) && folders.contains(folder(&request.prefix));
+        let mut queues: BTreeMap<Vec<u8>, Deletion> = BTreeMap::new();
+        for request in self.requests.extract_if(.., is_in_queue) {
+            self.writes.remove(&request.last);
+            queues.entry(folder(&request.prefix).to_vec()).and_modify(|event| event.add(&request)).or_insert(request);
+        }
+        queues.into_iter().map(|(folder, event)| Deletion { queue: Some(folder), ..event }).collect()
+    }
+
+    /// The queues come first.
+    fn into_events(mut self, scope: &Scope, registry: &Registry) -> Vec<Deletion> {
+        let mut events = self.take_queues(registry);
+        events.extend(self.cut_into_events(scope, registry));
+        events
+    }
+
+    fn cut_into_events(self, scope: &Scope, registry: &Registry) -> Vec<Deletion> {
         let mut requests: Vec<_> = self
             .requests
             .iter()
@@ -135,7 +178,7 @@ impl Burst {
                 follows_return: false,
             })
             .collect();
-        for write in self.writes {
+        for write in self.writes.into_values().flatten() {
             let at = requests.partition_point(|request| request.revision <= write.revision);
             if let Some(next) = requests.get_mut(at) {
                 next.follows_write = true;
@@ -161,7 +204,7 @@ pub(super) fn first_part(key: &[u8]) -> &[u8] {
 }
 
 /// Whether Kubernetes changes and deletes objects of this kind all the time.
-pub(super) fn is_churn(kind: &str) -> bool {
+pub(crate) fn is_churn(kind: &str) -> bool {
     MADE.contains(&kind) || ["events", "leases", "masterleases", "ipaddresses"].contains(&kind)
 }
 
@@ -174,6 +217,7 @@ pub(crate) fn is_mark(registry: &Registry, key: &[u8], value: &[u8]) -> bool {
 pub(crate) struct Bursts {
     registry: Registry,
     keeps_all: bool,
+    joins_folders: bool,
     /// The revision at which each object was marked as deleted.
     marked: BTreeMap<Vec<u8>, i64>,
     /// The API groups of the definitions that were deleted.
@@ -190,22 +234,24 @@ pub(crate) struct Bursts {
 }
 
 impl Bursts {
-    pub fn new(registry: Registry, keeps_all: bool) -> Self {
-        Self { registry, keeps_all, ..Self::default() }
+    pub fn new(registry: Registry, search: &Search) -> Self {
+        Self { registry, keeps_all: search.keeps_all_events, joins_folders: search.joins_folders, ..Self::default() }
     }
 
-    pub fn put(&mut self, revision: i64, key: &[u8], is_mark: bool) {
+    /// `created` is the revision at which the key was created.
+    pub fn put(&mut self, revision: i64, created: i64, key: &[u8], is_mark: bool) {
         if is_mark {
             self.marked.entry(key.to_vec()).or_insert(revision);
             return;
         }
         self.marked.remove(key);
         if self.request.as_ref().is_some_and(|(request, _)| revision - request.last <= GAP.0) {
-            let last = self
-                .writes
-                .entry(self.hasher.hash_one(key))
-                .or_insert(Some(Write { revision, follows_deletion: false }));
-            *last = Some(Write { revision, follows_deletion: last.is_none() });
+            let last = self.writes.entry(self.hasher.hash_one(key)).or_insert(Some(Write {
+                revision,
+                created,
+                follows_deletion: false,
+            }));
+            *last = Some(Write { revision, created, follows_deletion: last.is_none() });
         } else if !self.writes.is_empty() {
             self.writes = HashMap::new();
         }
@@ -240,6 +286,7 @@ impl Bursts {
             revisions,
             samples,
             is_churn,
+            queue: None,
             is_cascade: terminating.is_some(),
             prefix,
             namespace,
@@ -267,16 +314,22 @@ impl Bursts {
         name.and_then(|name| name.split_once('.')).is_some_and(|(_, group)| self.ended_groups.contains(group))
     }
 
+    fn place_of(&self, request: &Deletion) -> Place {
+        match &request.namespace {
+            Some(name) => Place::Namespace(name.clone()),
+            None if request.is_churn => Place::Churn,
+            None if self.joins_folders => Place::Prefix,
+            None => Place::TopFolder(first_part(&request.prefix).to_vec()),
+        }
+    }
+
     fn end_request(&mut self) {
         let Some((request, terminating)) = self.request.take() else { return };
         let gap = if request.keys >= BULK { BULK_GAP } else { GAP.0 };
         let scope = match (&request.namespace, terminating) {
             (_, Some(since)) if request.definition.is_some() => Scope::Terminating(since),
             (Some(_), Some(since)) if request.actor != Actor::Lease => Scope::Terminating(since),
-            (Some(name), _) => Scope::Near(name.clone().into(), request.actor.clone(), gap),
-            // Routine would make an older deletion look like the newest.
-            (None, _) if request.is_churn => Scope::Near(Vec::new(), request.actor.clone(), gap),
-            (None, _) => Scope::Near(first_part(&request.prefix).to_vec(), request.actor.clone(), gap),
+            _ => Scope::Near(self.place_of(&request), request.actor.clone(), gap),
         };
         let has_ended =
             |scope: &Scope, burst: &mut Burst| burst.requests.last().is_none_or(|last| scope.has_ended(last, &request));
@@ -286,10 +339,10 @@ impl Bursts {
         let burst = self.open.entry(scope.clone()).or_default();
         if burst.requests.len() >= MAX_REQUESTS {
             self.ended.extend(std::mem::take(burst).into_events(&scope, &self.registry));
-            burst.requests.extend(self.ended.pop());
+            burst.requests.extend(self.ended.pop_if(|event| event.queue.is_none()));
         }
+        burst.writes.insert(request.last, std::mem::take(&mut self.request_writes));
         burst.requests.push(request);
-        burst.writes.append(&mut self.request_writes);
         if self.ended.len() > 10 * KEPT && !self.keeps_all {
             self.keep_largest_and_newest();
         }

@@ -22,7 +22,7 @@ fn median(gaps: &[i64]) -> Option<i64> {
     gaps.get(gaps.len().checked_sub(1)? / 2).copied()
 }
 
-fn folder(key: &[u8]) -> &[u8] {
+pub(super) fn folder(key: &[u8]) -> &[u8] {
     &key[..key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1)]
 }
 

@@ -31,6 +31,8 @@ pub struct Search {
     pub is_dry: bool,
     /// Whether small and old deletions are kept, too.
     pub keeps_all_events: bool,
+    /// Whether one deletion can span several top-level folders. With a prefix, the user has said which keys belong together.
+    pub joins_folders: bool,
 }
 
 /// A log, and the state of the members at its end.

@@ -15,6 +15,7 @@ mod overwrites;
 mod periods;
 mod present;
 mod private;
+mod queues;
 mod reach;
 mod replay;
 mod room;
@@ -23,7 +24,7 @@ mod timeline;
 mod upkeep;
 
 pub use bursts::{Actor, Deletion};
-pub(crate) use bursts::{Bursts, Origin, is_mark};
+pub(crate) use bursts::{Bursts, Origin, is_churn, is_mark};
 pub(crate) use download::LogPlace;
 pub use logs::Search;
 pub(crate) use marks::{Mark, Marks};

@@ -283,10 +283,11 @@ impl Backups<'_> {
         steps: Vec<Step>,
         search: &Search,
     ) -> Result<Period, TaskError> {
-        let (file, keeps_all) = (keys.file().clone(), search.keeps_all_events);
+        let file = keys.file().clone();
+        let search = search.clone();
         let count = blocking(move || {
             Ok(Period {
-                timeline: timeline.count(&keys, &selection, &steps, keeps_all)?,
+                timeline: timeline.count(&keys, &selection, &steps, &search)?,
                 keys,
                 quiet_before: 0,
                 since: None,

@@ -3,7 +3,7 @@
 use super::bursts::is_churn;
 use super::bursts::{Actor, Bursts, Deletion, Origin};
 use super::bursts::{first_part, is_mark};
-use super::logs::Chain;
+use super::logs::{Chain, Search};
 use super::marks::Marks;
 use super::overwrites::{Overwrite, Overwrites};
 use super::replay::Replay;
@@ -89,10 +89,10 @@ impl Timeline {
         keys: &Keyspace,
         selection: &Selection,
         steps: &[Step],
-        keeps_all: bool,
+        search: &Search,
     ) -> Result<Self, SnapshotError> {
         let registry = &selection.registry;
-        let (mut bursts, mut overwrites) = (Bursts::new(registry.clone(), keeps_all), Overwrites::default());
+        let (mut bursts, mut overwrites) = (Bursts::new(registry.clone(), search), Overwrites::default());
         keys.changes(self.first, |revision, one, location| {
             let (key, is_put) = (&one.key, location.is_some());
             let (is_selected, at) =
@@ -113,7 +113,7 @@ impl Timeline {
                 );
             }
             let is_mark = is_mark(registry, key, &one.value);
-            bursts.put(revision, key, is_mark);
+            bursts.put(revision, one.create_revision, key, is_mark);
             let object = registry.read(key);
             if is_selected
                 && !is_mark

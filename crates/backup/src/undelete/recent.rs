@@ -4,7 +4,7 @@ use super::origins::origins;
 use super::pick::Window;
 use crate::keys::Selection;
 use crate::live::LiveKeys;
-use crate::rewind::{Actor, Bursts, LogPlace, Mark, Marks, Origin, is_mark};
+use crate::rewind::{Actor, Bursts, LogPlace, Mark, Marks, Origin, Search, is_mark};
 use crate::session::Backups;
 use etcd::snapshot::KeyValue;
 use hosts::fleet::TaskError;
@@ -16,6 +16,9 @@ const MAX_BYTES: u64 = 80 << 20;
 /// A member sends so many revisions every 100 ms.
 const BATCH: i64 = 1000;
 const MAX_REVISIONS: i64 = 100 * BATCH;
+/// Earlier parts of an accident are looked for until so many revisions or bytes are read, even if the deletion itself needs fewer.
+const CHEAP_REVISIONS: i64 = 10 * BATCH;
+const CHEAP_BYTES: u64 = 4 << 20;
 /// A change takes about so many bytes more in the log than its key and its value.
 const OVERHEAD: u64 = 200;
 /// The least and the most bytes that are read of the log.
@@ -35,6 +38,8 @@ pub(super) struct Change {
     pub revision: i64,
     pub key: Vec<u8>,
     pub kind: Kind,
+    /// The revision at which the key was created.
+    created: i64,
     bytes: u32,
 }
 
@@ -100,6 +105,7 @@ impl<'a> Recent<'a> {
             };
             earlier.push(Change {
                 revision: one.mod_revision,
+                created: one.create_revision,
                 bytes: (one.key.len() + one.value.len()) as u32,
                 key: one.key,
                 kind,
@@ -119,6 +125,16 @@ impl<'a> Recent<'a> {
         self.changes.splice(..0, earlier);
         self.after -= step;
         Ok(true)
+    }
+
+    /// As [`Self::extend`], but goes on for as long as that costs the member little.
+    pub async fn extend_while_cheap(&mut self) -> Result<bool, TaskError> {
+        while self.extend().await? {
+            if self.bytes >= CHEAP_BYTES || self.live.revision - self.after >= CHEAP_REVISIONS {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn is_selected_deletion(&self, change: &Change) -> bool {
@@ -155,11 +171,21 @@ impl<'a> Recent<'a> {
     }
 
     /// The deletions in the changes so far. Without the member's log, they have neither a user nor a time.
-    pub async fn window(&mut self, backups: &Backups<'_>, marks: &[Mark]) -> Result<Window, TaskError> {
+    pub async fn window(
+        &mut self,
+        backups: &Backups<'_>,
+        marks: &[Mark],
+        search: &Search,
+    ) -> Result<Window, TaskError> {
         let marks = Marks::new(if marks.is_empty() { Vec::new() } else { [marks, &[self.end]].concat() });
         // Each revision takes an entry.
         let start = self.end.index.saturating_sub((self.live.revision - self.after) as u64);
-        let mut window = Window { after: self.after, since: marks.around(start).1, ..Window::default() };
+        let mut window = Window {
+            after: self.after,
+            since: marks.around(start).1,
+            joins_folders: search.joins_folders,
+            ..Window::default()
+        };
         let Some(first) = self.changes.iter().position(|change| self.is_selected_deletion(change)) else {
             return Ok(window);
         };
@@ -182,14 +208,14 @@ impl<'a> Recent<'a> {
             window.since = None;
         }
 
-        let mut bursts = Bursts::new(self.selection.registry.clone(), true);
-        for Change { revision, key, kind, .. } in &self.changes {
+        let mut bursts = Bursts::new(self.selection.registry.clone(), search);
+        for Change { revision, key, kind, created, .. } in &self.changes {
             if *kind == Kind::Delete {
                 let actor = if self.expired.get(revision) == Some(&true) { Actor::Lease } else { Actor::Unknown };
                 let origin = origins.get(revision).cloned().unwrap_or(Origin { actor, ..Origin::default() });
                 bursts.delete(*revision, key, origin, self.selection.has(key));
             } else {
-                bursts.put(*revision, key, *kind == Kind::Mark);
+                bursts.put(*revision, *created, key, *kind == Kind::Mark);
             }
         }
         Ok(Window { deletions: bursts.finish(), ..window })

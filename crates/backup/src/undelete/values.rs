@@ -23,19 +23,21 @@ pub(super) struct Deleted {
     revisions: BTreeSet<i64>,
     /// The revisions during which their namespace or definition was being deleted.
     cascades: Vec<Range<i64>>,
+    /// Whether a key is left out if it was written after its deletion.
+    only_absent: bool,
 }
 
 impl Deleted {
     pub fn of(deletions: &[Deletion], selection: &Selection, pick: Pick) -> Self {
         let is_meant = |(revision, before): &&(i64, Option<i64>)| match pick {
-            Pick::From(first) => *revision >= first,
+            Pick::From(first) | Pick::AbsentFrom(first, _) => *revision >= first,
             Pick::Since(time) => before.is_none_or(|before| before > time),
             Pick::List | Pick::Newest | Pick::At(_) => true,
         };
         let revisions =
             deletions.iter().flat_map(|one| &one.revisions).filter(is_meant).map(|(revision, _)| *revision).collect();
         let cascades = deletions.iter().filter(|one| one.is_cascade).map(|one| one.first..one.last).collect();
-        Self { selection: selection.clone(), revisions, cascades }
+        Self { selection: selection.clone(), revisions, cascades, only_absent: matches!(pick, Pick::AbsentFrom(..)) }
     }
 
     fn is_in_cascade(&self, revision: i64) -> bool {
@@ -59,6 +61,9 @@ impl Deleted {
     ) -> Result<Values, TaskError> {
         let (mut marked, mut wanted) = (HashMap::new(), BTreeMap::new());
         for Change { revision, key, kind, .. } in changes {
+            if self.only_absent {
+                wanted.remove(&key);
+            }
             match kind {
                 Kind::Mark => _ = marked.entry(key).or_insert(*revision),
                 Kind::Encrypted if self.is_in_cascade(*revision) => _ = marked.entry(key).or_insert(*revision),
@@ -86,6 +91,8 @@ impl Deleted {
         keys.changes(self.revisions.first().map_or(i64::MAX, |first| first - 1), |revision, one, location| {
             if location.is_none() && self.has(revision, &one.key) {
                 wanted.insert(one.key.into(), (revision, None));
+            } else if self.only_absent {
+                wanted.remove(&*one.key);
             }
         })?;
         keys.changes(0, |revision, one, location| {

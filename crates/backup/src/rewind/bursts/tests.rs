@@ -1,15 +1,16 @@
 use super::*;
 
-/// Each change is `REVISION KEY`, and then `put`, `marked`, `lease`, a user, `xCOUNT` or `@TIME`.
-fn events(changes: &str) -> String {
-    let mut bursts = Bursts::default();
+/// Each change is `REVISION KEY`, and then `put`, `new`, `marked`, `lease`, a user, `xCOUNT` or `@TIME`.
+fn events(changes: &str, joins_folders: bool) -> String {
+    let mut bursts = Bursts::new(Registry::default(), &Search { joins_folders, ..Search::default() });
     for change in changes.split(", ") {
         let words: Vec<&str> = change.split(' ').chain([""]).collect();
         let (revision, key, more) = (words[0].parse().unwrap(), words[1].as_bytes(), words[2]);
         let number = |sign| more.strip_prefix(sign).map(|number: &str| number.parse::<i64>().unwrap());
         let actor = match more {
-            "marked" | "put" => {
-                bursts.put(revision, key, more == "marked");
+            "marked" | "put" | "new" => {
+                let created = if more == "new" { revision } else { 1 };
+                bursts.put(revision, created, key, more == "marked");
                 continue;
             }
             "lease" => Actor::Lease,
@@ -21,7 +22,8 @@ fn events(changes: &str) -> String {
     }
     let text = |one: Deletion| {
         let place = one.definition.or(one.namespace).unwrap_or(String::from_utf8(one.prefix).unwrap());
-        format!("{}-{} {} {place}", one.first, one.last, one.keys)
+        let queue = if one.queue.is_some() { " queue" } else { "" };
+        format!("{}-{} {} {place}{queue}", one.first, one.last, one.keys)
     };
     bursts.finish().into_iter().map(text).collect::<Vec<_>>().join(", ")
 }
@@ -80,6 +82,39 @@ fn deletions_that_belong_together_are_one_event() {
             "5-900 2 shop, 905-905 1 shop, 3-3 1 shop",
         ),
     ] {
-        assert_eq!(events(changes), want, "{what}");
+        assert_eq!(events(changes, false), want, "{what}");
+    }
+}
+
+#[test]
+fn a_prefix_joins_folders_but_neither_users_nor_namespaces() {
+    for (what, changes, want) in [
+        ("key by key", "5 /t-a/1, 6 /t-a/2, 7 /t-b/1, 8 /t-b/2, 9 /t-c/1", "5-9 5 /t-"),
+        ("folder by folder", "5 /t-a/ x50, 6 /t-b/ x50", "5-6 100 /t-"),
+        ("a slash in binary keys", "5 k\x01, 6 k/, 7 k\x02/", "5-7 3 k"),
+        ("two users", "5 /t-a/1 app, 6 /t-b/1", "6-6 1 /t-b/1, 5-5 1 /t-a/1"),
+        ("a lease", "5 /t-a/1, 6 /t-b/1 lease, 7 /t-c/1", "5-7 2 /t-, 6-6 1 /t-b/1"),
+        ("two namespaces", "5 /registry/secrets/a/1, 6 /registry/secrets/b/1", "6-6 1 b, 5-5 1 a"),
+        ("churn", "5 /a/1, 6 /registry/ipaddresses/b", "6-6 1 /registry/ipaddresses/b, 5-5 1 /a/1"),
+    ] {
+        assert_eq!(events(changes, true), want, "{what}");
+    }
+}
+
+#[test]
+fn keys_that_are_created_and_deleted_in_turn_are_a_queue() {
+    for (what, round, rounds, want) in [
+        ("jobs", &["/q/N new", "/q/N"][..], 20, "2-40 20 /q/ queue"),
+        ("a few jobs", &["/q/N new", "/q/N"], 4, ""),
+        ("an accident beside jobs", &["/q/N new", "/q/N", "/c/N"], 20, "2-59 20 /q/ queue"),
+        ("an accident with busy keys", &["/c/N put", "/c/N"], 20, ""),
+        ("an accident whose keys are created again", &["/c/N", "/c/N new"], 20, ""),
+    ] {
+        let changes =
+            (0..rounds).flat_map(|number| round.iter().map(move |change| change.replace('N', &number.to_string())));
+        let changes: Vec<_> = (1..).zip(changes).map(|(revision, change)| format!("{revision} {change}")).collect();
+        let events = events(&changes.join(", "), true);
+        let queues: String = events.split(", ").filter(|event| event.ends_with("queue")).collect();
+        assert_eq!(queues, want, "{what}");
     }
 }

@@ -1,0 +1,44 @@
+//! Lets keys come back although their lease has ended.
+
+use crate::rewind::is_churn;
+use crate::session::{Backups, unreadable};
+use etcd::snapshot::KeyFile;
+use hosts::fleet::TaskError;
+use model::kubernetes::Registry;
+use std::collections::BTreeSet;
+
+/// Whether a key may come back without its lease. Nothing else would ever delete Kubernetes' events, or the address of a dead API server.
+#[must_use]
+pub fn may_outlive_lease(registry: &Registry, key: &[u8]) -> bool {
+    !registry.read(key).is_some_and(|key| is_churn(key.kind))
+}
+
+/// Copies the values without the leases that have ended, so that a put-back writes those keys, too.
+///
+/// # Errors
+/// No member is up to date, or the copy cannot be written.
+pub async fn drop_ended_leases(
+    backups: &Backups<'_>,
+    values: &KeyFile,
+    registry: &Registry,
+) -> Result<KeyFile, TaskError> {
+    let failed = |error| unreadable("the deleted values", &error);
+    let mut leases = BTreeSet::new();
+    let read = values.key_values(|one, _| {
+        if one.lease != 0 {
+            leases.insert(one.lease);
+        }
+        Ok(())
+    });
+    read.map_err(failed)?;
+    let living = backups.live_keys().await?.living(leases).await?;
+    let mut copy = backups.key_file()?;
+    let copied = values.key_values(|mut one, _| {
+        if !living.contains(&one.lease) && may_outlive_lease(registry, &one.key) {
+            one.lease = 0;
+        }
+        copy.push(&one)
+    });
+    copied.map_err(failed)?;
+    Ok(copy)
+}
