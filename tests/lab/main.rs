@@ -194,6 +194,7 @@ fn main() -> ExitCode {
         usage::the_shares_follow_writes_and_a_compaction,
         rewind::random::rewinds_equal_the_snapshots_of_a_random_history,
         rewind::a_deleted_prefix_comes_back_without_preparation,
+        undelete::the_printed_commands_bring_back_every_key,
         undelete::each_key_gets_the_value_from_before_its_deletion,
         undelete::overwritten_keys_come_back_by_the_printed_commands,
         undelete::the_way_back_survives_a_restore_and_a_recovery,

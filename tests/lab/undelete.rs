@@ -1,6 +1,9 @@
 //! `etcd-ha undelete`, judged by etcdctl.
 
+mod advice;
 pub mod random;
+
+pub use advice::the_printed_commands_bring_back_every_key;
 
 use crate::adoption::edit;
 use crate::members::Members;
@@ -40,6 +43,17 @@ fn run_printed(site: &Site, ran: &Ran, start: &str) {
         .find_map(|line| line.trim().strip_prefix("etcd-ha ").filter(|rest| rest.starts_with(start)));
     let line = line.unwrap_or_else(|| panic!("no `{start}`: {}", ran.report()));
     site.run_printed_line(&line.replace("--overwrite", "--overwrite --yes")).exits(0);
+}
+
+/// The advised command that has these words, without the program's name.
+fn find_advice<'a>(ran: &'a Ran, words: &str) -> Option<&'a str> {
+    ran.stderr.lines().filter_map(|line| line.strip_prefix("  etcd-ha ")).find(|command| command.contains(words))
+}
+
+#[track_caller]
+fn follow_advice(site: &Site, ran: &Ran, words: &str) -> Ran {
+    let Some(command) = find_advice(ran, words) else { panic!("no command with `{words}`: {}", ran.report()) };
+    site.run_printed_line(command)
 }
 
 fn one_member() -> Site {
@@ -131,12 +145,17 @@ pub fn the_way_back_survives_a_restore_and_a_recovery() {
     assert_comes_back(&site, &members, "/after/restore");
     assert_comes_back(&site, &members, "/before/restore");
 
+    client(&members, "put /t-a/1 a; put /t-b/1 b; put /t-b/2 b; del /t-a/1; put /t-b/1 b; del /t-b/ --prefix");
     lose(&members, "/until/recovery");
     site.lab.read("node01", "systemctl stop etcd");
     site.run("recover --from node01 --yes-restore lab").exits(0);
     lose(&members, "/since/recovery");
     assert_comes_back(&site, &members, "/until/recovery");
     assert_comes_back(&site, &members, "/since/recovery");
+    let ran = site.run("undelete /t-").exits(0).says(&["still absent: 1 key of"]);
+    follow_advice(&site, &ran, "ordinary").exits(0).never_says(&["still absent"]);
+    assert_eq!(below(&members, "/t-"), "/t-a/1 a /t-b/1 b /t-b/2 b");
+    site.run("undelete /t-").exits(0).never_says(&["still absent"]);
 }
 
 pub fn the_way_back_survives_an_upgrade() {
@@ -224,4 +243,9 @@ pub fn all_deletions_since_a_time_come_back_with_passwords_and_a_host_down() {
     as_app(&format!("compact {}", revision_of(&members, "--user app:second put later again")));
     site.run(&format!("undelete / --since {time}")).exits(0).says(&["by the user `app`", "2 of 2 keys are back"]);
     assert_eq!(below(&members, "/ --user app:second"), "/a/1 one /b/1 two");
+    as_app("put /a/1 new");
+    let ran = site.run(&format!("undelete / --since {time}")).exits(1).says(&["still absent: 1 key of"]);
+    follow_advice(&site, &ran, "--overwrite").exits(0);
+    follow_advice(&site, &ran, "ordinary").exits(0);
+    assert_eq!(below(&members, "/ --user app:second"), "/a/1 one /a/revoked x /b/1 two");
 }

@@ -1,12 +1,18 @@
 //! Mixes writes, routine deletions, one accident and compactions, and compares the keys after `undelete` with a ledger.
+//! Each seed also has a loop over several folders, with pauses and expiring leases, after which the printed commands are followed.
 //! `ETCD_HA_UNDELETE_SEEDS=FIRST..END` chooses other histories.
 
+use super::{find_advice, follow_advice};
+use crate::site::Site;
+use crate::waiting::eventually;
 use crate::writer::connect;
-use etcd_client::{Client, DeleteOptions, GetOptions};
+use etcd_client::{Client, DeleteOptions, GetOptions, PutOptions};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::runtime::Runtime;
 
 type Ledger = BTreeMap<String, String>;
 
@@ -110,15 +116,81 @@ impl History {
         is_whole
     }
 
+    /// Deletes several top-level folders, with pauses. The ledger keeps the keys, since all have to come back.
+    async fn lose_folders(&mut self) {
+        let folders: Vec<_> = (0..self.chance.random_range(2..6)).map(|number| format!("{number}/")).collect();
+        for folder in &folders {
+            for _ in 0..self.chance.random_range(1..25) {
+                self.write_in(folder).await;
+            }
+        }
+        for folder in &folders {
+            if self.chance.random_bool(0.3) {
+                let options = DeleteOptions::new().with_prefix();
+                self.client.delete(format!("{}{folder}", self.prefix), Some(options)).await.unwrap();
+                self.maybe_pause(0.5).await;
+                continue;
+            }
+            for key in self.keys_in(folder) {
+                self.client.delete(key, None).await.unwrap();
+                self.maybe_pause(0.05).await;
+            }
+        }
+    }
+
+    async fn maybe_pause(&mut self, probability: f64) {
+        if self.chance.random_bool(probability) {
+            for _ in 0..self.chance.random_range(1..120) {
+                self.background(false).await;
+            }
+        }
+    }
+
+    /// Writes keys with leases that expire as soon as etcd allows, and returns those keys.
+    async fn start_sessions(&mut self) -> Ledger {
+        let mut sessions = Ledger::new();
+        for number in 0..self.chance.random_range(0..4) {
+            let key = format!("{}sessions/{number}", self.prefix);
+            let lease = self.client.lease_grant(1, None).await.unwrap().id();
+            self.client.put(&*key, "alive", Some(PutOptions::new().with_lease(lease))).await.unwrap();
+            sessions.insert(key, "alive".to_owned());
+        }
+        sessions
+    }
+
     async fn in_cluster(&mut self) -> Ledger {
         let all = self.client.get(&*self.prefix, Some(GetOptions::new().with_prefix())).await.unwrap();
         all.kvs().iter().map(|one| (one.key_str().unwrap().to_owned(), one.value_str().unwrap().to_owned())).collect()
     }
 }
 
+fn undo_a_loop_by_the_printed_commands(site: &Site, runtime: &Runtime, mut history: History) {
+    let sessions = runtime.block_on(history.start_sessions());
+    runtime.block_on(history.lose_folders());
+    eventually("the leases have expired", Duration::from_secs(60), || {
+        runtime.block_on(history.in_cluster()).is_empty()
+    });
+    let compacts = history.chance.random_bool(0.25);
+    runtime.block_on(history.background(compacts));
+
+    let mut ran = site.run(&format!("undelete {}", history.prefix)).exits(0);
+    let absent = history.ledger.len() - runtime.block_on(history.in_cluster()).len();
+    if absent > 0 {
+        ran = ran.says(&[&format!("still absent: {absent} key")]);
+        ran = follow_advice(site, &ran, "ordinary").exits(0);
+    }
+    assert_eq!(runtime.block_on(history.in_cluster()), history.ledger, "{}", ran.report());
+    if !sessions.is_empty() {
+        ran = follow_advice(site, &ran, "expired").exits(0);
+        history.ledger.extend(sessions);
+        assert_eq!(runtime.block_on(history.in_cluster()), history.ledger, "{}", ran.report());
+    }
+    assert_eq!(find_advice(&ran, "undelete"), None, "{}", ran.report());
+}
+
 pub fn the_keys_equal_a_ledger_after_a_random_history() {
     let site = super::one_member();
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime = Runtime::new().unwrap();
     let client = runtime.block_on(connect(&site.path("lab.pki"), &site.lab.address(1))).unwrap();
     let seeds = std::env::var("ETCD_HA_UNDELETE_SEEDS").unwrap_or("0..24".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
@@ -135,6 +207,8 @@ pub fn the_keys_equal_a_ledger_after_a_random_history() {
             eprintln!("seed {seed}: {wrong:?} differ from the ledger\n{}", ran.report());
             failed.push(seed);
         }
+        let history = History { prefix: format!("/loop-{seed}-"), ledger: Ledger::new(), ..history };
+        undo_a_loop_by_the_printed_commands(&site, &runtime, history);
     }
     assert!(failed.is_empty(), "seeds {failed:?}");
 }
