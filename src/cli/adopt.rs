@@ -6,6 +6,7 @@ use crate::cli::context::Context;
 use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::change::{ChangeFlags, would};
 use crate::cli::flags::login::LoginPassword;
+use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::flags::target::Target;
 use crate::cli::init::{cannot_write, write_new};
 use crate::cli::inventory_file::rewrite;
@@ -154,7 +155,7 @@ impl Adopt {
             error.hint = Some(hint);
             return Err(error.into());
         }
-        let first = search.inventory_of(address)?;
+        let first = ReleaseSource::from_env().applied_to(search.inventory_of(address)?);
         super::pki_folder::require_unfrozen(&context, &first, "create it")?;
         let (path, pki) = (&search.path, first.pki.dir.clone());
         if let Some(taken) = [path, &pki].into_iter().find(|path| path.symlink_metadata().is_ok()) {

@@ -3,11 +3,13 @@
 use crate::cli::context::Context;
 use crate::cli::failure::IoFailure;
 use crate::cli::flags::change::ChangeFlags;
+use crate::cli::flags::provisioning::{ReleaseSource, choose_without_hosts};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
+use etcd_ha::desired::upgrade::Candidates;
 use etcd_ha::files::{from_ansible, parse_inventory};
-use etcd_ha::inventory::NewHost;
+use etcd_ha::inventory::{Inventory, NewHost};
 use etcd_ha::inventory::{SCHEMA_FILE, json_schema, starter_for};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -52,7 +54,9 @@ impl Init {
                 host.ssh.entry("user").or_insert_with(|| user.clone());
             }
         }
-        let text = starter_for(cluster, &hosts, &version::for_starter(), self.production);
+        let defaults = ReleaseSource::from_env().applied_to(Inventory::without_cluster()?);
+        let release = choose_without_hosts(&context, &defaults, &Candidates::new(version::for_starter(), &[]));
+        let text = starter_for(cluster, &hosts, &release, self.production);
         imported.iter().flat_map(|imported| &imported.notes).for_each(|note| context.output.warn(note));
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
         // Do not write an invalid inventory, and say so where the file is named.

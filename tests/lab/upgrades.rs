@@ -3,7 +3,7 @@
 use crate::fixture::{release_url, releases};
 use crate::members::{HEALTH, Members, node};
 use crate::site::{HostState, Inventory, Site, shell};
-use crate::versions::{at_hand, late_3_5, newest_of, version_of};
+use crate::versions::{at_hand, chosen_of, late_3_5, newest_of, version_of};
 use crate::waiting::eventually;
 use etcd_ha::playbook::embedded;
 use semver::Version;
@@ -288,9 +288,10 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
     inventory.settings = "feature-gates: InitialCorruptCheck=true\nmax-learners: 2".to_owned();
     site.write(&inventory);
     let before = state(&site);
+    let chosen = chosen_of(5);
     site.run("deploy --one-pass").exits(4).says(&[
-        &format!("the upgrade from etcd {old} to {wanted} takes more than one pass, with 3.5.36 in between"),
-        "deploy 3.5.36 first, or leave `--one-pass` out",
+        &format!("the upgrade from etcd {old} to {wanted} takes more than one pass, with {chosen} in between"),
+        &format!("deploy {chosen} first, or leave `--one-pass` out"),
     ]);
     site.run(&format!("deploy --via {stop} --limit node01,node02")).exits(4).says(&[
         &format!("stops over at {stop}, which all members have to run first, but `--limit` excludes node03"),

@@ -51,8 +51,11 @@ impl etcd_ha::operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        // No simulated client is recorded, and no member refuses a login, so these take no time.
-        if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth | Need::OwnWrites(_)) {
+        // No simulated client is recorded, no member refuses a login, and the source has every release, so these take no time.
+        if !matches!(
+            need,
+            Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth | Need::OwnWrites(_) | Need::Release(_)
+        ) {
             self.call(20).await;
         }
         match need {
@@ -99,6 +102,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
                 let found = self.site.borrow_mut().compare_data(&suspect, evidence.effort);
                 evidence.own_writes.push((*suspect, found));
             }
+            Need::Release(candidates) => evidence.assume_preferred_release(candidates),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::FailedDeploy => evidence.failed_deploy = Some(self.site.borrow().failed_deploy),

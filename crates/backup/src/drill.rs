@@ -38,7 +38,12 @@ impl Backups<'_> {
             ));
         };
         super::check_version(&opened.name, opened.keys.version.as_ref(), &self.fleet.inventory.version)?;
-        let (archive, revision) = (self.fleet.controller.archive(arch).await?, opened.contents.newest);
+        let archive = if self.fleet.inventory.is_unversioned() {
+            self.fleet.controller.archive_for_data_of(&self.fleet.inventory.version, arch).await?
+        } else {
+            self.fleet.controller.archive(arch).await?
+        };
+        let revision = opened.contents.newest;
         self.step(format!("restoring it into a private etcd {}", archive.version));
         let expected = (self.hash(opened, opened.keys.compacted).await?, opened.keys.count());
         // This creates the folder for temporary files.

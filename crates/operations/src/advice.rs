@@ -207,6 +207,8 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
                 Err(Halt::Needs(Need::OwnWrites(suspect))) if changes_members => {
                     evidence.own_writes.push((*suspect, OwnWrites::None));
                 }
+                // No refusal depends on which candidate the source has.
+                Err(Halt::Needs(Need::Release(candidates))) => evidence.assume_preferred_release(candidates),
                 passes => break passes?,
             }
         };

@@ -10,7 +10,7 @@ use common::words::Finding;
 use hosts::fleet::TaskError;
 use model::cluster::health::UnknownHost;
 use model::desired::stopovers::{Stopover, stopovers};
-use model::desired::upgrade::Choice;
+use model::desired::upgrade::{Choice, stopover_candidates};
 
 impl Decision<'_> {
     /// Lost members leave first, since etcd adds none while a voter is down. Those that serve leave last, so that the cluster can
@@ -51,11 +51,20 @@ impl Decision<'_> {
     }
 
     /// A pass for each version on the way to the inventory's.
-    fn versions(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, TaskError> {
+    fn versions(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, Halt> {
         let (desired, limit) = (&self.request.inventory, &self.request.limit);
-        let route = stopovers(desired, limit, upgrade, &self.cluster.versions()).map_err(TaskError::refused)?;
-        let pass = |(inventory, warnings): Stopover| {
+        let members = self.cluster.versions();
+        let unnamed = stopover_candidates(&members, &desired.version, upgrade);
+        let mut upgrade = upgrade.clone();
+        for candidates in &unnamed {
+            upgrade.via.push(self.evidence.release(candidates)?);
+        }
+        let route = stopovers(desired, limit, &upgrade, &members).map_err(TaskError::refused)?;
+        let pass = |(inventory, mut warnings): Stopover| {
             let version = &inventory.version;
+            if let Some(candidates) = unnamed.iter().find(|candidates| candidates.fallbacks.contains(version)) {
+                warnings.extend(candidates.warning(version));
+            }
             let step = if *version == desired.version { Step::Deploy } else { Step::Stopover(version.clone()) };
             if self.evidence.done.contains(&step) {
                 return Err(Finding::new(format!("not all members run etcd {version} yet")).into());
@@ -63,6 +72,6 @@ impl Decision<'_> {
             let decides_again = prune || step != Step::Deploy;
             Ok(Pass { decides_again, warnings, ..Pass::new(step, playbook.clone(), &inventory).within(limit) })
         };
-        route.into_iter().map(pass).collect()
+        Ok(route.into_iter().map(pass).collect::<Result<_, TaskError>>()?)
     }
 }

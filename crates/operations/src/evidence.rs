@@ -14,6 +14,7 @@ use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
 use model::cluster::{Cluster, ExpiredCa, Needs, Restriction, health};
+use model::desired::upgrade::Candidates;
 use model::host::{HostFacts, OtherHost, RestoreRecord};
 use model::inventory::{Host, NoSuchHost};
 use model::yaml::DocumentError;
@@ -78,6 +79,8 @@ pub enum Need {
         dry: bool,
     },
     V2Keys,
+    /// Which of these releases to take from the user's source.
+    Release(Candidates),
     Clients,
     /// Of the inventory's hosts, and of these.
     Connections(Vec<Host>),
@@ -166,6 +169,8 @@ pub struct Evidence {
     pub put_back: Option<Option<Arc<PutBack>>>,
     /// The keys in etcd's v2 store, if there are any.
     pub v2_keys: Option<Option<V2Keys>>,
+    /// The release to take, by its candidates.
+    pub releases: BTreeMap<Candidates, Version>,
     /// The clients that `connect` has given endpoints.
     pub clients: Option<Vec<Connected>>,
     /// The clients that are connected to each member, by host.
@@ -312,6 +317,18 @@ impl Evidence {
 
     pub(super) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
         or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
+    }
+
+    pub(super) fn release(&self, candidates: &Candidates) -> Result<Version, Halt> {
+        if candidates.fallbacks.is_empty() {
+            return Ok(candidates.preferred.clone());
+        }
+        or_ask(self.releases.get(candidates).cloned(), || Need::Release(candidates.clone()))
+    }
+
+    /// Answers [`Need::Release`] without asking the source.
+    pub fn assume_preferred_release(&mut self, candidates: Candidates) {
+        self.releases.insert(candidates.clone(), candidates.preferred);
     }
 
     pub(super) fn clients(&self) -> Result<&[Connected], Halt> {

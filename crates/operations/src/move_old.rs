@@ -13,6 +13,7 @@ use etcd::version;
 use hosts::fleet::survivors;
 use model::cluster::member_version;
 use model::cluster::restore::{Action, Restore};
+use model::desired::upgrade::Candidates;
 use model::host::HostFacts;
 use model::inventory::Host;
 use semver::Version;
@@ -85,8 +86,11 @@ impl Decision<'_> {
     pub(super) fn require_outage(&self, old: &Version, allowed: TakeOver) -> Result<(), Halt> {
         let (inventory, cluster) = (&self.request.inventory, self.cluster);
         if allowed != TakeOver::WithOutage || version::is_old(&inventory.version) || !self.request.limit.is_empty() {
-            let to =
-                if version::is_old(&inventory.version) { version::recommended() } else { inventory.version.clone() };
+            let to = if version::is_old(&inventory.version) {
+                self.evidence.release(&Candidates::new(version::recommended(), &[]))?
+            } else {
+                inventory.version.clone()
+            };
             return Err(Obstacle::TooOldToRoll { old: old.clone(), target: to, file: inventory.shell_path() }.into());
         }
         let is_missing =

@@ -4,6 +4,7 @@ mod adopted;
 mod copies;
 mod own_writes;
 mod refusals;
+mod releases;
 mod repairs;
 mod restores;
 
@@ -72,6 +73,7 @@ fn decide_with(
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Auth => evidence.auth = Some(None),
             Need::PutBack { .. } => evidence.put_back = Some(None),
+            Need::Release(candidates) => evidence.assume_preferred_release(candidates),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Logs => evidence.logs = Some(scene.wals.clone()),
             Need::Revision => evidence.revision = Some(40),

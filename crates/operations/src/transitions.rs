@@ -12,6 +12,7 @@ use etcd::version;
 use hosts::fleet::TaskError;
 use model::desired::served::{present_options, served};
 use model::desired::stopovers::at_version;
+use model::desired::upgrade::Candidates;
 use model::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use semver::Version;
 use std::sync::Arc;
@@ -69,6 +70,17 @@ impl Decision<'_> {
         }
     }
 
+    /// The releases for the passes before an upgrade. There is a choice only if the members run one that etcd-ha does not install.
+    fn present_candidates(&self) -> Candidates {
+        let desired = &self.request.inventory;
+        let preferred = self.present_version();
+        if preferred == desired.version {
+            return Candidates { preferred, fallbacks: Vec::new() };
+        }
+        let members: Vec<_> = desired.hosts.iter().filter_map(|host| self.cluster.program_version(host)).collect();
+        Candidates::new(preferred, &members)
+    }
+
     pub(super) fn transitions(&self, playbook: &Playbook) -> Result<Vec<Pass>, Halt> {
         let desired = &self.request.inventory;
         let present: Vec<Option<Tls>> = desired.hosts.iter().map(|host| self.serves(host)).collect();
@@ -76,7 +88,8 @@ impl Decision<'_> {
         if let Some(obstacle) = members().find_map(|(host, now)| obstacle(now, host)) {
             return Err(refused(obstacle));
         }
-        let version = self.present_version();
+        let candidates = self.present_candidates();
+        let version = self.evidence.release(&candidates)?;
         if desired.hosts.iter().any(|host| host.tls.clients == ClientSchemes::Both)
             && !members().any(|(_, now)| now.clients == ClientSchemes::Both)
             && let Some(fixed) = first_with_both(&version)
@@ -84,7 +97,8 @@ impl Decision<'_> {
             return Err(refused(ConnectionObstacle::BothProtocolsUnreliable { version: version.clone(), fixed }));
         }
         let with_tls = |tls: &dyn Fn(&Host, &Tls) -> Tls| -> Result<_, Halt> {
-            let (inventory, warnings) = at_version(desired, &version).map_err(TaskError::from)?;
+            let (inventory, mut warnings) = at_version(desired, &version).map_err(TaskError::from)?;
+            warnings.extend(candidates.warning(&version));
             let mut inventory = Inventory::clone(&inventory);
             for (host, now) in inventory.hosts.iter_mut().zip(&present) {
                 // A new member has to speak like the others.

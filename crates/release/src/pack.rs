@@ -40,7 +40,7 @@ pub(crate) fn binaries(cache: &Cache, job: &Job<'_>, folder: &Path) -> Result<Ar
     Ok(archive)
 }
 
-fn folder_for_arch(job: &Job<'_>, folder: &Path) -> Result<PathBuf, ReleaseError> {
+pub(crate) fn folder_for_arch(job: &Job<'_>, folder: &Path) -> Result<PathBuf, ReleaseError> {
     if !folder.is_dir() {
         return Err(ReleaseError::NotFound {
             what: "folder of binaries".to_owned(),

@@ -1,17 +1,19 @@
 //! What a run has on this machine: certificates, release archives, the backup job, and its snapshot.
 
 use super::certified_names::{NameClaim, NameClaims, members_to_certify};
+use super::chosen_release::choose_release;
 use super::error::{TaskError, blocking};
 use super::options::FleetOptions;
 use common::boxed;
 use etcd::api::Login;
 use model::desired::BackupJob;
+use model::desired::upgrade::Candidates;
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError, Revocations};
 use release::{self, Arch, Archive};
 use report::{Event, Reporter};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
@@ -197,13 +199,40 @@ impl Controller {
         Ok(archive)
     }
 
-    /// The release that members run or, if that is not available, the inventory's release of the same minor version.
+    /// The candidate to use on hosts with these architectures. See [`choose_release`].
+    pub async fn choose_release(
+        &self,
+        candidates: &Candidates,
+        architectures: BTreeSet<Arch>,
+    ) -> Result<semver::Version, TaskError> {
+        let inventory = self.inventory.clone();
+        let cache = self.options.cache.clone();
+        let candidates = candidates.clone();
+        blocking(move || choose_release(&inventory, &candidates, &architectures, &cache)).await
+    }
+
+    /// A release for a private etcd that reads data of this version. If the source lacks that version, the release is the
+    /// inventory's of the same minor version, or else one that an earlier etcd-ha chose.
     pub async fn archive_for_data_of(&self, version: &semver::Version, arch: Arch) -> Result<Archive, TaskError> {
         let desired = &self.inventory.version;
-        match self.obtain(Arc::new(self.inventory.at(version.clone())), arch).await {
-            Err(_) if desired != version && desired.minor == version.minor => self.archive(arch).await,
-            obtained => obtained,
+        let error = match self.obtain(Arc::new(self.inventory.at(version.clone())), arch).await {
+            Ok(archive) => return Ok(archive),
+            Err(error) => error,
+        };
+        let is_same_minor = desired.minor == version.minor;
+        if is_same_minor && desired != version && !self.inventory.is_unversioned() {
+            return self.archive(arch).await;
         }
+        let preferred = if is_same_minor { desired } else { version };
+        let candidates = Candidates::new(preferred.clone(), &[]);
+        let chosen = self.choose_release(&candidates, [arch].into()).await?;
+        if chosen == *version {
+            return Err(error);
+        }
+        if let Some(message) = candidates.warning(&chosen) {
+            self.reporter.emit(Event::Warning { host: None, message });
+        }
+        self.obtain(Arc::new(self.inventory.at(chosen)), arch).await
     }
 
     async fn obtain(&self, inventory: Arc<Inventory>, arch: Arch) -> Result<Archive, TaskError> {

@@ -6,6 +6,7 @@ use etcd::version;
 use model::cluster::restore::Action;
 use model::cluster::{Cluster, Needs};
 use model::desired::kept_version::{Evidence, kept_version};
+use model::desired::upgrade::Candidates;
 use model::inventory::DocumentError;
 use report::Event;
 use semver::Version;
@@ -26,7 +27,16 @@ impl Fleet {
             Ok(cluster) => cluster,
             Err(_) => self.known(Needs::default()).await?,
         };
-        let (version, warning) = kept_version(&self.evidence(&cluster).await, &version::recommended());
+        let evidence = self.evidence(&cluster).await;
+        let is_new_cluster = evidence.is_empty() && cluster.observed().next().is_some();
+        let (version, warning) = if is_new_cluster {
+            let candidates = Candidates::new(version::recommended(), &[]);
+            let chosen = self.controller.choose_release(&candidates, self.architectures().await).await?;
+            let warning = candidates.warning(&chosen);
+            (chosen, warning)
+        } else {
+            kept_version(&evidence, &version::recommended())
+        };
         if !version::is_unknown(&version) {
             version::supported(&version)?;
         }

@@ -162,7 +162,7 @@ impl Fleet {
     }
 
     /// The architectures of the hosts that can be observed.
-    async fn architectures(&self) -> BTreeSet<Arch> {
+    pub async fn architectures(&self) -> BTreeSet<Arch> {
         let mut architectures = BTreeSet::new();
         for host in &self.inventory.hosts {
             if let Ok(facts) = self.facts(host).await {

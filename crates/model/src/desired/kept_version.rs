@@ -15,6 +15,14 @@ pub struct Evidence {
     pub recorded: Vec<Version>,
 }
 
+impl Evidence {
+    /// Whether nothing shows a version, as on new hosts.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.restoring.is_none() && self.members.is_empty() && self.installed.is_empty() && self.recorded.is_empty()
+    }
+}
+
 /// The version to keep, and a warning if the members differ. Then it is the newest one: that finishes an interrupted upgrade,
 /// and takes no member back. Only a new cluster gets the `default`.
 #[must_use]

@@ -79,6 +79,11 @@ impl Remote<'_> {
                 let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
             }
+            Need::Release(candidates) => {
+                let choice = fleet.controller.choose_release(&candidates, fleet.architectures().await);
+                let chosen = self.unless_stopped(choice).await?;
+                evidence.releases.insert(candidates, chosen);
+            }
             Need::Clients => evidence.clients = Some(pki::Connected::all(&fleet.inventory.pki)?),
             Need::Connections(mut leaving) => {
                 leaving.retain(|host| !fleet.inventory.hosts.contains(host));
