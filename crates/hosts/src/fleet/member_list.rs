@@ -10,7 +10,8 @@ use rpc::MemberClient;
 use tokio::time::Instant;
 
 impl Fleet {
-    /// Changes the member list through the leader.
+    /// Changes the member list through the leader, or through a follower if the inventory lacks the leader. A promotion needs
+    /// [`call_leader`](super::call_leader).
     ///
     /// # Errors
     /// There is no leader, the run has lost the lock, or the call failed.

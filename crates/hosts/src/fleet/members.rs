@@ -322,7 +322,7 @@ impl Fleet {
 }
 
 /// Connects to a member: by the ways from `there` if there is an SSH connection to its host, and otherwise by those from `here`.
-async fn connect(
+pub(super) async fn connect(
     connection: Option<&Connection>,
     here: &[MemberAddress],
     there: &[MemberAddress],

@@ -4,7 +4,7 @@ use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::identity::MemberId;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, call_leader};
 use model::cluster::{Change, Cluster, Fact, Needs};
 use model::inventory::Host;
 use serde::Deserialize;
@@ -86,7 +86,7 @@ pub(crate) async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id
         && members.leader() == Some(id)
         && let Some((_, next)) = members.successor(&host.name)
     {
-        fleet.change_member(host, async |leader| leader.move_leader(next).await).await?;
+        call_leader(fleet, async |leader| leader.move_leader(next).await).await?;
     }
     fleet.remove_member(&host.name, id).await
 }

@@ -5,7 +5,7 @@
 use super::hold_clients;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, call_leader};
 use hosts::host::Script;
 use model::cluster::{Change, HostNode, MemberState};
 use serde::Deserialize;
@@ -40,7 +40,7 @@ impl HostTask for PromoteMember {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let MemberState::Learner(id) = node.member_state() else { return Ok(()) };
-        context.fleet.change_list(async |leader| leader.promote(id).await).await?;
+        call_leader(context.fleet, async |leader| leader.promote(id).await).await?;
         context.run(Script::new("let clients in", &hold_clients::release(node))).await
     }
 }
