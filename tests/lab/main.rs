@@ -73,6 +73,7 @@ mod repair;
 mod restore;
 mod retention;
 mod rewind;
+mod rights;
 mod rollback;
 mod rotation;
 mod round_trips;
@@ -361,6 +362,7 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         upgrades::empty_entries_are_added_only_behind_older_ones,
         questions::only_an_answer_after_the_plan_and_its_warnings_counts,
         metrics::metrics_are_served_only_if_configured,
+        rights::connect_keeps_the_rights_that_others_granted,
         unlisted_leader::the_leaders_host_is_swapped_with_authentication,
         sources::plans_use_the_releases_of_an_old_mirror,
         sources::a_release_is_downloaded_over_http_and_a_wrong_one_is_refused,

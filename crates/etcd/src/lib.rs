@@ -7,6 +7,7 @@ pub mod journal;
 pub mod log;
 pub mod metrics;
 pub mod options;
+pub mod rights;
 mod scratch;
 pub mod signature;
 pub mod snapshot;

@@ -3,7 +3,8 @@
 use super::connection::MemberClient;
 use common::boxed;
 use etcd::api::CallError;
-use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
+use etcd::rights::{self, Extent, Mode, Role, Step};
+use etcd_client::{Permission, PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 
 /// The role that may do everything, and the user that has to have it before authentication is enabled.
 const ROOT: &str = "root";
@@ -46,8 +47,46 @@ impl MemberClient {
         login.is_err_and(|error| error.is_wrong_password())
     }
 
-    /// Adds a user unless it exists, and gives it these rights, and no others. Without a password, the user is who has a
-    /// certificate with that common name.
+    /// The role with this name. One that does not exist has no permissions.
+    ///
+    /// # Errors
+    /// A call failed.
+    #[boxed]
+    pub async fn role(&self, name: &str) -> Result<Role, CallError> {
+        let mut auth = self.client.auth_client();
+        let all_roles = self.call("role list", auth.role_list()).await?.roles().to_vec();
+        let mut permissions = Vec::new();
+        if all_roles.iter().any(|role| role == name) {
+            permissions
+                .extend(self.call("role get", auth.role_get(name)).await?.permissions().iter().map(read_permission));
+        }
+        Ok(Role { name: name.to_owned(), permissions, all_roles })
+    }
+
+    /// Takes one step in the change of a role.
+    ///
+    /// # Errors
+    /// The call failed.
+    #[boxed]
+    pub async fn change_role(&self, role: &str, step: &Step) -> Result<(), CallError> {
+        let mut auth = self.client.auth_client();
+        match step {
+            Step::AddRole(name) => self.call("role add", auth.role_add(name)).await.map(drop),
+            Step::DeleteRole(name) => self.call("role delete", auth.role_delete(name)).await.map(drop),
+            Step::GrantPrefix(prefix, mode) => {
+                let permission = Permission::new(permission_type(*mode), prefix.as_str()).with_prefix();
+                self.call("role grant-permission", auth.role_grant_permission(role, permission)).await.map(drop)
+            }
+            Step::RevokePrefix(prefix) => {
+                let range = RoleRevokePermissionOptions::new().with_prefix();
+                let revoke = auth.role_revoke_permission(role, prefix.as_str(), Some(range));
+                self.call("role revoke-permission", revoke).await.map(drop)
+            }
+        }
+    }
+
+    /// Adds a user unless it exists, and gives it the role for these rights. [`Self::change_role`] sets that role's permissions.
+    /// Without a password, the user is who has a certificate with that common name.
     ///
     /// # Errors
     /// A call failed.
@@ -57,17 +96,6 @@ impl MemberClient {
         let role = if *rights == Rights::All { ROOT } else { name };
         if !self.call("role list", auth.role_list()).await?.roles().iter().any(|other| other == role) {
             self.call("role add", auth.role_add(role)).await?;
-        }
-        if let Rights::Keys(prefix) = rights {
-            let permission = Permission::read_write(prefix.as_str()).with_prefix();
-            self.call("role grant-permission", auth.role_grant_permission(role, permission)).await?;
-            for other in self.call("role get", auth.role_get(role)).await?.permissions() {
-                if other.key() != prefix.as_bytes() {
-                    let range = RoleRevokePermissionOptions::new().with_range_end(other.range_end());
-                    let revoke = auth.role_revoke_permission(role, other.key(), Some(range));
-                    self.call("role revoke-permission", revoke).await?;
-                }
-            }
         }
         if !self.users().await?.iter().any(|user| user == name) {
             let options = password.is_none().then(|| UserAddOptions::new().with_no_pwd());
@@ -85,4 +113,28 @@ impl MemberClient {
     pub async fn add_root(&self) -> Result<(), CallError> {
         self.add_user(ROOT, None, &Rights::All).await
     }
+}
+
+fn permission_type(mode: Mode) -> PermissionType {
+    match mode {
+        Mode::Read => PermissionType::Read,
+        Mode::Write => PermissionType::Write,
+        Mode::ReadWrite => PermissionType::Readwrite,
+    }
+}
+
+fn read_permission(permission: &Permission) -> rights::Permission {
+    let mode = match PermissionType::try_from(permission.get_type()) {
+        Ok(PermissionType::Readwrite) => Mode::ReadWrite,
+        Ok(PermissionType::Write) => Mode::Write,
+        _ => Mode::Read,
+    };
+    let extent = if permission.is_prefix() {
+        Extent::Prefix
+    } else if permission.range_end().is_empty() {
+        Extent::Key
+    } else {
+        Extent::Range
+    };
+    rights::Permission { mode, key: permission.key().to_vec(), extent }
 }

@@ -6,12 +6,14 @@ use crate::cli::context::Context;
 use crate::cli::failure::usage;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
+use crate::cli::pki_folder::require_unfrozen;
 use crate::cli::query::Query;
+use crate::cli::terminal::confirm::declined;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::any::configuration;
-use etcd_ha::clients::users::User;
+use etcd_ha::clients::users::{Login, User};
 use etcd_ha::files::ca_without_client_certificate;
 use pki::ClientName;
 use rpc::Rights;
@@ -24,11 +26,12 @@ pub(super) struct AnyClient {
     /// The name of the client, of its user and of its files. The certificate is issued if there is none.
     #[arg(long)]
     name: ClientName,
-    /// The beginning of the keys that the user may read and write, such as `/apisix/`.
+    /// The beginning of the keys that the user may read and write, such as `/apisix/`. It replaces the prefix of an earlier run.
+    /// Without it, the command prints the current endpoints, and changes no user and no certificate.
     #[arg(long, value_name = "KEY", value_parser = prefix)]
-    prefix: String,
+    prefix: Option<String>,
     /// The client uses etcd's HTTP gateway instead of gRPC. Its user gets a password, and its certificate no common name.
-    #[arg(long)]
+    #[arg(long, requires = "prefix")]
     gateway: bool,
     #[command(flatten)]
     passphrase: CaPassphrase,
@@ -57,7 +60,8 @@ impl AnyClient {
             return Err(root_error());
         }
         check_user(&inventory, &name.to_string())?;
-        let connecting = Connecting::begin(&context, &inventory, self.query, name, "client", self.change.dry_run)?;
+        let connecting = Connecting::begin(&context, &inventory, self.query, name, "client", self.change)?;
+        let Some(prefix) = self.prefix else { return refresh_endpoints(connecting, name) };
         let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),
             None => connecting.certificate(self.gateway.then_some(""), &self.passphrase)?,
@@ -66,15 +70,47 @@ impl AnyClient {
             connecting.require_no_common_name(&common_name)?;
         }
         let configuration = configuration(&inventory, name);
-        if common_name.is_empty() {
-            role::create(&connecting, User::with_password(&inventory, name, self.prefix, &configuration)?)?;
+        let has_password = common_name.is_empty();
+        let user = if has_password {
+            User::with_password(&inventory, name, prefix, &configuration)?
         } else if common_name == "root" {
             return Err(root_error());
         } else {
             check_user(&inventory, &common_name)?;
-            role::create(&connecting, User { name: common_name, login: None, rights: Rights::Keys(self.prefix) })?;
+            User { name: common_name, login: None, rights: Rights::Keys(prefix) }
+        };
+        if role::create(&connecting, user)?.is_break() {
+            return Ok(declined(&context.output));
+        }
+        if !has_password {
             context.output.out(&configuration)?;
         }
         Ok(connecting.finish())
     }
+}
+
+/// Prints the configuration with the inventory's endpoints, and updates the file that has it with the password. Needs no host.
+fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<ExitStatus, Error> {
+    let Connecting { context, inventory, .. } = connecting;
+    let configuration = configuration(inventory, name);
+    context.output.out(&configuration)?;
+    if !connecting.is_recorded {
+        context.output.warn(&format!(
+            "the PKI folder shows no earlier `connect client` for `{name}`; `--prefix KEY` gives a new client its certificate and user"
+        ));
+        return Ok(ExitStatus::Done);
+    }
+    let login = Login::load_or_create(inventory, name, &configuration)?;
+    let is_current = std::fs::read_to_string(&login.file).is_ok_and(|text| text == login.configuration);
+    if login.is_new || is_current {
+        return Ok(connecting.finish());
+    }
+    require_unfrozen(context, inventory, &format!("update the configuration of `{name}`"))?;
+    if connecting.change.dry_run {
+        context.output.err(&format!("would update {}\n", login.file.display()));
+    } else {
+        pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
+        context.output.err(&format!("wrote {}: the same configuration, with the password\n", login.file.display()));
+    }
+    Ok(connecting.finish())
 }

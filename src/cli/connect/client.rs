@@ -4,6 +4,7 @@ use crate::cli::certs::export::client_certificate;
 use crate::cli::certs::issue::{issue, require_issuable};
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
+use crate::cli::flags::change::ChangeFlags;
 use crate::cli::pki_folder::{changed, require_unfrozen};
 use crate::cli::query::Query;
 use common::error::{Error, ExitStatus, line};
@@ -19,7 +20,9 @@ pub(super) struct Connecting<'a> {
     pub context: &'a Context,
     pub inventory: &'a Inventory,
     pub query: Query,
-    pub dry_run: bool,
+    pub change: ChangeFlags,
+    /// Whether the PKI folder shows an earlier run of this subcommand for the client.
+    pub is_recorded: bool,
     client: Connected,
     folder: Fingerprint,
 }
@@ -32,7 +35,7 @@ impl<'a> Connecting<'a> {
         query: Query,
         name: &ClientName,
         kind: &str,
-        dry_run: bool,
+        change: ChangeFlags,
     ) -> Result<Self, Error> {
         let endpoint = if kind == "prometheus" { scrape_url } else { client_url };
         let client = Connected {
@@ -40,10 +43,12 @@ impl<'a> Connecting<'a> {
             kind: kind.to_owned(),
             endpoints: inventory.hosts.iter().map(endpoint).collect(),
         };
-        if !Connected::all(&inventory.pki).is_ok_and(|all| all.contains(&client)) {
+        let records = Connected::all(&inventory.pki).unwrap_or_default();
+        let is_recorded = records.iter().any(|record| record.name == *name && record.kind == kind);
+        if !records.contains(&client) {
             require_unfrozen(context, inventory, &format!("note the endpoints of `{name}`"))?;
         }
-        Ok(Self { context, inventory, query, dry_run, client, folder: Fingerprint::of(&inventory.pki) })
+        Ok(Self { context, inventory, query, change, is_recorded, client, folder: Fingerprint::of(&inventory.pki) })
     }
 
     /// Issues the client's certificate if there is none, and returns its common name, which may be empty. `common_name` is that of
@@ -75,7 +80,7 @@ impl<'a> Connecting<'a> {
             Err(PkiError::NoClient { .. }) => {
                 let common_name = common_name.map(str::to_owned);
                 let request = ClientRequest { name: name.clone(), common_name, lifetime: None, replace: false };
-                if self.dry_run {
+                if self.change.dry_run {
                     require_issuable(context, inventory, &request)?;
                     context.output.err(&format!("would issue a client certificate for `{name}`\n"));
                     return Ok(request.common_name.unwrap_or_else(|| name.to_string()));
@@ -108,7 +113,7 @@ impl<'a> Connecting<'a> {
     /// Notes which endpoints the client is given, so that later changes of the members can spare it.
     pub fn finish(self) -> ExitStatus {
         let (output, settings) = (&self.context.output, &self.inventory.pki);
-        if self.dry_run {
+        if self.change.dry_run {
             output.err("would note the client's endpoints; nothing was changed\n");
             return ExitStatus::Done;
         }

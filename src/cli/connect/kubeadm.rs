@@ -6,6 +6,7 @@ use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
 use crate::cli::query::Query;
+use crate::cli::terminal::confirm::declined;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
@@ -54,13 +55,14 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
 impl Kubeadm {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let connecting =
-            Connecting::begin(&context, &inventory, self.query, &self.name, "kubeadm", self.change.dry_run)?;
+        let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "kubeadm", self.change)?;
         let common_name = connecting.certificate(None, &self.passphrase)?;
         if self.role {
             check_user(&inventory, &common_name)?;
             let user = User { name: common_name, login: None, rights: Rights::All };
-            role::create(&connecting, user)?;
+            if role::create(&connecting, user)?.is_break() {
+                return Ok(declined(&context.output));
+            }
         }
         context.output.out(&configuration(&inventory, &self.name, self.control_plane_endpoint.as_deref()))?;
         if self.control_plane_endpoint.is_none() {

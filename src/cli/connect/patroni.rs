@@ -6,6 +6,7 @@ use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
 use crate::cli::query::Query;
+use crate::cli::terminal::confirm::declined;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
@@ -48,8 +49,7 @@ impl Patroni {
         if self.role {
             check_user(&inventory, &self.name.to_string())?;
         }
-        let connecting =
-            Connecting::begin(&context, &inventory, self.query, &self.name, "patroni", self.change.dry_run)?;
+        let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "patroni", self.change)?;
         let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),
             None => connecting.certificate(Some(""), &self.passphrase)?,
@@ -65,7 +65,9 @@ impl Patroni {
         if let Some(warning) = etcd::version::patroni_warning(&inventory.version) {
             context.output.warn(&warning);
         }
-        role::create(&connecting, user)?;
+        if role::create(&connecting, user)?.is_break() {
+            return Ok(declined(&context.output));
+        }
         Ok(connecting.finish())
     }
 }

@@ -59,14 +59,8 @@ impl Prometheus {
             context.output.out(&(comment + &scrape_job(&inventory, files)))?;
             return Ok(ExitStatus::Done);
         }
-        let connecting = Connecting::begin(
-            &context,
-            &inventory,
-            query(&self.target),
-            &self.name,
-            "prometheus",
-            self.change.dry_run,
-        )?;
+        let connecting =
+            Connecting::begin(&context, &inventory, query(&self.target), &self.name, "prometheus", self.change)?;
         if tls {
             connecting.certificate(None, &self.passphrase)?;
         }

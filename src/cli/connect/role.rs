@@ -1,16 +1,24 @@
 //! `--role`: a user of a client's own in etcd, for the time when authentication is enabled.
 
 use super::client::Connecting;
-use crate::cli::pki_folder::require_unfrozen;
+use crate::cli::pki_folder::{briefly, require_unfrozen};
 use crate::cli::query::{Patience, Query};
-use common::error::Error;
+use crate::cli::terminal::confirm::agrees_to;
+use crate::cli::terminal::interrupt::unless_stopped;
+use common::error::{Error, ExitStatus};
 use common::words::quoted;
+use etcd::rights::RoleChange;
 use etcd_ha::clients::users::{self, User, without_user};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::require_known_version;
+use etcd_ha::query::Hosts;
 use rpc::Rights;
+use std::ops::ControlFlow;
+use tokio::sync::watch;
 
-/// Creates the user, and `root`. Prints what is left to do until authentication can be enabled.
-pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<(), Error> {
+/// Creates the user, and `root`. Prints what is left to do until authentication can be enabled. Breaks if the
+/// question about a loss of rights is declined.
+pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<ControlFlow<()>, Error> {
     let (context, inventory, query) = (connecting.context, connecting.inventory, connecting.query.clone());
     require_known_version(&inventory.version)?;
     if user.login.as_ref().is_some_and(|login| login.is_new) {
@@ -20,9 +28,10 @@ pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<(), Erro
         Rights::All => "may do everything".to_owned(),
         Rights::Keys(prefix) => format!("may read and write the keys below {prefix}"),
     };
-    if connecting.dry_run {
+    if connecting.change.dry_run {
+        preview_role(connecting, &user);
         context.output.err(&format!("would give etcd the user `{}`, who {rights}\n", user.name));
-        return Ok(());
+        return Ok(ControlFlow::Continue(()));
     }
     let mut done = format!("etcd has the user `{}`, who {rights}\n", user.name);
     if let Some(login) = &user.login {
@@ -30,11 +39,81 @@ pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<(), Erro
             &format!("wrote {}: the configuration with the password, and which files to copy\n", login.file.display());
     }
     let query = Query { command: Some("connect"), ..query };
-    let users = query.ask(context, inventory.clone(), Patience::default(), async |hosts, _| {
-        users::create(&hosts, &user, |warning| context.output.warn(warning)).await
+    let users = query.ask(context, inventory.clone(), Patience::default(), async |hosts, stop| {
+        create_if_agreed(connecting, &hosts, &user, stop).await
     })??;
+    let Some(users) = users else { return Ok(ControlFlow::Break(())) };
     context.output.err(&done);
-    let others = without_user(inventory, &users)?;
+    print_next_steps(connecting, &users)?;
+    Ok(ControlFlow::Continue(()))
+}
+
+/// Whether an earlier `connect` has created the user. `connect patroni` leaves a record without `--role`, too, but no password.
+fn was_connected(connecting: &Connecting<'_>, user: &User) -> bool {
+    match &user.login {
+        Some(login) => !login.is_new,
+        None => connecting.is_recorded,
+    }
+}
+
+/// Returns the names of all users, or `None` if the question is declined. The question comes before the lock.
+async fn create_if_agreed(
+    connecting: &Connecting<'_>,
+    hosts: &Hosts,
+    user: &User,
+    stop: watch::Receiver<bool>,
+) -> Result<Option<Vec<String>>, Error> {
+    let output = &connecting.context.output;
+    let was_connected = was_connected(connecting, user);
+    let mut agreed_losses = None;
+    if connecting.change.asks(connecting.context, connecting.inventory) {
+        let losses = users::preview(hosts, user, was_connected).await?.losses;
+        let plan: String =
+            losses.iter().map(|loss| format!("`{}` will lose the right to {loss}.\n", user.name)).collect();
+        if !losses.is_empty() && unless_stopped(stop, agrees_to(output, &plan)).await != Some(true) {
+            return Ok(None);
+        }
+        agreed_losses = Some(losses);
+    }
+    let review = |change: &RoleChange| {
+        if agreed_losses.as_ref().is_some_and(|agreed| *agreed != change.losses) {
+            let problem = format!("somebody has changed the role `{}` in the meantime", user.name);
+            return Err(TaskError::problem(ExitStatus::Refused, problem, "run the same command again").into());
+        }
+        print_change(connecting, user, change);
+        Ok(())
+    };
+    users::create(hosts, user, was_connected, review, |warning| output.warn(warning)).await.map(Some)
+}
+
+/// The dry run of the role's change. It also works without the members, with a warning.
+fn preview_role(connecting: &Connecting<'_>, user: &User) {
+    if user.rights == Rights::All {
+        return;
+    }
+    let preview = async |hosts: &Hosts| users::preview(hosts, user, was_connected(connecting, user)).await;
+    let why = match briefly(connecting.context, connecting.query.clone(), connecting.inventory, preview) {
+        Some(Ok(change)) => return print_change(connecting, user, &change),
+        Some(Err(error)) => error.line(),
+        None => "the hosts cannot be asked".to_owned(),
+    };
+    connecting.context.output.warn(&format!("cannot tell whether `{}` would lose an earlier prefix: {why}", user.name));
+}
+
+fn print_change(connecting: &Connecting<'_>, user: &User, change: &RoleChange) {
+    let output = &connecting.context.output;
+    let loses = if connecting.change.dry_run { "would lose" } else { "loses" };
+    for loss in &change.losses {
+        output.warn(&format!("`{}` {loses} the right to {loss}", user.name));
+    }
+    for permission in &change.kept {
+        output.err(&format!("`{}` keeps the right to {permission}\n", user.name));
+    }
+}
+
+fn print_next_steps(connecting: &Connecting<'_>, users: &[String]) -> Result<(), Error> {
+    let Connecting { context, inventory, .. } = connecting;
+    let others = without_user(inventory, users)?;
     if !others.is_empty() {
         let names: Vec<_> = others.iter().map(|name| quoted(name)).collect();
         context.output.warn(&format!(

@@ -37,7 +37,7 @@ pub fn remedy(client: &Connected, inventory: &Inventory) -> String {
     };
     let Connected { name, kind, .. } = client;
     format!(
-        "run `etcd-ha connect {kind} -i {} --name {name}` with your other flags, and put the endpoints into {place}",
+        "run `etcd-ha connect {kind} -i {} --name {name}`, and put the endpoints into {place}",
         inventory.shell_path()
     )
 }

@@ -3,11 +3,13 @@
 use crate::query::Hosts;
 use common::error::{Error, ExitStatus};
 use diagnosis::refusal::ConnectionObstacle;
+use etcd::api::CallError;
+use etcd::rights::RoleChange;
 use hosts::fleet::{Fleet, TaskError};
 use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{ClientName, PkiError};
 use rand::distr::{Alphanumeric, SampleString as _};
-use rpc::Rights;
+use rpc::{MemberClient, Rights};
 use std::io;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
@@ -42,13 +44,20 @@ impl User {
         keys: String,
         configuration: &str,
     ) -> Result<Self, PkiError> {
+        let login = Some(Login::load_or_create(inventory, name, configuration)?);
+        Ok(Self { name: name.to_string(), login, rights: Rights::Keys(keys) })
+    }
+}
+
+impl Login {
+    /// The login that completes the configuration, with the password of an earlier run or a new one. Writes no file.
+    pub fn load_or_create(inventory: &Inventory, name: &ClientName, configuration: &str) -> Result<Self, PkiError> {
         let file = pki::client_files(&inventory.pki, name).certificate.with_extension("yaml");
         let old = old_password(&file)?;
         let is_new = old.is_none();
         let password = old.unwrap_or_else(|| Alphanumeric.sample_string(&mut rand::rng(), PASSWORD_LENGTH));
         let configuration = format!("{configuration}  username: {name}\n{PASSWORD}{password}\n");
-        let login = Some(Login { password, is_new, file, configuration });
-        Ok(Self { name: name.to_string(), login, rights: Rights::Keys(keys) })
+        Ok(Self { password, is_new, file, configuration })
     }
 }
 
@@ -62,14 +71,38 @@ fn old_password(file: &Path) -> Result<Option<String>, PkiError> {
 }
 
 /// Creates the user, `root` and the inventory's own user under the hosts' lock. Returns the names of all users.
-pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
+///
+/// `review` gets the change of the user's role before anything is changed. For `was_connected`, see
+/// [`Role::change_prefix`](etcd::rights::Role::change_prefix).
+pub async fn create(
+    hosts: &Hosts,
+    user: &User,
+    was_connected: bool,
+    review: impl Fn(&RoleChange) -> Result<(), Error>,
+    warn: impl Fn(&str),
+) -> Result<Vec<String>, Error> {
     hosts.fleet.connections.lock_where_possible().await?;
-    let users = create_by(&hosts.fleet, user, warn).await;
+    let users = create_by(&hosts.fleet, user, was_connected, review, warn).await;
     hosts.fleet.end_change(users.as_ref().map(|_| ExitStatus::Done)).await;
     users
 }
 
-async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
+/// How [`create`] would change the user's role. Takes no lock.
+pub async fn preview(hosts: &Hosts, user: &User, was_connected: bool) -> Result<RoleChange, Error> {
+    let host = answering_host(&hosts.fleet).await?;
+    let member = hosts.fleet.member(host).await?;
+    let change = plan_role(&member, user, was_connected).await;
+    Ok(change.map_err(|source| TaskError::Member { member: host.name.clone(), source })?)
+}
+
+async fn plan_role(member: &MemberClient, user: &User, was_connected: bool) -> Result<RoleChange, CallError> {
+    match &user.rights {
+        Rights::All => Ok(RoleChange::default()),
+        Rights::Keys(prefix) => Ok(member.role(&user.name).await?.change_prefix(prefix, was_connected)),
+    }
+}
+
+async fn answering_host(fleet: &Fleet) -> Result<&Host, Error> {
     let health = fleet.standing_cluster(None).await?;
     if let Some(denial) = health.denial() {
         return Err(denial.into());
@@ -78,6 +111,17 @@ async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Ve
     let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name));
     let host = host
         .ok_or_else(|| TaskError::problem(ExitStatus::Unhealthy, "no member answers", "`etcd-ha explain` says why"))?;
+    Ok(host)
+}
+
+async fn create_by(
+    fleet: &Fleet,
+    user: &User,
+    was_connected: bool,
+    review: impl Fn(&RoleChange) -> Result<(), Error>,
+    warn: impl Fn(&str),
+) -> Result<Vec<String>, Error> {
+    let host = answering_host(fleet).await?;
     let member = fleet.member(host).await?;
     let failed = |source| TaskError::Member { member: host.name.clone(), source };
     let users = member.users().await.map_err(failed)?;
@@ -85,14 +129,19 @@ async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Ve
     if exists && user.rights != Rights::All && member.may_do_everything(&user.name).await.map_err(failed)? {
         return Err(TaskError::refused(ConnectionObstacle::UserIsRoot { name: user.name.clone() }).into());
     }
+    if let Some(login) = &user.login
+        && exists
+        && (login.is_new || member.refuses_password(&user.name, &login.password).await)
+    {
+        return Err(TaskError::refused(ConnectionObstacle::PasswordUnknown {
+            name: user.name.clone(),
+            file: login.file.display().to_string(),
+        })
+        .into());
+    }
+    let change = plan_role(&member, user, was_connected).await.map_err(failed)?;
+    review(&change)?;
     if let Some(login) = &user.login {
-        if exists && (login.is_new || member.refuses_password(&user.name, &login.password).await) {
-            return Err(TaskError::refused(ConnectionObstacle::PasswordUnknown {
-                name: user.name.clone(),
-                file: login.file.display().to_string(),
-            })
-            .into());
-        }
         // Before the user exists, so that the password is never lost.
         pki::create_clients_folder(&fleet.inventory.pki)?;
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
@@ -104,6 +153,9 @@ async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Ve
     }
     if !needs_login(&fleet.inventory) {
         member.add_root().await.map_err(failed)?;
+    }
+    for step in &change.steps {
+        member.change_role(&user.name, step).await.map_err(failed)?;
     }
     let password = user.login.as_ref().map(|login| login.password.as_str());
     member.add_user(&user.name, password, &user.rights).await.map_err(failed)?;
