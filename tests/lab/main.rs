@@ -455,7 +455,10 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         released::a_cluster_of_b637715_is_managed,
         released::a_cluster_of_0e1f788_is_managed,
         released::a_cluster_of_0d8ec60_is_managed,
-        released::a_deploy_over_0d8ec60_restarts_nothing
+        released::a_cluster_of_c458ed77_is_managed,
+        released::a_prefix_that_c458ed77_granted_is_replaced,
+        released::a_deploy_over_0d8ec60_restarts_nothing,
+        released::a_deploy_over_c458ed77_restarts_nothing
     ];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];

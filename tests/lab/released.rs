@@ -99,7 +99,28 @@ pub fn a_cluster_of_0d8ec60_is_managed() {
     manage_after_a_restore_by("0d8ec60");
 }
 
+pub fn a_cluster_of_c458ed77_is_managed() {
+    manage_after_a_restore_by("c458ed77");
+}
+
+pub fn a_prefix_that_c458ed77_granted_is_replaced() {
+    let site = Site::up(1).with_release();
+    run_released(&site, "c458ed77", "deploy");
+    run_released(&site, "c458ed77", "connect client --name shop --prefix /old/");
+    site.run_with("etcdctl -i lab.yaml role grant-permission shop read /shared/ --prefix").exits(0);
+    site.run("connect client --name shop --prefix /new/").exits(0).says(&["loses", "/old/"]);
+    site.run_with("etcdctl -i lab.yaml role get shop").says(&["/shared/", "/new/"]).never_says(&["/old/"]);
+}
+
 pub fn a_deploy_over_0d8ec60_restarts_nothing() {
+    deploy_without_a_restart_over("0d8ec60");
+}
+
+pub fn a_deploy_over_c458ed77_restarts_nothing() {
+    deploy_without_a_restart_over("c458ed77");
+}
+
+fn deploy_without_a_restart_over(commit: &str) {
     let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);
     inventory.etcd = "metrics: {}".to_owned();
@@ -108,13 +129,13 @@ pub fn a_deploy_over_0d8ec60_restarts_nothing() {
     for interval in [110, 120] {
         inventory.settings = format!("heartbeat-interval: {interval}");
         site.write(&inventory);
-        run_released(&site, "0d8ec60", "deploy");
+        run_released(&site, commit, "deploy");
     }
     let pids = site.pids();
     site.run("plan --detailed-exitcode").exits(0);
     site.run("deploy").exits(0).is_unchanged(3);
     site.lab.read("node01", "grep -q etcd.lab.test /etc/etcd-ha.d/*.spec");
-    run_released(&site, "0d8ec60", "deploy");
+    run_released(&site, commit, "deploy");
     assert_eq!(site.pids(), pids);
     site.run("rollback").exits(0).is_healthy(3);
     Members::of(&site, 3).assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("110"));
