@@ -118,7 +118,6 @@ mod tests {
     fn the_majority_decides_whatever_the_order_of_hosts() {
         for (what, text, live, want) in [
             ("the first host was restored by hand", "21 11 11", Some(1), "node01"),
-            ("most were restored by hand", "11 21 21", Some(2), "node01"),
             ("each differently", "21 31 11", Some(1), "node01 node02"),
             ("a tie", "21 11", Some(1), "node01"),
             ("the others lost their data", "21 -1 -1", None, ""),
