@@ -96,6 +96,7 @@ mod surroundings;
 mod systems;
 mod takeover;
 mod terminal;
+mod two_clusters;
 mod undelete;
 mod unknown;
 mod unlike;
@@ -229,6 +230,7 @@ fn main() -> ExitCode {
         restore::the_survivor_with_the_newest_log_brings_the_cluster_back,
         wrong_data::members_with_other_data_are_named_and_replaced,
         wrong_data::members_without_a_database_or_a_log_count_as_lost,
+        two_clusters::the_user_chooses_the_side_if_the_signs_disagree,
         one_cluster::hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired,
         one_cluster::a_recovery_asks_the_hosts_that_it_leaves_out_by_every_route,
 one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,

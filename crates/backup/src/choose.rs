@@ -12,6 +12,8 @@ use etcd::snapshot::database_in;
 use etcd::snapshot::history::breaks;
 use futures::future::join_all;
 use hosts::fleet::{TaskError, main_cluster};
+use model::cluster::bootstrap::split::Split;
+use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::restore::LastRestore;
 use model::host::Stage;
 use model::inventory::Place;
@@ -55,6 +57,17 @@ fn with_candidates(problem: &str, backups: &[Stored], other: Option<usize>) -> S
         (0..backups.len()).filter(|index| breaks[*index].is_some()).take(3).chain(other).chain([0]).collect();
     let candidates = positions.into_iter().filter_map(|index| backups.get(index));
     candidates.fold(problem.to_owned(), |text, backup| format!("{text}\n    {}", backup.summary()))
+}
+
+/// Why `latest` has no meaning while the hosts are split, and a line with the newest backup of each side.
+fn with_newest_of_each_side(split: &Split, backups: &[Stored]) -> String {
+    let mut text = split.to_string();
+    for side in &split.sides {
+        if let Some(newest) = backups.iter().find(|backup| backup.entry().point.cluster == Some(side.cluster.0)) {
+            text += &format!("\n    {}", newest.summary());
+        }
+    }
+    text
 }
 
 /// The file that a path on the controller means: itself, or the database in a data folder. `None` if there is no such path.
@@ -165,7 +178,13 @@ impl Backups<'_> {
         }
         // Reading the controller's own backups of a single cluster needs no host.
         let asks = restores || self.fleet.inventory.backup.schedule.is_some() || has_several_clusters(&backups);
-        if let Some((doubt, other)) = doubt(&backups, if asks { self.live().await } else { None }) {
+        if asks && let Some(split) = self.fleet.split().await {
+            let candidates = with_newest_of_each_side(&split, &backups);
+            if restores {
+                return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
+            }
+            self.warn(format!("{candidates}\n    `latest` takes {newest}"));
+        } else if let Some((doubt, other)) = doubt(&backups, if asks { self.live().await } else { None }) {
             let (what, refuses) = match doubt {
                 Doubt::Abandoned => ("is from a stray member, or from a cluster that was replaced".to_owned(), true),
                 Doubt::Damaged => ("is marked as damaged".to_owned(), restores),
@@ -225,6 +244,7 @@ impl Backups<'_> {
     }
 
     /// The cluster that the last restore created, unless the members have left it; otherwise that of most members.
+    /// `None` if only the user can tell.
     pub(super) async fn live(&self) -> Option<Live> {
         let facts = join_all(self.fleet.inventory.hosts.iter().map(|host| self.fleet.facts(host)));
         let (facts, members) = tokio::join!(facts, self.fleet.standing_cluster(None));
@@ -236,7 +256,13 @@ impl Backups<'_> {
             {
                 Some(Live { cluster: last.record.cluster_id, restored: Some(last.record.begun) })
             }
-            _ => Some(Live { cluster: main_cluster(members.as_ref().ok()?)?.0, restored: None }),
+            _ => {
+                let found = self.fleet.look_for_second_cluster().await;
+                let has_second_cluster = Split::among(&found).is_some() || !strays(&found).is_empty();
+                let cluster =
+                    if has_second_cluster { live_cluster(&found) } else { main_cluster(members.as_ref().ok()?) };
+                Some(Live { cluster: cluster?.0, restored: None })
+            }
         }
     }
 

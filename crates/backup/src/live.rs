@@ -39,7 +39,7 @@ pub(crate) fn after_folder(folder: &[u8]) -> Vec<u8> {
 
 impl<'a> Backups<'a> {
     pub(crate) async fn live_keys(&self) -> Result<LiveKeys<'a>, TaskError> {
-        let members = self.fleet.standing_cluster(None).await?;
+        let members = self.fleet.members_of_one_cluster().await?;
         if let Some(denial) = members.denial() {
             return Err(TaskError::problem(ExitStatus::Unhealthy, denial.to_string(), denial.remedy()));
         }

@@ -1,12 +1,14 @@
 //! Saves the data of a cluster in which no member can give a backup.
 
 use super::session::{Backups, Opened};
+use super::take::side_warning;
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
 use hosts::fleet::{TaskError, survivors};
 use model::cluster::Cluster;
 use model::cluster::Needs;
 use model::cluster::bootstrap::Found;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::strays;
 
 impl Backups<'_> {
@@ -63,6 +65,10 @@ impl Backups<'_> {
                         "no member can give a backup, so this is an unconfirmed copy of the data of {}",
                         host.name
                     ));
+                    let split = Split::of(&cluster);
+                    if let Some(warning) = side_warning(split.as_ref(), &host.name, cluster.members.as_deref()) {
+                        self.warn(warning);
+                    }
                     return Ok((opened, true));
                 }
                 Err(failure) => {

@@ -7,10 +7,11 @@ use super::store::Store;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::BackupObstacle;
+use etcd::identity::ClusterId;
 use etcd::snapshot::timestamp;
 use futures::future::{Either, join_all, select};
 use hosts::fleet::{Taken, TaskError, main_cluster};
-use model::cluster::Needs;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::desired::sha256;
 use model::host::HostFacts;
@@ -45,6 +46,23 @@ pub(super) fn source<'a>(
         let states: Vec<String> = candidates.map(MemberHealth::line).collect();
         TaskError::refused(BackupObstacle::NoSource { states })
     })
+}
+
+/// The host to take a backup from if the hosts are split, and the user names none.
+fn default_host<'a>(split: Option<&'a Split>, members: &ClusterHealth) -> Option<&'a str> {
+    split?.default_side(members)?.serving_host(members)
+}
+
+/// If the hosts are split: which side the data of `host` is, and how to save the other sides.
+pub(super) fn side_warning(split: Option<&Split>, host: &str, members: Option<&ClusterHealth>) -> Option<String> {
+    let split = split?;
+    let saved = split.side_of(host)?;
+    let mut warning = format!("{split}\n    this is the data of {saved}");
+    for side in split.sides.iter().filter(|side| *side != saved) {
+        let other = side.representative(members);
+        warning += &format!("\n    `etcd-ha backup --unconfirmed --from {other}` saves cluster {}", side.cluster);
+    }
+    Some(warning)
 }
 
 fn clusters(members: &ClusterHealth) -> String {
@@ -112,9 +130,9 @@ impl Backups<'_> {
             .into_iter()
             .chain(self.fleet.lost_pki_warning().await)
             .for_each(|warning| self.warn(warning));
-        if from.is_none() && members.undecided().is_some() {
+        if from.is_none() {
             // The hosts know if a restore has replaced the cluster of the majority.
-            members = self.fleet.observe(None, Needs::default(), None).await?.members.unwrap_or(members);
+            members = self.fleet.members_without_strays().await?;
             members.with_wrong_data().for_each(|member| self.warn(member.line()));
         }
         Ok(members)
@@ -125,7 +143,14 @@ impl Backups<'_> {
     /// # Errors
     /// No member can give a backup.
     pub(super) async fn first_source(&self, from: Option<&str>) -> Result<String, TaskError> {
-        Ok(source(&*self.members_for_backup(from).await?, from, &[])?.probe.host.clone())
+        let members = self.members_for_backup(from).await?;
+        let split = self.fleet.split().await;
+        let from = from.or(default_host(split.as_ref(), &members));
+        let host = &source(&members, from, &[])?.probe.host;
+        if let Some(warning) = side_warning(split.as_ref(), host, Some(&members)) {
+            self.warn(warning);
+        }
+        Ok(host.clone())
     }
 
     /// The cluster's current data, from the member `from` or a follower, as other members confirm it.
@@ -135,9 +160,11 @@ impl Backups<'_> {
     #[boxed(?Send)]
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
         let members = self.members_for_backup(from).await?;
+        let split = self.fleet.split().await;
+        let from = from.or(default_host(split.as_ref(), &members));
         let (mut member, mut outvoted) = (source(&members, from, &[])?, Vec::new());
         loop {
-            let error = match self.take_from(&members, member).await {
+            let error = match self.take_from(&members, member, split.as_ref()).await {
                 Err(error @ TaskError::BadBackup { .. }) => line(&error),
                 taken => return taken,
             };
@@ -150,19 +177,27 @@ impl Backups<'_> {
         }
     }
 
-    async fn take_from(&self, members: &ClusterHealth, member: &MemberHealth) -> Result<Opened, TaskError> {
+    async fn take_from(
+        &self,
+        members: &ClusterHealth,
+        member: &MemberHealth,
+        split: Option<&Split>,
+    ) -> Result<Opened, TaskError> {
         let probe = &member.probe;
         let host = self.fleet.inventory.hosts.iter().find(|host| host.name == probe.host);
         let (Some(host), Ok(report)) = (host, &probe.report) else {
             return Err(TaskError::Unobserved { host: probe.host.clone() });
         };
-        if members.reports().any(|(_, other)| other.status.cluster != report.status.cluster) {
+        if let Some(warning) = side_warning(split, &host.name, Some(members)) {
+            self.warn(warning);
+        } else if members.reports().any(|(_, other)| other.status.cluster != report.status.cluster) {
             self.warn(format!(
                 "the members belong to several clusters: {}; this is the data of {}",
                 clusters(members),
                 host.name
             ));
         }
+        self.warn_of_other_id(host, report.status.cluster).await;
         let cluster_id = report.status.cluster.to_string();
         let before = self.revisions(&host.name, &cluster_id).await;
         // The time of the data, so that a timer's backup during the download counts as the later one.
@@ -195,6 +230,19 @@ impl Backups<'_> {
             ..self.describe(&opened, host, cluster_id, proof).await?
         });
         Ok(opened)
+    }
+
+    /// The hosts with the adopted cluster may all be down, so that only the ID shows that this is another one.
+    async fn warn_of_other_id(&self, host: &Host, cluster: ClusterId) {
+        let Some(adopted) = host.adopted.filter(|adopted| adopted.cluster_id != cluster) else { return };
+        // After a takeover, each restore changes the ID, and the member's own files have the right one.
+        if self.fleet.facts(host).await.is_ok_and(|facts| facts.config.active.is_some()) {
+            return;
+        }
+        self.warn(format!(
+            "{} serves cluster {cluster}, but `adopted.cluster_id` is {}",
+            host.name, adopted.cluster_id
+        ));
     }
 
     /// Only a cluster that others have set up, or that serves the v2 API, can have such keys.

@@ -12,6 +12,7 @@ use common::text::human_bytes;
 use etcd::api::CallError;
 use etcd::identity::ClusterId;
 use etcd::signature::Signature;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::{BootstrapError, DataProblem};
 use model::cluster::gate::Closed;
 use model::cluster::health::{HealthIssue, Refusal};
@@ -133,6 +134,8 @@ pub enum Cause {
     DifferentData,
     #[error("the members belong to different clusters")]
     DifferentClusters,
+    #[error("{0}")]
+    Split(Split),
     #[error("it is not known whether all members have the same data")]
     NotCompared,
     #[error("etcd has found damaged data; the cluster refuses writes")]
@@ -379,7 +382,7 @@ impl Cause {
             Self::UnclearData(_) => "unclear-data",
             Self::OwnWrites => "own-writes",
             Self::DifferentData => "different-data",
-            Self::DifferentClusters | Self::Rival(_) => "two-clusters",
+            Self::DifferentClusters | Self::Split(_) | Self::Rival(_) => "two-clusters",
             Self::NotCompared => "not-compared",
             Self::NoSpace { .. } => "nospace",
             Self::Awaited => "awaited",

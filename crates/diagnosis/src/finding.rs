@@ -146,7 +146,7 @@ impl Finding {
             return lines;
         }
         // The user needs both sides of a dispute to choose.
-        let shown = if self.cause == Cause::OwnWrites { usize::MAX } else { 1 };
+        let shown = if matches!(self.cause, Cause::OwnWrites | Cause::Split(_)) { usize::MAX } else { 1 };
         lines.extend(self.evidence.iter().take(shown).map(|text| common::text::one_line(text)));
         lines.extend(self.remedies.iter().map(|remedy| remedy.line(file)));
         lines

@@ -75,6 +75,8 @@ fn advise_on(finding: &mut Finding, inventory: &Inventory) {
             line("etcdctl", "member remove ID"),
             Remedy::text(format!("on that host, move {MANIFEST} out of its folder. Once the pod is gone, move {}/member aside, and let it join again there:", host.paths.data)),
             Remedy::Shell("kubeadm join phase control-plane-join etcd --control-plane".to_owned()),
+            Remedy::text("if that writes no manifest, as with Kubernetes 1.34:"),
+            Remedy::Shell("kubeadm join phase etcd-join --control-plane".to_owned()),
         ],
         (Cause::NotManaged, Some(_)) => vec![
             Remedy::text("on that host, `crictl ps -a --name etcd` and `journalctl -u kubelet` say why the pod is down"),

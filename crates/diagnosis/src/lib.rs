@@ -23,6 +23,7 @@ pub mod refusal;
 pub mod remedy;
 pub mod rules;
 pub mod slow;
+pub mod split;
 pub mod status;
 pub mod survivors;
 pub mod undo;

@@ -5,6 +5,7 @@ use super::command::{Command, command_line};
 use super::remedy::Remedy;
 use crate::why::Journal;
 use etcd::api::{CallError, Report};
+use model::cluster::bootstrap::split::Split;
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use model::cluster::{Cluster, HostNode, Reach};
 use model::host::{CloseUp, HostAccess, HostFacts, LockHolder, OtherHost};
@@ -110,6 +111,9 @@ impl<'a> Observation<'a> {
             }
             for host in cluster.inventory.hosts.iter().filter(|host| cluster.is_not_deployed_yet(host)) {
                 health = Arc::new(health.without(&host.name));
+            }
+            if let Some(split) = Split::of(cluster) {
+                health = Arc::new(ClusterHealth::clone(&health).with_split(&split));
             }
             health
         });

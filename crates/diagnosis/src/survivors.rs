@@ -2,6 +2,7 @@
 
 use super::cause::Obstacle;
 use super::refusal::Refusal;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::health::{ClusterHealth, quorum};
 use model::cluster::{Cluster, Survivor};
 use model::inventory::Host;
@@ -17,7 +18,7 @@ pub fn best<'a>(
     from: Option<&str>,
 ) -> Result<&'a Host, Refusal> {
     let members = cluster.members.as_deref();
-    if members.is_some_and(|members| members.undecided().is_some()) {
+    if members.is_some_and(|members| members.undecided().is_some()) || Split::of(cluster).is_some() {
         if from.is_none() {
             return Err(Obstacle::DataDiffers.into());
         }

@@ -64,6 +64,18 @@ pub fn has_user(arguments: &[String]) -> bool {
     parse(arguments).flags.contains("--user")
 }
 
+/// Whether the arguments replace the default endpoints.
+#[must_use]
+pub fn has_endpoints(arguments: &[String]) -> bool {
+    parse(arguments).flags.contains("--endpoints")
+}
+
+/// Whether etcdctl calls each endpoint in turn. Other commands send their request to any one of them.
+#[must_use]
+pub fn calls_each_endpoint(arguments: &[String]) -> bool {
+    matches!(parse(arguments).words[..], ["endpoint" | "defrag" | "move-leader", ..])
+}
+
 /// Whether etcdctl may print keys, values or a password. That holds for all commands that are not known to print none.
 #[must_use]
 pub fn may_print_secrets(arguments: &[String]) -> bool {

@@ -2,6 +2,7 @@
 
 use super::evidence::{Evidence, Halt};
 use super::maintain::maintain;
+use super::own_writes::require_one_cluster;
 use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
 use crate::playbook::{Playbook, Tasks};
@@ -90,6 +91,7 @@ impl Decision<'_> {
         let Request { inventory, limit, intent, .. } = self.request;
         require_known_version(&inventory.version)?;
         self.require_own_members()?;
+        require_one_cluster(intent, self.cluster)?;
         let restriction = self.require_managed()?;
         if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
             self.cluster.require_valid_ca()?;

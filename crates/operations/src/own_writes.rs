@@ -11,8 +11,9 @@ use common::error::line;
 use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::refusal::{Joint, Refusal, RestoreObstacle};
-use model::cluster::SnapshotPlace;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::own_writes::{OwnWrites, Sides, Suspicion};
+use model::cluster::{Cluster, SnapshotPlace};
 use model::host::HostFacts;
 use model::inventory::Host;
 
@@ -27,6 +28,23 @@ fn starts_member(task: &HostTaskKind) -> bool {
 fn require_saved(host: &Host, found: &OwnWrites) -> Result<(), Halt> {
     let OwnWrites::Found(Sides { backup: Some(Err(why)), .. }) = found else { return Ok(()) };
     Err(refused(RestoreObstacle::OwnWritesNotSaved { host: host.name.clone(), why: why.to_string() }))
+}
+
+/// Refuses requests that would take one side for the cluster while only the user can choose. A repair lists the choices, and a
+/// restore is one of them.
+pub(super) fn require_one_cluster(intent: &Intent, cluster: &Cluster<'_>) -> Result<(), Halt> {
+    let needs_side = matches!(
+        intent,
+        Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. } | Intent::Maintain | Intent::PutBack(_)
+    );
+    // An unfinished restore explains a second cluster, and has its own refusal.
+    if !needs_side || cluster.unfinished_restore().is_some() {
+        return Ok(());
+    }
+    match Split::of(cluster) {
+        Some(split) => Err(diagnosis::split::refusal(split).into()),
+        None => Ok(()),
+    }
 }
 
 impl Decision<'_> {

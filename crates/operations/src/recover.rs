@@ -8,7 +8,8 @@ use super::side_effects;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
-use hosts::fleet::survivors;
+use hosts::fleet::{main_cluster, survivors};
+use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use model::cluster::restore::{Action, Restore, Unfinished};
@@ -64,12 +65,16 @@ impl Decision<'_> {
             // The others take writes until they stop, and the user has given those up.
             restore.record.former.logs.clear();
         }
+        if let Some(split) = Split::of(cluster) {
+            overrule_other_sides(&mut restore.record, &split, host, cluster);
+        }
         Ok(restore)
     }
 
     /// The survivor that the user names, if it has writes that the others lack. Only the user can choose between two histories.
     fn outvoted(&mut self, from: Option<&str>) -> Result<Option<Host>, Halt> {
-        if self.cluster.members.as_ref().is_some_and(|members| members.undecided().is_some()) {
+        let is_undecided = self.cluster.members.as_ref().is_some_and(|members| members.undecided().is_some());
+        if is_undecided || Split::of(self.cluster).is_some() {
             return Ok(None);
         }
         for host in self.cluster.inventory.hosts.iter().filter(|host| from.is_none_or(|name| name == host.name)) {
@@ -104,6 +109,13 @@ impl Decision<'_> {
         self.remarks.extend(side_effects::of_inventory(self.cluster, &inventory).into_iter().map(Remark::Warning));
         inventory
     }
+}
+
+/// Notes that the user has chosen the side of `survivor`, so that neither a quorum nor new writes of another side stop the recovery.
+fn overrule_other_sides(record: &mut RestoreRecord, split: &Split, survivor: &Host, cluster: &Cluster<'_>) {
+    record.former.logs.retain(|host, _| split.side_of(host) == split.side_of(&survivor.name));
+    // If equally many members answer for each side, no side can pass for the cluster's quorum.
+    record.former.is_overruled = cluster.members.as_deref().and_then(main_cluster).is_some();
 }
 
 /// The interrupted recovery to go on with, unless the restored cluster has lost its quorum, too. Fails for an interrupted restore.

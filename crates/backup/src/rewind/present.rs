@@ -63,9 +63,22 @@ async fn hash_at(member: &MemberClient, revision: i64) -> Result<KeyHash, CallEr
 }
 
 impl Backups<'_> {
+    /// The live cluster or, if the hosts are split, the side that a backup would save.
+    async fn cluster_to_read(&self) -> Option<ClusterId> {
+        if let Some(live) = self.live().await {
+            return Some(ClusterId(live.cluster));
+        }
+        let split = self.fleet.split().await?;
+        let members = self.fleet.standing_cluster(None).await.ok();
+        let side = members.and_then(|members| split.default_side(&members)).or(split.sides.first())?;
+        self.warn(format!("{split}\n    only the log of {side} is read"));
+        Some(side.cluster)
+    }
+
     /// The cluster's ID, and the hosts with its data: followers first, then the leader, then members that do not serve.
     pub(super) async fn log_holders(&self) -> (String, Vec<&Host>) {
-        let (live, mut found) = (self.live().await.map(|live| ClusterId(live.cluster)), Vec::new());
+        let live = self.cluster_to_read().await;
+        let mut found = Vec::new();
         for host in &self.fleet.inventory.hosts {
             match self.fleet.facts(host).await {
                 Ok(facts) if facts.has_wal() => found.push((host, Found::on(host, &facts).cluster())),

@@ -1,5 +1,6 @@
 use super::*;
 use etcd::signature::known;
+use model::cluster::bootstrap::split::Side;
 use model::host::OtherHost;
 
 const END: time::OffsetDateTime = time::macros::datetime!(2026-12-17 19:00 UTC);
@@ -56,6 +57,18 @@ fn examples() -> Vec<Cause> {
         Cause::OwnWrites,
         Cause::DifferentData,
         Cause::DifferentClusters,
+        Cause::Split(Split {
+            sides: vec![
+                Side { cluster: ClusterId(0xa), hosts: vec!["a".into()], has_expected_id: true, is_majority: false },
+                Side {
+                    cluster: ClusterId(0xb),
+                    hosts: vec!["b".into(), "c".into()],
+                    has_expected_id: false,
+                    is_majority: true,
+                },
+            ],
+            is_adopted: true,
+        }),
         Cause::NotCompared,
         Cause::Corrupt,
         Cause::NoSpace { is_full: true },

@@ -11,6 +11,7 @@ use crate::remedy::{Fix, SEE_ATTEMPT};
 use crate::unusable_data::member_with_unusable_data;
 use crate::why::crash_cause;
 use common::error::Explain as _;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{forced_out, strays};
 use model::cluster::bootstrap::{Damage, DataProblem, Found};
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
@@ -45,6 +46,10 @@ pub fn needs_new_member(node: &HostNode<'_>) -> bool {
 /// The finding if the host needs a new member.
 pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     if !needs_new_member(node) {
+        return None;
+    }
+    // The member list of one side says nothing about the members of another.
+    if Split::of(node.cluster).is_some_and(|split| split.side_of(&node.host.name).is_some()) {
         return None;
     }
     let mut finding =

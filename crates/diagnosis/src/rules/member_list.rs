@@ -132,11 +132,15 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         }
     }
     if let Some(problem) = members.undecided() {
-        let cause = if matches!(problem, Problem::Data(_)) { Cause::DifferentData } else { Cause::DifferentClusters };
+        let (cause, overview) = match problem {
+            Problem::Data(_) => (Cause::DifferentData, observation.line("etcdctl", "endpoint status -w table")),
+            // etcdctl gets the endpoints of only one cluster.
+            _ => (Cause::DifferentClusters, observation.line("status", "-o wide")),
+        };
         let finding = Finding::fault(cause)
             .because([problem.to_string()])
             .outside("stop all writes, delete nothing, and find out which member has the right data:")
-            .next([observation.line("etcdctl", "endpoint status -w table")]);
+            .next([overview]);
         findings.push(finding.outside("members that are down may make a majority, so start them first"));
     }
     if !members.not_compared.is_empty() {

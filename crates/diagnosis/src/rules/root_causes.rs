@@ -8,6 +8,7 @@ use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::{Finding, Severity};
 use crate::observation::{Observation, has_no_unit};
+use crate::split;
 use model::cluster::bootstrap::STALE_INVENTORY;
 use model::cluster::left_out::outside;
 use model::desired::Membership;
@@ -32,6 +33,9 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let retired = retired_without_successor(observation);
     if !retired.is_empty() {
         return retired;
+    }
+    if let Some(finding) = split::finding(observation) {
+        return vec![finding];
     }
     if expired_certificates_hide_quorum(cluster) {
         return Vec::from_iter(adopted_certificates::finding(cluster));

@@ -6,8 +6,8 @@ use etcd::api::{CallError, MemberAddress, Report};
 use etcd::identity::ClusterId;
 use futures::future::{FutureExt as _, join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
+use model::cluster::bootstrap::{Found, wal_head};
 use model::cluster::left_out::left_out;
 use model::host::{ENTER, HostFacts, OtherHost, with_parameters};
 use model::inventory::Host;
@@ -38,6 +38,13 @@ impl Fleet {
     pub(super) async fn strays(&self) -> BTreeMap<String, ClusterId> {
         let hosts = if self.options.restore.is_some() { Vec::new() } else { self.observed_hosts().await };
         strays(&hosts.iter().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>())
+    }
+
+    /// Whether the observed hosts have the data of more than one cluster. Never during a restore, when that is expected.
+    pub(super) async fn has_several_clusters(&self) -> bool {
+        let hosts = self.observed_hosts().await;
+        let clusters: BTreeSet<_> = hosts.iter().filter_map(|(_, facts)| Some(wal_head(facts)?.cluster)).collect();
+        self.options.restore.is_none() && clusters.len() > 1
     }
 
     /// Those of the hosts on which a member of this cluster's CA answers. It has no report if it refuses this machine's credentials.

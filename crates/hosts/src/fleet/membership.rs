@@ -2,16 +2,69 @@
 
 use super::error::TaskError;
 use super::hosts::{Bootstrap, Fleet};
+use common::boxed;
+use diagnosis::split;
 use etcd::identity::ClusterId;
 use futures::future::join_all;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::{Found, membership, membership_of_some};
+use model::cluster::health::ClusterHealth;
 use model::desired::Membership;
 use model::host::HostFacts;
 use model::inventory::Host;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a search for a second cluster waits for the facts of a host, after the login.
+const OBSERVATION_LIMIT: Duration = Duration::from_secs(20);
 
 impl Fleet {
+    /// The data on the hosts that can be observed, if there may be a second cluster. Empty if the members' answers rule that out,
+    /// so that a healthy cluster costs no observation.
+    #[boxed(?Send)]
+    pub async fn look_for_second_cluster(&self) -> Vec<Found> {
+        if self.standing_cluster(None).await.is_ok_and(|members| members.all_answer_for_one_cluster()) {
+            return Vec::new();
+        }
+        let observe = async |host| {
+            let facts = self.within(host, OBSERVATION_LIMIT, self.facts(host)).await.ok()?;
+            Some(Found::on(host, &facts))
+        };
+        join_all(self.inventory.hosts.iter().map(observe)).await.into_iter().flatten().collect()
+    }
+
+    /// The clusters on the hosts, if only the user can choose between them.
+    pub async fn split(&self) -> Option<Split> {
+        Split::among(&self.look_for_second_cluster().await)
+    }
+
+    /// The members' answers, in which strays are set apart even if no host was observed before.
+    ///
+    /// # Errors
+    /// A certificate is missing or has expired.
+    pub async fn members_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        let members = self.standing_cluster(None).await?;
+        self.look_for_second_cluster().await;
+        if self.has_several_clusters().await {
+            return self.standing_cluster(Some(Instant::now())).await;
+        }
+        Ok(members)
+    }
+
+    /// The same for a command that must not choose a side.
+    ///
+    /// # Errors
+    /// Also if only the user can tell which cluster is right.
+    pub async fn members_of_one_cluster(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        let members = self.members_without_strays().await?;
+        match self.split().await {
+            Some(split) => Err(split::refusal(split).into()),
+            None => Ok(members),
+        }
+    }
+
     /// Finds out to which cluster the hosts' data directories belong.
     ///
     /// # Errors

@@ -57,7 +57,7 @@ impl Fleet {
     pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
         self.require_known_formats()?;
         // The members may have been asked before their hosts were observed.
-        let again = !self.strays().await.is_empty();
+        let again = self.has_several_clusters().await;
         let health = self.standing_cluster(again.then(Instant::now)).await?;
         let (hosts, by_hash) = (readable(&health), depth == Depth::Hashes || is_small(&health));
         let mut compared = self.compared.lock().await;

@@ -11,6 +11,7 @@ use etcd::identity::WalHead;
 mod error;
 mod found;
 mod owner;
+pub mod split;
 pub mod strays;
 
 pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};

@@ -1,10 +1,11 @@
 //! Runs the cluster's own etcdctl on a host.
 
+use super::host_clusters::HostClusters;
 use super::hosts::Hosts;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell::quote;
-use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
-use futures::future::join_all;
+use etcd::etcdctl::{Setup, calls_each_endpoint, has_endpoints, has_user, may_print_secrets, variables};
+use futures::future::{OptionFuture, join_all};
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use hosts::fleet::{Fleet, TaskError, credentials_input};
 use hosts::host::{Stream, UNTRUSTED};
@@ -39,7 +40,17 @@ impl Hosts {
         mut write: impl AsyncFnMut(Said) -> Result<bool, Error>,
     ) -> Result<ExitStatus, Error> {
         let fleet = &self.fleet;
-        let chosen = choose(fleet, on).await;
+        let clusters =
+            if has_endpoints(arguments) { HostClusters::default() } else { observe_clusters(fleet, on).await };
+        let Some(others) = clusters.other_hosts(on) else {
+            let hint =
+                "`--on HOST` runs etcdctl against the cluster of that host; `etcd-ha explain` shows how to keep one";
+            return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint).into());
+        };
+        for other in &others {
+            fleet.warn(other, "etcdctl leaves out this member, which belongs to a separate cluster".to_owned());
+        }
+        let chosen = choose(fleet, on, &others).await;
         let mut access = match (access, &chosen) {
             (Some(access), _) => access,
             (None, Ok((host, _))) => fleet.access_on(host).await?,
@@ -66,7 +77,13 @@ impl Hosts {
             // The change may not have reached all members, so only their hosts know where the other members serve.
             join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
         }
-        let all = join_all(fleet.inventory.hosts.iter().map(|host| fleet.as_served(host))).await;
+        // A host that cannot be asked may serve any cluster. But `endpoint health` has to report a member that is down.
+        let includes_unknown = others.is_empty() && calls_each_endpoint(arguments);
+        let is_endpoint = |name: &str| {
+            if clusters.is_known(name) { !others.contains(&name) } else { includes_unknown || name == host.name }
+        };
+        let endpoints = fleet.inventory.hosts.iter().filter(|host| is_endpoint(&host.name));
+        let all = join_all(endpoints.map(|host| fleet.as_served(host))).await;
         let setup = Setup {
             endpoints: all.iter().map(|host| advertised_url(&called(host))).collect(),
             own: own_address(&called(&running)).url(),
@@ -112,9 +129,18 @@ fn has_moved(host: &Host, facts: &HostFacts) -> bool {
     advertised_url(&previous.spec.applied_to(host)) != advertised_url(host)
 }
 
-/// Chooses a host, and the path of its etcdctl.
-async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, String), TaskError> {
+/// Asks the members for their clusters. To save time, it meanwhile observes the host that most likely runs etcdctl.
+async fn observe_clusters(fleet: &Fleet, on: Option<&str>) -> HostClusters {
+    let likely_host = fleet.inventory.hosts.iter().find(|host| on.is_none_or(|name| host.name == name));
+    let observation = OptionFuture::from(likely_host.map(|host| fleet.facts(host)));
+    let (clusters, _) = tokio::join!(HostClusters::observe(fleet), observation);
+    clusters
+}
+
+/// Chooses a host that is not `excluded`, and the path of its etcdctl.
+async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>, excluded: &[&str]) -> Result<(&'a Host, String), TaskError> {
     let candidates = fleet.inventory.hosts.iter().filter(|host| on.is_none_or(|name| host.name == name));
+    let candidates = candidates.filter(|host| !excluded.contains(&host.name.as_str()));
     let mut answers: FuturesOrdered<_> =
         candidates.map(|host| async move { (host, fleet.facts(host).await) }).collect();
     let mut problems = Vec::new();

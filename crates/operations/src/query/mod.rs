@@ -5,6 +5,7 @@ pub mod check;
 mod diagnosis;
 mod etcdctl;
 mod exec;
+mod host_clusters;
 mod host_keys;
 pub(crate) mod hosts;
 mod logs;

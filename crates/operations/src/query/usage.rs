@@ -52,8 +52,11 @@ impl Hosts {
     }
 
     async fn space_of_member(&self, backups: &Backups<'_>) -> Result<Space, TaskError> {
-        let members = self.fleet.standing_cluster(None).await?;
+        let members = self.fleet.members_without_strays().await?;
         let (name, report) = source(&members)?;
+        if let Some(split) = self.fleet.split().await {
+            self.fleet.warn(name, format!("only its side is measured: {split}"));
+        }
         let host = self.inventory().hosts.iter().find(|host| host.name == name);
         let host = host.ok_or_else(|| TaskError::Unobserved { host: name.to_owned() })?;
         let space = self.space_in(backups, &backups.snapshot_of(host).await?).await?;

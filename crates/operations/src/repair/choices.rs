@@ -1,5 +1,6 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
+use super::suspects::own_writes;
 use crate::credentials::is_uncertified;
 use crate::evidence::{Evidence, Halt};
 use crate::found_certificates::stays_without;
@@ -12,7 +13,9 @@ use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::needs_new_member;
 use diagnosis::survivors::best;
 use hosts::fleet::survivors;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
+use model::cluster::own_writes::OwnWrites;
 use model::cluster::restore::Unfinished;
 use model::cluster::{Cluster, HostNode};
 use model::host::OtherHost;
@@ -39,6 +42,10 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             }
             Cause::DifferentData | Cause::DifferentClusters if !has_move => {
                 finding.remedies.extend(for_recovery(cluster, evidence)?)
+            }
+            Cause::Split(split) => {
+                finding.evidence.extend(compare_sides(cluster, split, evidence)?);
+                finding.remedies.extend(for_split(cluster, split, evidence)?);
             }
             // That quorum may accept writes.
             Cause::TooFewServe { .. } if !is_corrupt => {}
@@ -84,6 +91,43 @@ fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Eviden
     }
     let lead = "no backup was found; if you have one elsewhere:".to_owned();
     Ok(Remedy::Template(lead, restore.line(&cluster.inventory.shell_path())))
+}
+
+/// A sentence for each side with writes that another side lacks.
+fn compare_sides(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Result<Vec<String>, Halt> {
+    let mut sentences = Vec::new();
+    for side in &split.sides {
+        let Some(host) = cluster.inventory.host(side.representative(cluster.members.as_deref())) else { continue };
+        match own_writes(cluster, evidence, host)? {
+            OwnWrites::Found(sides) => sentences.push(sides.describe().join("; ")),
+            OwnWrites::Unknown(why) => sentences.push(format!("the data of {} was not compared: {why}", host.name)),
+            OwnWrites::None | OwnWrites::NotCompared => {}
+        }
+    }
+    Ok(sentences)
+}
+
+/// A recovery for each side, from its member with the newest intact log.
+fn for_split(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
+    if cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
+        return Ok(Vec::new());
+    }
+    let Some(without) = silent(cluster, evidence)? else {
+        return Ok(vec![Remedy::text(
+            "a recovery needs SSH and root on each host whose member runs; correct that first",
+        )]);
+    };
+    let survivors = survivors(cluster, evidence.readable_logs()?);
+    let mut choices = Vec::new();
+    for side in &split.sides {
+        let Some(best) = survivors.iter().find(|survivor| side.has_host(&survivor.host.name)) else { continue };
+        let recover = Command::Restore(Source::Survivor(Some(best.host.name.clone())), without.clone());
+        choices.push(Remedy::Choose(
+            recover,
+            format!("keeps the data of {side}, and loses the writes that only the others have"),
+        ));
+    }
+    Ok(choices)
 }
 
 /// The ways out of an unfinished restore. Only the user knows whether it is still wanted.

@@ -9,6 +9,7 @@ use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::unusable_data::member_with_unusable_data;
 use etcd::wal::LogRelation;
+use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::bootstrap::wal_head;
 use model::cluster::health::{MemberHealth, quorum};
@@ -39,6 +40,7 @@ pub(crate) fn suspicion(cluster: &Cluster<'_>, host: &Host) -> Option<Suspicion>
     let node = HostNode { cluster, host, facts, turn: None, probe: None };
     let serves = node.member().is_some_and(MemberHealth::serves);
     let is_undecided = cluster.members.as_ref().is_some_and(|members| members.undecided().is_some());
+    let is_undecided = is_undecided || Split::of(cluster).is_some();
     if !facts.may_have_database() || (serves && !is_undecided) {
         return None;
     }
@@ -71,6 +73,10 @@ fn may_start_empty(cluster: &Cluster<'_>) -> bool {
 /// The members whose data could take the place of the host's. One is enough if a majority agrees.
 fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Result<Vec<&'c Host>, Halt> {
     let Some(members) = cluster.members.as_deref() else { return Ok(Vec::new()) };
+    if let Some(split) = Split::of(cluster) {
+        let other_sides = split.sides.iter().filter(|side| !side.has_host(&host.name));
+        return Ok(other_sides.filter_map(|side| cluster.inventory.host(side.representative(Some(members)))).collect());
+    }
     let others = cluster.observed().map(|(other, _)| other).filter(|other| other.name != host.name);
     let serving = others.clone().filter(|other| members.member(&other.name).is_some_and(MemberHealth::serves));
     if members.undecided().is_some() {

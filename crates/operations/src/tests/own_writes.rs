@@ -65,3 +65,28 @@ fn no_request_drops_such_writes_unless_the_user_chose_that() {
     );
     assert_eq!(steps(&stopped(), &replace(None), true, &OwnWrites::None), r#"[Join("node01")]"#);
 }
+
+/// node01 has the deployed cluster, and is stopped. The others serve a second one.
+fn split() -> Scene {
+    let mut scene = stopped();
+    let id = model::cluster::scene::CLUSTER.0;
+    let start_of_varint = [0, 7, 14, 21].map(|shift| (id >> shift) as u8 | 0x80);
+    for host in ["node02", "node03"] {
+        let wal = &mut Arc::make_mut(scene.facts.get_mut(host).unwrap()).data.as_mut().unwrap().wal;
+        let position = wal.windows(start_of_varint.len()).position(|bytes| bytes == start_of_varint).unwrap();
+        wal[position] ^= 1;
+    }
+    scene
+}
+
+#[test]
+fn no_request_takes_the_majority_for_the_cluster() {
+    let remove = Intent::Remove { host: "node01".parse().unwrap(), forget: false };
+    for intent in [deploy(false), deploy(true), remove, replace("node01", ""), Intent::Maintain] {
+        let refusal = steps(&split(), &intent, false, &OwnWrites::None);
+        assert!(refusal.contains("nothing proves which is right"), "{intent:?}: {refusal}");
+    }
+    let advice = repairs::explained(&split());
+    assert_eq!(advice.matches("etcd-ha recover -i prod.yaml --from").count(), 2, "{advice}");
+    assert!(advice.contains("recover -i prod.yaml --from node01") && !advice.contains("latest"), "{advice}");
+}

@@ -1,24 +1,34 @@
 //! Decides which cluster is the live one if the hosts have several, and which members stray from it.
 //!
-//! The majority decides, never the order of the inventory. Hosts that a restore left out have no say.
+//! The majority decides unless the expected cluster ID contradicts it; see [`super::split`]. The order of the inventory never
+//! matters. Hosts that a restore left out have no say.
 
 use super::found::Found;
+use super::split::{Signs, weigh_signs};
 use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
 use etcd::api::{CallError, Report};
 use etcd::identity::ClusterId;
 use std::collections::BTreeMap;
 
 /// Whether a restore has replaced the host's cluster without the host.
-fn is_left_out(host: &Found, all: &[Found]) -> bool {
+pub(super) fn is_left_out(host: &Found, all: &[Found]) -> bool {
     all.iter().any(|other| {
         let is_later = other.restored > host.restored || other.left_out.contains(&host.address);
-        is_later && other.is_as_recorded() && other.recorded() != host.recorded() && other.has_owner_of(host)
+        // A member that is not taken over has none of our files, so its CA is unknown.
+        let is_adopted_sibling = host.adopted.is_some() && other.cluster_name() == host.cluster_name();
+        let has_same_owner = other.has_owner_of(host) || is_adopted_sibling;
+        is_later && other.is_as_recorded() && other.recorded() != host.recorded() && has_same_owner
     })
 }
 
 /// The cluster to which most hosts belong or, in a tie, for which all of them were set up. `None` if only the user can tell.
 #[must_use]
 pub fn live_cluster(found: &[Found]) -> Option<ClusterId> {
+    match weigh_signs(found) {
+        Signs::DecidedByRestore(cluster) => return Some(cluster),
+        Signs::Undecided(_) => return None,
+        Signs::NoConflict => {}
+    }
     let voters = || found.iter().filter(|host| !is_left_out(host, found));
     let votes: Vec<ClusterId> = voters().filter_map(Found::cluster).collect();
     let has_majority =
@@ -92,6 +102,7 @@ pub fn forced_out(found: &[Found], members: &ClusterHealth) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::bootstrap::split::Split;
     use crate::cluster::gate::FirstStep;
     use crate::cluster::health::{ClusterHealth, Verdict};
     use crate::cluster::testing::State::*;
@@ -99,7 +110,7 @@ mod tests {
     use etcd::identity::{MemberId, WalHead};
 
     /// One word per host: the cluster of its data or `-`, the recorded cluster, then `r` after a restore, `l` if that left out all
-    /// others, and `o` for another CA.
+    /// others, `o` for another CA, and `a` if it is adopted.
     fn hosts(text: &str) -> Vec<Found> {
         let host = |(place, word): (usize, &str)| Found {
             host: name(place),
@@ -108,7 +119,8 @@ mod tests {
             environment: Some(format!("HA_CLUSTER_ID={}\n", &word[1..2])),
             restored: word.contains('r').then_some(1),
             left_out: (1..=5).filter(|_| word.contains('l')).map(name).collect(),
-            ca: Some(word.contains('o').to_string()),
+            ca: (!word.contains('a')).then(|| word.contains('o').to_string()),
+            adopted: word.contains('a').then(|| word[1..2].parse().unwrap()),
             ..Found::default()
         };
         (1..).zip(text.split(' ')).map(host).collect()
@@ -132,6 +144,34 @@ mod tests {
             for _ in 0..found.len() {
                 let strays = strays(&found).into_keys().collect::<Vec<_>>().join(" ");
                 assert_eq!((live_cluster(&found), strays.as_str()), (live.map(ClusterId), want), "{what}");
+                found.rotate_left(1);
+            }
+        }
+    }
+
+    #[test]
+    fn one_sign_alone_is_no_proof() {
+        for (what, text, live) in [
+            ("an empty cluster outvotes the adopted one", "11a 21a 21a", None),
+            ("the same with a host down", "11a 21a", None),
+            ("a host without data is no second sign", "11a 21a -1a", None),
+            ("each has founded its own", "11a 21a 31a", None),
+            ("no host has the adopted ID", "21a 31a 31a", None),
+            ("the pods of the majority are down", "11a 2- 2-", None),
+            ("in the middle of a takeover", "11 21a 21a", None),
+            ("most were restored by hand", "11 21 21", None),
+            ("three of five", "11 11 21 21 21", None),
+            ("both signs agree", "11a 11a 21a", Some(1)),
+            ("the user has entered the majority's ID", "12a 22a 22a", Some(2)),
+            ("a restore against the majority", "22r 32 32", Some(2)),
+            ("a restore against the expected ID", "11 21r 21r", Some(2)),
+            ("a rescue against both signs", "22r 11a 11a", Some(2)),
+        ] {
+            let mut found = hosts(text);
+            for _ in 0..found.len() {
+                assert_eq!(live_cluster(&found), live.map(ClusterId), "{what}");
+                assert_eq!(Split::among(&found).is_some(), live.is_none(), "{what}");
+                assert_eq!(strays(&found).is_empty(), live.is_none(), "{what}");
                 found.rotate_left(1);
             }
         }

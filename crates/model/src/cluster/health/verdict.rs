@@ -1,6 +1,7 @@
 //! Decides whether a cluster is healthy: it accepts writes, and its members agree.
 
 use super::{ClusterHealth, HealthIssue, MemberHealth, MemberProbe, Verdict};
+use crate::cluster::bootstrap::split::Split;
 use crate::cluster::compare::Comparison;
 use crate::cluster::problem::Problem;
 use crate::host::OtherHost;
@@ -123,6 +124,16 @@ impl ClusterHealth {
         findings
     }
 
+    /// The health if the hosts are split. The members' answers do not show that while one side is down.
+    #[must_use]
+    pub fn with_split(mut self, split: &Split) -> Self {
+        let is_known = self.problems.iter().any(|problem| matches!(problem, Problem::Clusters(..)));
+        if !is_known && let [first, second, ..] = &split.sides[..] {
+            self.problems.push(Problem::Clusters(first.cluster, second.cluster));
+        }
+        self.judged()
+    }
+
     pub(super) fn judged(mut self) -> Self {
         let is_split = self.problems.iter().any(Problem::splits_data) || self.with_wrong_data().next().is_some();
         self.verdict = if self.healthy() == self.members.len() && self.unknown_serving() == self.problems.len() {
@@ -144,6 +155,21 @@ impl ClusterHealth {
     #[must_use]
     pub fn has_wrong_data(&self, host: &str) -> bool {
         self.with_wrong_data().any(|member| member.probe.host == host)
+    }
+
+    /// The cluster for which the host's member has served a read. Other answers prove none: without a login or a leader, a member
+    /// may not tell its cluster, and its report then has the ID of the others.
+    #[must_use]
+    pub fn proven_cluster(&self, host: &str) -> Option<ClusterId> {
+        let report = self.member(host)?.probe.report.as_ref().ok()?;
+        (report.read.is_ok() && !report.denied).then_some(report.status.cluster)
+    }
+
+    /// Whether the member on each host has served a read, and all for the same cluster.
+    #[must_use]
+    pub fn all_answer_for_one_cluster(&self) -> bool {
+        let clusters: BTreeSet<_> = self.members.iter().map(|member| self.proven_cluster(&member.probe.host)).collect();
+        clusters.len() == 1 && !clusters.contains(&None)
     }
 
     /// Whether there is a quorum, and it is clear which members are right.
