@@ -221,6 +221,7 @@ fn main() -> ExitCode {
         manual::the_tutorial_works,
         manual::the_guides_from_a_to_m_work,
         manual::the_other_guides_work,
+        schedule::no_backup_is_reported_as_absent,
         schedule::an_accepted_schedule_produces_backups,
         schedule::repairs_set_up_the_timer_despite_a_broken_target,
         layout1::a_cluster_is_read_and_moved_with_one_restart_each,

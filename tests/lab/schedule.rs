@@ -147,3 +147,46 @@ pub fn repairs_set_up_the_timer_despite_a_broken_target() {
     destroyed.says(&["/var/lib/etcd/member.old-"]).never_says(&["not created by etcd-ha"]);
     assert_eq!(site.lab.read("node03", "ls -d /var/lib/etcd /etc/etcd 2>/dev/null || :"), "");
 }
+
+pub fn no_backup_is_reported_as_absent() {
+    let site = Site::up(1).with_release();
+    let write_folder = |folder: &str| {
+        let sections = format!("backup: {{ schedule: '2099-01-01', member_folder: {folder} }}\n");
+        site.write(&Inventory { sections, ..site.inventory(1..=1) });
+    };
+    write_folder("/srv/first");
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    members.etcdctl(1, "put key saved");
+    let file = site.lab.read("node01", "systemctl start etcd-ha-backup; cd /srv/first; ls *.db");
+    let assert_found = || {
+        site.run("backup list").exits(0).says(&[&format!("node01:/srv/first/{file}")]);
+        for name in ["latest", &file] {
+            assert_eq!(site.run(&format!("backup get {name} key")).exits(0).stdout, "saved");
+        }
+    };
+    // After the second deploy, no spec has the first folder.
+    for folder in ["/srv/second", "/srv/third"] {
+        write_folder(folder);
+        assert_found();
+        site.run("deploy").exits(0);
+        assert_found();
+    }
+
+    site.lab.read("node01", "mv /root/.ssh /root/.ssh-aside");
+    site.run("status").says(&["last good backup: unknown"]).never_says(&["none scheduled"]);
+    site.write(&site.inventory(1..=1));
+    site.run("backup list").exits(0).says(&["may be there"]).never_says(&["no backups"]);
+    site.run("backup verify latest").exits(1).says(&["could not be searched"]);
+    site.lab.read("node01", "mv /root/.ssh-aside /root/.ssh");
+
+    site.run("status").says(&["the members have a timer"]);
+    site.run("deploy").exits(0);
+    site.run("destroy --data --no-snapshot --yes-destroy lab").exits(0);
+    assert_found();
+    site.run("explain").says(&[&file]);
+    site.run("restore latest --yes-restore lab").exits(0);
+    assert_eq!(members.etcdctl(1, "get key --print-value-only"), "saved");
+    site.run(&format!("backup delete {file}")).exits(0);
+    assert_eq!(site.lab.read("node01", "ls /srv/first"), "");
+}

@@ -5,13 +5,14 @@ use super::catalog::{LATEST, Listing, Stored, named};
 use super::latest::{Doubt, Live, doubt};
 use super::session::Backups;
 use super::store::Store;
+use crate::member_folders::{Unreachable, with_member_folders};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::{BackupObstacle, NAME_THE_BACKUP};
 use etcd::snapshot::database_in;
 use etcd::snapshot::history::breaks;
 use futures::future::join_all;
-use hosts::fleet::{TaskError, main_cluster};
+use hosts::fleet::{Fleet, TaskError, main_cluster};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::restore::LastRestore;
@@ -123,7 +124,13 @@ impl Backups<'_> {
             };
             return named(&Store::new(self, &place), file).await;
         }
-        let Listing { backups, failures } = self.list_named(&self.all_places(&[]), name).await;
+        let mut listing = self.list_named(&self.all_places(&[]), name).await;
+        // A backup at one of the inventory's places can be read without any host.
+        if listing.backups.is_empty() {
+            let places = with_member_folders(self, self.all_places(&[]), Unreachable::Report).await;
+            listing = self.list_named(&places, name).await;
+        }
+        let Listing { backups, failures } = listing;
         failures.iter().for_each(|(_, error)| self.warn(line(error)));
         require_answer(name, backups.len(), &failures)?;
         Ok(backups)
@@ -142,7 +149,10 @@ impl Backups<'_> {
     }
 
     async fn latest(&self, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
-        let Listing { backups: mut copies, failures } = self.sample(&self.places(&[])).await;
+        let places = with_member_folders(self, self.places(&[]), Unreachable::Report).await;
+        let Listing { backups: mut copies, failures } = self.sample(&places).await;
+        let members_have_backups = self.fleet.inventory.backup.schedule.is_some()
+            || copies.iter().any(|copy| matches!(copy.place, Place::Member { .. }));
         let mut backups = distinct(&copies);
         for (place, error) in &failures {
             if !matches!(place, Place::Member { .. }) {
@@ -153,7 +163,9 @@ impl Backups<'_> {
                     NAME_THE_BACKUP,
                 ));
             }
-            self.warn(format!("{}; a newer backup may be there", line(error)));
+            if members_have_backups || copies.is_empty() {
+                self.warn(format!("{}; a newer backup may be there", line(error)));
+            }
         }
         require_answer(LATEST, backups.len(), &failures)?;
         if (purpose == Purpose::Restore || backups.is_empty())
@@ -176,8 +188,8 @@ impl Backups<'_> {
                 self.step(format!("`latest` leaves out a newer snapshot: {}", snapshot.summary()));
             }
         }
-        // Reading the controller's own backups of a single cluster needs no host.
-        let asks = restores || self.fleet.inventory.backup.schedule.is_some() || has_several_clusters(&backups);
+        // Reading the controller's own backups of a single cluster needs no member.
+        let asks = restores || members_have_backups || has_several_clusters(&backups);
         if asks && let Some(split) = self.fleet.split().await {
             let candidates = with_newest_of_each_side(&split, &backups);
             if restores {
@@ -219,7 +231,8 @@ impl Backups<'_> {
 
     /// The backup to try if the latest one turns out to be unusable.
     pub(super) async fn before_latest(&self) -> Option<Stored> {
-        let backups = distinct(&self.sample(&self.places(&[])).await.backups);
+        let places = with_member_folders(self, self.places(&[]), Unreachable::Skip).await;
+        let backups = distinct(&self.sample(&places).await.backups);
         backups.into_iter().skip(1).find(|backup| backup.entry().is_usable())
     }
 
@@ -266,19 +279,19 @@ impl Backups<'_> {
         }
     }
 
-    /// The newest backup or snapshot with data that was taken before a time.
+    /// The newest backup or snapshot with data at these places that was taken before a time.
     ///
     /// # Errors
-    /// None was found, but a target did not answer within a few seconds. The text says so.
+    /// None was found, but a place did not answer within a few seconds. The text says so.
     #[boxed(?Send)]
-    pub async fn existing(&self, before: OffsetDateTime) -> Result<Option<Stored>, String> {
-        let places = self.all_places(&[]);
+    pub async fn existing(&self, places: &[Place], before: OffsetDateTime) -> Result<Option<Stored>, String> {
         let list = async |place| tokio::time::timeout(MENTION_LIMIT, self.sample_in(&Store::new(self, place))).await;
         let (mut backups, mut silent) = (Vec::new(), None);
         for (place, list) in places.iter().zip(join_all(places.iter().map(list)).await) {
             match list {
                 Ok(Ok(found)) => backups.extend(found),
-                _ if matches!(place, Place::Member { .. }) => {}
+                // No restore could read a backup there, and the caller reports the host itself.
+                _ if is_on_unreachable_host(self.fleet, place) => {}
                 _ => silent = Some(one_line(&format!("`{place}` could not be searched for backups of this cluster"))),
             }
         }
@@ -299,6 +312,11 @@ impl Backups<'_> {
             (found, _) => Ok(found),
         }
     }
+}
+
+fn is_on_unreachable_host(fleet: &Fleet, place: &Place) -> bool {
+    let Place::Member { host, .. } = place else { return false };
+    fleet.inventory.host(host).is_none_or(|host| fleet.connections.existing(host).is_none())
 }
 
 pub(super) fn has_several_clusters(backups: &[Stored]) -> bool {

@@ -8,6 +8,7 @@ mod drill;
 mod keys;
 mod latest;
 mod live;
+pub mod member_folders;
 mod own_writes;
 mod programs;
 mod progress;

@@ -6,6 +6,7 @@ use super::manifest::{Proof, manifest_name};
 use super::retention::next;
 use super::session::{Backups, during};
 use super::store::Store;
+use crate::member_folders::{Unreachable, with_member_folders};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
@@ -141,7 +142,8 @@ impl Backups<'_> {
         let mut listing = if name.contains('/') {
             Listing { backups: self.copies(name).await?, failures: Vec::new() }
         } else {
-            self.list_named(&self.all_places(&[]), name).await
+            let places = with_member_folders(self, self.all_places(&[]), Unreachable::Skip).await;
+            self.list_named(&places, name).await
         };
         listing.backups.retain(|backup| {
             let is_ours = backup.manifest.as_ref().map(|manifest| manifest.cluster == *cluster);

@@ -2,6 +2,7 @@
 
 use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
+use crate::member_folders::{Unreachable, with_member_folders};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use hosts::fleet::TaskError;
@@ -47,7 +48,8 @@ impl Backups<'_> {
     pub async fn manifests_since(&self, manifest: &Manifest) -> Vec<Manifest> {
         let mut all = vec![manifest.clone()];
         if self.fleet.inventory.serves_https() && !self.fleet.has_certificates_on_hosts().await {
-            let listed = self.sample(&self.places(&[])).await.backups.into_iter().filter_map(|backup| backup.manifest);
+            let places = with_member_folders(self, self.places(&[]), Unreachable::Skip).await;
+            let listed = self.sample(&places).await.backups.into_iter().filter_map(|backup| backup.manifest);
             let is_same = |other: &Manifest| other.cluster_id == manifest.cluster_id || other.ca == manifest.ca;
             all.extend(
                 listed.filter(|other| {

@@ -3,6 +3,7 @@
 use super::manifest::Proof;
 use super::session::{Backups, Opened};
 use super::store::{download, on_thread};
+use crate::member_folders::{Unreachable, with_member_folders};
 use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
@@ -248,7 +249,8 @@ impl Backups<'_> {
     /// Describes a backup with later writes than the host's member has, or than `revision` if that is known.
     pub async fn newer_than(&self, host: &Host, revision: Option<i64>) -> Option<String> {
         let cluster = Found::on(host, &*self.fleet.facts(host).await.ok()?).cluster()?.to_string();
-        let backups = self.list(&self.places(&[])).await.backups;
+        let places = with_member_folders(self, self.places(&[]), Unreachable::Skip).await;
+        let backups = self.list(&places).await.backups;
         let revisions = backups.iter().filter_map(|backup| {
             let manifest =
                 backup.manifest.as_ref().filter(|manifest| !matches!(manifest.proof, Proof::Damaged { .. }))?;

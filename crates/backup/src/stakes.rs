@@ -1,5 +1,6 @@
 //! What a restore would replace, and with what.
 
+use crate::member_folders::{Unreachable, with_member_folders};
 use crate::session::{Backups, Opened};
 use model::inventory::Place;
 use report::{count, one_line, whole_seconds};
@@ -39,7 +40,11 @@ impl Backups<'_> {
             backup: Content { keys: opened.keys.count() as usize, revision: opened.contents.newest },
             cluster,
             has_same_id: manifest.is_some_and(|manifest| Some(&manifest.cluster_id) == id.as_ref()),
-            searched: if is_latest { self.places(&[]) } else { Vec::new() },
+            searched: if is_latest {
+                with_member_folders(self, self.places(&[]), Unreachable::Skip).await
+            } else {
+                Vec::new()
+            },
         }
     }
 

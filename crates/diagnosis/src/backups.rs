@@ -1,11 +1,45 @@
 //! The state of the backups that the members take.
 
 use common::text::{some_of, whole_seconds};
-use model::cluster::Cluster;
+use model::cluster::{Cluster, Fact};
 use model::host::BackupTimer;
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;
+
+/// Where backups are scheduled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Schedule {
+    InInventory,
+    /// The inventory is an old copy, or has an edit that is not deployed.
+    OnlyOnHosts,
+    NotSet,
+}
+
+impl Schedule {
+    #[must_use]
+    pub fn of(cluster: &Cluster<'_>) -> Self {
+        if cluster.inventory.backup.schedule.is_some() {
+            Self::InInventory
+        } else if cluster.observed().any(|(_, facts)| facts.backups.timer.is_some()) {
+            Self::OnlyOnHosts
+        } else {
+            Self::NotSet
+        }
+    }
+
+    /// The line of `status` if the inventory has no schedule.
+    #[must_use]
+    pub fn advice(self) -> Option<&'static str> {
+        match self {
+            Self::InInventory => None,
+            Self::OnlyOnHosts => Some(
+                "backups: the members have a timer, which `deploy` removes unless the inventory has `backup.schedule`",
+            ),
+            Self::NotSet => Some("backups: none scheduled; set `backup.schedule` in the inventory"),
+        }
+    }
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupStatus {
@@ -17,20 +51,33 @@ pub struct BackupStatus {
     pub overdue: Option<bool>,
     /// The hosts whose timers could not be read. Each timer knows only the backups of its own member.
     pub unread: Vec<String>,
+    /// Whether the state of any host's timer is known.
+    pub has_read_timers: bool,
     /// Timers that are missing, and jobs that fail, even if another member steps in. Each names its remedy.
     pub problems: Vec<String>,
 }
 
 impl BackupStatus {
-    /// `None` if the inventory has no schedule, or no host of a member was observed.
+    /// `None` if the inventory has no schedule, or all hosts are known to have no member.
     #[must_use]
     pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
         cluster.inventory.backup.schedule.as_ref()?;
-        let deployed = cluster.observed().filter(|(_, facts)| facts.service.unit_text.is_some() || facts.has_wal());
-        let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
-        let unread = unread.map(|host| host.name.clone()).collect();
-        let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backups.timer.as_ref())).collect();
-        (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
+        let mut timers = Vec::new();
+        let mut unread = Vec::new();
+        for host in &cluster.inventory.hosts {
+            match cluster.node(host).facts() {
+                Fact::Known(facts) if facts.service.unit_text.is_none() && !facts.has_wal() => {}
+                // Only root can read the job's folder.
+                Fact::Known(facts) if facts.login.uid == Some(0) => {
+                    timers.push((host.name.as_str(), facts.backups.timer.as_ref()))
+                }
+                _ => unread.push(host.name.clone()),
+            }
+        }
+        if timers.is_empty() {
+            return (!unread.is_empty()).then(|| Self { unread, ..Self::default() });
+        }
+        Some(Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
     }
 
     /// `taken` is the time of the newest backup at the targets that no timer took, in seconds since the epoch.
@@ -80,6 +127,7 @@ impl BackupStatus {
             overdue: Some(due.is_some_and(|due| now - GRACE > due)),
             manual_age: None,
             unread: Vec::new(),
+            has_read_timers: true,
             problems: hosts.iter().filter_map(problem).collect(),
         }
     }
@@ -87,6 +135,9 @@ impl BackupStatus {
     /// `last good backup: 12 min 05 s ago`
     #[must_use]
     pub fn line(&self) -> String {
+        if !self.has_read_timers {
+            return "last good backup: unknown, since no host's timer could be read".to_owned();
+        }
         if !self.unread.is_empty() && (self.age.is_none() || self.overdue.is_none()) {
             let others = self.age.map_or("none".to_owned(), |age| format!("one {} ago", whole_seconds(age as f64)));
             return format!("last good backup: unknown without {}; the others took {others}", some_of(&self.unread));
@@ -96,6 +147,10 @@ impl BackupStatus {
         match self.manual_age {
             Some(manual) => {
                 format!("last good backup: {} ago, by hand; scheduled: {age}{overdue}", whole_seconds(manual as f64))
+            }
+            // A new timer knows nothing of the backups from before it.
+            None if self.age.is_none() => {
+                format!("last good backup: {age} from these timers{overdue}; `etcd-ha backup list` shows any others")
             }
             None => format!("last good backup: {age}{overdue}"),
         }

@@ -34,7 +34,7 @@ pub mod why;
 #[cfg(test)]
 mod tests;
 
-pub use backups::BackupStatus;
+pub use backups::{BackupStatus, Schedule};
 pub use drift::{Drift, drift};
 pub use observation::{Details, Observation};
 pub use rules::diagnose;

@@ -256,3 +256,23 @@ fn the_drift_is_unknown_without_root() {
         assert_eq!(status.members[0].drift.is_some(), is_known, "{uid}");
     }
 }
+
+#[test]
+fn a_schedule_that_cannot_be_read_is_not_absent() {
+    let with_timers = Scene::deployed().facts_of_all(|facts| {
+        facts.backups.timer = Some(model::host::BackupTimer { digest: "a".into(), ..Default::default() });
+    });
+    let mut scheduled = with_timers.clone();
+    scheduled.inventory.backup.schedule = Some("hourly".into());
+    let unobserved = scheduled.clone().unobserved("node01").unobserved("node02").unobserved("node03");
+    let without_root = scheduled.clone().facts_of_all(|facts| facts.login.uid = Some(1000));
+    for (scene, expected) in [
+        (unobserved, "last good backup: unknown"),
+        (without_root, "last good backup: unknown"),
+        (scheduled, "none yet from these timers"),
+        (with_timers, "the members have a timer"),
+    ] {
+        let text = status::table::of(&status(&scene), false, common::text::Style::new(false), usize::MAX);
+        assert!(text.contains(expected) && !text.contains("none scheduled"), "{text}");
+    }
+}

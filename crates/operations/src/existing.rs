@@ -1,5 +1,6 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
+use backup::member_folders::{Unreachable, with_member_folders};
 use backup::{Backups, Stored};
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
@@ -8,16 +9,33 @@ use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
 use hosts::fleet::Fleet;
 use report::{cluster_folder, one_line, state_folder};
+use std::time::Duration;
 use time::OffsetDateTime;
 
-async fn search(fleet: &Fleet, before: OffsetDateTime) -> Option<Result<Stored, String>> {
+/// How long the hosts may take to name their folders with backups.
+const FOLDERS_LIMIT: Duration = Duration::from_secs(4);
+
+fn backups_of(fleet: &Fleet) -> Option<Backups<'_>> {
     let state = cluster_folder(&state_folder(|name| std::env::var_os(name))?, &fleet.inventory.cluster);
-    Box::pin(Backups { fleet, state, tell: &drop }.existing(before)).await.transpose()
+    Some(Backups { fleet, state, tell: &drop })
+}
+
+/// The best backup at any place, or why there may be one although none was found.
+async fn search(fleet: &Fleet) -> Option<Result<Stored, String>> {
+    let backups = backups_of(fleet)?;
+    let usual = backups.all_places(&[]);
+    let all =
+        tokio::time::timeout(FOLDERS_LIMIT, with_member_folders(&backups, usual.clone(), Unreachable::Skip)).await;
+    let found = backups.existing(all.as_ref().unwrap_or(&usual), OffsetDateTime::now_utc()).await.transpose();
+    if found.is_none() && all.is_err() {
+        return Some(Err("the hosts could not be searched for backups of this cluster".to_owned()));
+    }
+    found
 }
 
 /// Whether there is a backup, or may be one in a place that could not be searched.
 pub(super) async fn may_have_backup(fleet: &Fleet) -> bool {
-    search(fleet, OffsetDateTime::now_utc()).await.is_some()
+    search(fleet).await.is_some()
 }
 
 fn list_command(fleet: &Fleet) -> String {
@@ -30,7 +48,9 @@ fn restore(backup: &Stored) -> Command {
 
 /// The warning of a run that creates a cluster.
 pub(super) async fn warning(fleet: &Fleet) -> Option<String> {
-    Some(match search(fleet, fleet.started).await? {
+    // Each first deploy comes here, so the hosts are not asked for earlier folders.
+    let backups = backups_of(fleet)?;
+    Some(match backups.existing(&backups.all_places(&[]), fleet.started).await.transpose()? {
         Ok(backup) => format!(
             "a new cluster starts empty, but backups exist, such as {}; `{}` restores it, and `{}` shows all",
             backup.summary(),
@@ -55,7 +75,7 @@ pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Fin
         return None;
     }
     let list = Remedy::Shell(list_command(fleet));
-    match search(fleet, OffsetDateTime::now_utc()).await? {
+    match search(fleet).await? {
         Ok(backup) => {
             let lead = "if no member has the data any more, restore a backup; that also sets up empty hosts:";
             let notice = Finding::notice(Cause::BackupsExist { is_empty: serves })

@@ -7,8 +7,9 @@ use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::Query;
 use crate::cli::terminal::confirm::{agrees_to, declined};
 use clap::Args;
-use common::error::{Error, ExitStatus};
+use common::error::{Error, ExitStatus, line};
 use etcd::snapshot::history::Break;
+use etcd_ha::backup::member_folders::{Unreachable, with_member_folders};
 use etcd_ha::backup::{Listing, Proof, Stored};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Place;
@@ -129,8 +130,13 @@ pub(super) fn report(context: &Context, error: TaskError) -> ExitStatus {
 impl List {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let listing = with_backups(self.query, context, inventory, async |backups| {
-            Ok(backups.list_with_rewound(&backups.all_places(&self.places)).await)
+        let has_schedule = inventory.backup.schedule.is_some();
+        let (listing, searched) = with_backups(self.query, context, inventory, async |backups| {
+            let mut places = backups.all_places(&self.places);
+            if self.places.is_empty() {
+                places = with_member_folders(backups, places, Unreachable::Report).await;
+            }
+            Ok((backups.list_with_rewound(&places).await, backups.places(&self.places)))
         })?;
         let (breaks, Listing { backups, failures }) = (listing.breaks(), listing);
         let row = |(backup, found): (&Stored, Option<Break>)| {
@@ -155,11 +161,24 @@ impl List {
             let rows: Vec<_> = std::iter::once(head).chain(backups.iter().zip(breaks).map(row)).collect();
             context.output.out(&table_within(&rows, context.stdout_columns()))?;
         } else if failures.is_empty() {
-            context
-                .output
-                .err("no backups; `etcd-ha backup` takes one, and `etcd-ha backup list TARGET` looks elsewhere\n");
+            let searched: Vec<String> = searched.iter().map(|place| format!("`{place}`")).collect();
+            context.output.err(&format!(
+                "no backups in {}; `etcd-ha backup` takes one, and `etcd-ha backup list TARGET` looks elsewhere\n",
+                visible(&searched.join(", "))
+            ));
         }
-        Ok(failures.into_iter().map(|(_, error)| report(context, error)).max().unwrap_or(ExitStatus::Done))
+        let mut exit = ExitStatus::Done;
+        for (place, error) in failures {
+            // Without a schedule, the command also has to work on a machine that reaches no host.
+            if matches!(place, Place::Member { .. }) && !has_schedule {
+                context
+                    .output
+                    .warn(&visible(&format!("{}; backups of an earlier schedule may be there", line(&error))));
+            } else {
+                exit = exit.max(report(context, error));
+            }
+        }
+        Ok(exit)
     }
 }
 

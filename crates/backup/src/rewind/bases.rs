@@ -2,6 +2,7 @@
 
 use super::logs::Logs;
 use crate::catalog::Stored;
+use crate::member_folders::{Unreachable, with_member_folders};
 use crate::session::{Backups, Opened};
 use crate::store::Store;
 use etcd::snapshot::Manifest;
@@ -53,7 +54,8 @@ impl Backups<'_> {
 
     /// The cluster's backups, the oldest first. The bases of the logs are kept from now on.
     pub(super) async fn candidates(&self, logs: &mut Logs<'_>) -> Vec<Candidate> {
-        let mut listing = self.list(&self.searched(logs)).await;
+        let places = with_member_folders(self, self.searched(logs), Unreachable::Skip).await;
+        let mut listing = self.list(&places).await;
         listing.failures.iter().for_each(|(_, error)| logs.note_error(error));
         listing.backups.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
         let mut all = BTreeMap::new();

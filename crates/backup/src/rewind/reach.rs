@@ -3,13 +3,14 @@
 use super::bases::of_cluster;
 use super::download::LogPlace;
 use super::logs::OLDEST;
+use crate::member_folders::{Unreachable, with_member_folders};
 use crate::session::Backups;
 use crate::store::Store;
 use common::boxed;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
 use model::cluster::Reach;
-use model::inventory::Host;
+use model::inventory::{Host, Place};
 use semver::Version;
 use std::time::Duration;
 
@@ -56,13 +57,25 @@ impl Backups<'_> {
     /// `limit` is the time limit for the hosts, and for each place with backups.
     #[boxed(?Send)]
     pub async fn reach(&self, limit: Duration) -> Reach {
+        let usual = self.all_places(&[]);
+        let reach = self.reach_with(&usual, limit).await;
+        if reach != Reach::Nothing {
+            return reach;
+        }
+        match tokio::time::timeout(limit, with_member_folders(self, usual.clone(), Unreachable::Skip)).await {
+            Ok(all) if all == usual => Reach::Nothing,
+            Ok(all) => self.reach_with(&all, limit).await,
+            Err(_) => Reach::Unknown,
+        }
+    }
+
+    async fn reach_with(&self, places: &[Place], limit: Duration) -> Reach {
         let on_hosts = async {
             let (cluster_id, hosts) = self.log_holders().await;
             let minor = Some(self.running_version(&hosts).await).filter(|version| *version >= OLDEST)?.minor;
             let starts = join_all(hosts.into_iter().map(|host| self.start_on(host, minor))).await;
             Some((cluster_id, minor, starts.into_iter().flatten().collect::<Vec<_>>()))
         };
-        let places = self.all_places(&[]);
         let list = async |place| tokio::time::timeout(limit, self.sample_in(&Store::new(self, place))).await.ok()?.ok();
         let (on_hosts, lists) = tokio::join!(tokio::time::timeout(limit, on_hosts), join_all(places.iter().map(list)));
         let Ok(Some((cluster_id, minor, starts))) = on_hosts else { return Reach::Unknown };

@@ -1,7 +1,7 @@
 //! The summary of a diagnosis. Hosts and members that do not answer are part of it.
 
 use super::member::{MemberState, MemberStatus, row, unknown_members};
-use crate::backups::BackupStatus;
+use crate::backups::{BackupStatus, Schedule};
 use crate::cause::Cause;
 use crate::finding::{Finding, Severity, Subject};
 use crate::observation::{Observation, Quorum};
@@ -41,6 +41,7 @@ pub struct ClusterStatus {
     pub refused: Vec<String>,
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
+    pub schedule: Schedule,
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.
     pub reach: Option<Reach>,
     /// The stage of the CA rotation that is under way.
@@ -114,6 +115,7 @@ impl ClusterStatus {
                 let taken = observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.manual_backup);
                 backups.with_manual(taken, cluster.local.begun.unix_timestamp())
             }),
+            schedule: Schedule::of(cluster),
             reach: observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.reach),
             rotation: cluster.local.rotation,
             at: cluster.local.begun,

@@ -83,8 +83,8 @@ pub fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> S
     text += &table_within(&rows, Some(columns));
     let mut notes = notes(status);
     notes.extend(status.backups.as_ref().map(BackupStatus::line));
-    if status.backups.is_none() && status.verdict.is_some() && !status.is_not_deployed() {
-        notes.push("backups: none scheduled; set `backup.schedule` in the inventory".to_owned());
+    if status.verdict.is_some() && !status.is_not_deployed() {
+        notes.extend(status.schedule.advice().map(str::to_owned));
     }
     notes.extend(status.reach_line());
     if !notes.is_empty() {
@@ -283,6 +283,7 @@ mod tests {
     fn healthy() -> ClusterStatus {
         ClusterStatus {
             backups: None,
+            schedule: crate::backups::Schedule::NotSet,
             quorum: Quorum::Present,
             findings: Vec::new(),
             warnings: Vec::new(),

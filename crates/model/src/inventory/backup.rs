@@ -70,6 +70,13 @@ pub enum Place {
 }
 
 impl Place {
+    /// A folder that a host has named. `None` if the inventory would not accept its path.
+    #[must_use]
+    pub fn on_member(host: &str, folder: &str) -> Option<Self> {
+        rules::remote_path(folder).ok()?;
+        Some(Self::Member { host: host.to_owned(), folder: folder.to_owned() })
+    }
+
     /// Parses `s3://bucket/prefix`, `ssh://user@host:port/folder`, or the path of a folder.
     ///
     /// # Errors

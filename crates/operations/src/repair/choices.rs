@@ -5,6 +5,7 @@ use crate::credentials::is_uncertified;
 use crate::evidence::{Evidence, Halt};
 use crate::found_certificates::stays_without;
 use crate::take_over::found;
+use common::text::some_of;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
@@ -89,7 +90,13 @@ fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Eviden
     if !found(cluster).is_empty() {
         restore = Command::TakingOver(restore.into());
     }
-    let lead = "no backup was found; if you have one elsewhere:".to_owned();
+    let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
+    let unread: Vec<String> = unread.map(|host| host.name.clone()).collect();
+    let lead = if unread.is_empty() {
+        "no backup was found; if you have one elsewhere:".to_owned()
+    } else {
+        format!("no backup was found, but {} could not be searched; if you have one:", some_of(&unread))
+    };
     Ok(Remedy::Template(lead, restore.line(&cluster.inventory.shell_path())))
 }
 

@@ -79,7 +79,7 @@ impl KeyChange {
             }
             ("paths.bin", _) => Some(format!("the links in {old} stay there")),
             ("backup.member_folder", Some(_)) => {
-                Some(format!("the backups in {old} stay there, and are no longer listed"))
+                Some(format!("the backups in {old} stay there until `etcd-ha backup delete`"))
             }
             ("firewall", Some("ignore")) => Some("the rules stay as they are".to_owned()),
             _ => None,

@@ -3,6 +3,7 @@
 
 use super::time_marks::MarksChange;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use backup::member_folders;
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
 use hosts::fleet::TaskError;
@@ -117,9 +118,10 @@ impl ScheduleBackups {
         let list: String = files.iter().map(|(name, text)| format!("{}:{name} ", text.len())).collect();
         let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
         let store = self.record(node).map(|record| record.script(&layout)).unwrap_or_default();
+        let note_folders = member_folders::note_script(&node.cluster.inventory.cluster, node.host);
         let text = with_parameters(
             &[("JOB", &layout.backup_folder()), ("NAME", &layout.backup_unit()), ("FILES", &list)],
-            &[ENTER, &store, include_str!("schedule_backups.sh")].concat(),
+            &[ENTER, &note_folders, &store, include_str!("schedule_backups.sh")].concat(),
         );
         let script = Script::new("set up the backup timer", &text);
         context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await

@@ -1,0 +1,138 @@
+//! The folders in which the members have backups. The inventory only says where the next ones go: its `backup.member_folder` may be
+//! new or not deployed yet, and its schedule may be gone. So each host keeps a list of its folders.
+
+use crate::session::Backups;
+use common::boxed;
+use common::error::line;
+use common::shell::quote;
+use futures::future::join_all;
+use hosts::host::Script;
+use model::host::{HostLayout, with_parameters};
+use model::inventory::{Host, Inventory, Place};
+
+/// Each folder costs a round trip, so a host cannot name any number of them.
+const MAX_FOLDERS: usize = 32;
+
+/// `text` after the functions of `known.sh` and their parameters.
+fn script_for(cluster: &str, host: &Host, text: &str) -> String {
+    let layout = HostLayout::of(host);
+    // Like the backups, the list outlasts the job and the member. So it is not in the config folder.
+    let list = format!("/etc/etcd-ha.d/{}.backup-folders", layout.unit);
+    with_parameters(
+        &[
+            ("CLUSTER", &cluster),
+            ("JOB", &layout.backup_folder()),
+            ("SPEC_FILE", &layout.spec_record()),
+            ("FOLDER_LIST", &list),
+        ],
+        &[include_str!("member_folders/known.sh"), text].concat(),
+    )
+}
+
+/// The script that notes the host's folders. It has to run before the backup job is replaced or removed.
+#[must_use]
+pub fn note_script(cluster: &str, host: &Host) -> String {
+    script_for(cluster, host, include_str!("member_folders/note.sh"))
+}
+
+fn search_script(inventory: &Inventory, host: &Host) -> String {
+    // Earlier releases kept no list, so the default folder is always tried.
+    let default = quote(&format!("/var/backups/{}", host.service));
+    let written = quote(&inventory.backup.member_folder);
+    script_for(
+        &inventory.cluster,
+        host,
+        &format!("{{ known_folders; echo {default}; echo {written}; }} | with_backups\n"),
+    )
+}
+
+/// The folders with backups on a host. `None` if the host cannot be asked.
+async fn folders_on(backups: &Backups<'_>, host: &Host) -> Option<Vec<Place>> {
+    let connection = backups.fleet.connection(host).await.ok()?;
+    let script = search_script(&backups.fleet.inventory, host);
+    match connection.run(Script::read_only("find folders with backups", &script)).await {
+        Ok(answer) => {
+            let answer = String::from_utf8_lossy(&answer);
+            Some(answer.lines().filter_map(|folder| Place::on_member(&host.name, folder)).take(MAX_FOLDERS).collect())
+        }
+        Err(error) => {
+            backups.warn(format!("{}; the host may have backups in earlier folders", line(&error)));
+            None
+        }
+    }
+}
+
+/// What a search does about a host that cannot be asked for its folders.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unreachable {
+    /// The inventory's folder on that host becomes one of the places, so that the listing has the failure.
+    Report,
+    /// For a search that reports the host anyway, or claims nothing about what it did not find.
+    Skip,
+}
+
+/// `places`, and all other folders in which the hosts have backups of the cluster.
+#[boxed(?Send)]
+pub async fn with_member_folders(backups: &Backups<'_>, places: Vec<Place>, unreachable: Unreachable) -> Vec<Place> {
+    let inventory = &backups.fleet.inventory;
+    let answers = join_all(inventory.hosts.iter().map(|host| folders_on(backups, host))).await;
+    let mut all = places;
+    for (host, answer) in inventory.hosts.iter().zip(answers) {
+        let folders = match (answer, unreachable) {
+            (Some(folders), _) => folders,
+            (None, Unreachable::Report) => {
+                Vec::from_iter(Place::on_member(&host.name, &inventory.backup.member_folder))
+            }
+            (None, Unreachable::Skip) => continue,
+        };
+        for folder in folders {
+            if !all.contains(&folder) {
+                all.push(folder);
+            }
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::cluster::testing::inventory;
+    use std::fs;
+    use std::process::Command;
+
+    #[test]
+    fn a_folder_is_found_after_its_job_and_its_spec_are_gone() {
+        let root = tempfile::tempdir().unwrap();
+        let root = root.path().to_str().unwrap();
+        let write = |folder: &str, file: &str, text: &str| {
+            fs::create_dir_all(format!("{root}/{folder}")).unwrap();
+            fs::write(format!("{root}/{folder}/{file}"), text).unwrap();
+        };
+        let run = |script: String| {
+            let script = script.replace("/etc/", &format!("{root}/etc/")).replace("/var/backups", root);
+            let output = Command::new("sh").args(["-euc", &script]).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8(output.stdout).unwrap().replace(root, "")
+        };
+        let inventory = inventory("cluster: prod\nhosts: [{ name: a, address: 10.19.0.55 }]");
+        let host = &inventory.hosts[0];
+        run(note_script("prod", host));
+        assert_eq!(fs::read_dir(root).unwrap().count(), 0, "a host without backups gets no list");
+
+        write("of-job", "prod-1.db", "");
+        write("of-spec", "prod-2.db.age", "");
+        write("etcd", "prod-3.db", "");
+        write("of-other", "test-1.db", "");
+        write("etc/etcd/backup-job", "run.sh", &with_parameters(&[("FOLDER", &format!("{root}/of-job"))], ""));
+        let specs = ["of-spec", "of-other"].map(|name| format!(r#"{{"a":1,"member_folder":"{root}/{name}","z":1}}"#));
+        write("etc/etcd-ha.d", "etcd.service.spec", &format!("[{}]\n", specs.join(",")));
+        let expected = "/etcd\n/of-job\n/of-spec\n";
+        assert_eq!(run(search_script(&inventory, host)), expected);
+
+        run(note_script("prod", host));
+        fs::remove_dir_all(format!("{root}/etc/etcd")).unwrap();
+        fs::remove_file(format!("{root}/etc/etcd-ha.d/etcd.service.spec")).unwrap();
+        assert_eq!(run(search_script(&inventory, host)), expected);
+    }
+}
