@@ -70,6 +70,12 @@ pub fn has_endpoints(arguments: &[String]) -> bool {
     parse(arguments).flags.contains("--endpoints")
 }
 
+/// Whether only the leader can serve the command, and the arguments do not say which member to call.
+#[must_use]
+pub fn needs_leader(arguments: &[String]) -> bool {
+    matches!(parse(arguments).words[..], ["move-leader", _] | ["member", "promote", _]) && !has_endpoints(arguments)
+}
+
 /// Whether etcdctl calls each endpoint in turn. Other commands send their request to any one of them.
 #[must_use]
 pub fn calls_each_endpoint(arguments: &[String]) -> bool {

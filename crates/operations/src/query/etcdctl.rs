@@ -4,10 +4,10 @@ use super::host_clusters::HostClusters;
 use super::hosts::Hosts;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell::quote;
-use etcd::etcdctl::{Setup, calls_each_endpoint, has_endpoints, has_user, may_print_secrets, variables};
+use etcd::etcdctl::{Setup, calls_each_endpoint, has_endpoints, has_user, may_print_secrets, needs_leader, variables};
 use futures::future::{OptionFuture, join_all};
 use futures::stream::{FuturesOrdered, StreamExt as _};
-use hosts::fleet::{Fleet, TaskError, credentials_input};
+use hosts::fleet::{Fleet, TaskError, credentials_input, leader_url};
 use hosts::host::{Stream, UNTRUSTED};
 use model::desired::config::{advertised_url, own_address};
 use model::desired::deployed::as_deployed;
@@ -84,13 +84,20 @@ impl Hosts {
         };
         let endpoints = fleet.inventory.hosts.iter().filter(|host| is_endpoint(&host.name));
         let all = join_all(endpoints.map(|host| fleet.as_served(host))).await;
-        let setup = Setup {
+        let mut setup = Setup {
             endpoints: all.iter().map(|host| advertised_url(&called(host))).collect(),
             own: own_address(&called(&running)).url(),
             ca: path(&access.ca, 3),
             certificate: path(&access.certificate, 4),
             key: path(&access.key, 5),
         };
+        // The inventory may lack the leader's host. With two clusters, the known leader may be that of the other one.
+        if needs_leader(arguments)
+            && others.is_empty()
+            && let Some(url) = Box::pin(leader_url(fleet)).await
+        {
+            setup.endpoints = vec![url];
+        }
         let is_foreign = !etcdctl.starts_with(&format!("{}/releases/", host.paths.install));
         let script = script(&etcdctl, is_foreign, arguments, &variables(arguments, &setup), &access);
         let connection = fleet.connection(host).await?;

@@ -35,11 +35,6 @@ impl Hosts {
         Ok(self.fleet.with_kept_version().await?.map(|fleet| Self { fleet: Arc::new(fleet) }))
     }
 
-    /// The URL at which the hosts reach the leader. `None` if that is unknown.
-    pub async fn leader_url(&self) -> Option<String> {
-        Box::pin(hosts::fleet::leader_url(&self.fleet)).await
-    }
-
     /// Asks a user at a terminal about the hosts whose SSH keys are unknown.
     pub async fn ask_about_new_keys(&self) {
         let connector = &self.fleet.options.connector;
