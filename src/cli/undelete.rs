@@ -232,7 +232,8 @@ impl Run<'_> {
             skipped::print_values(self.context, values)?;
             return Ok(ExitStatus::Done);
         }
-        if found.doubt.is_some() && !self.asks && !yes && !dry_run {
+        let may_use_doubtful_values = self.asks || yes || dry_run;
+        if found.doubt.is_some() && !may_use_doubtful_values {
             self.context.output.err(&remainders::advise(found, &self.commands));
             let problem = "nothing was written, since the keys may be old or incomplete";
             let hint = "`--yes` writes them nevertheless, and `--dry-run` counts them";
@@ -240,7 +241,7 @@ impl Run<'_> {
         }
         if values.count() == 0 && matches!(self.pick, Pick::AbsentFrom(..)) {
             self.context.output.err("no key is still absent because of these deletions\n");
-            self.print_ending(found, self.summary(found, 0, 0))?;
+            self.report_absent_keys(found, self.summary_without_keys(found))?;
             return Ok(if found.doubt.is_none() { ExitStatus::Done } else { ExitStatus::Failed });
         }
         let wanted = Wanted {
@@ -250,8 +251,10 @@ impl Run<'_> {
             other_cluster: false,
             other_encryption,
         };
-        match writer.put_back(wanted, dry_run, self.asks).await? {
+        let outcome = writer.put_back(wanted, dry_run, self.asks).await?;
+        match outcome {
             Ok(written) => self.conclude(found, &written),
+            // The run has stopped early, and has told the user why.
             Err(exit) => Ok(exit),
         }
     }
@@ -265,7 +268,7 @@ impl Run<'_> {
             output.err("the ends of leases and of pods do not count; `etcd-ha backup timeline` shows those, and overwritten keys\n");
         }
         if !found.remainders.is_empty() {
-            self.print_ending(found, self.summary(found, 0, 0))?;
+            self.report_absent_keys(found, self.summary_without_keys(found))?;
         }
         match &found.unseen {
             Some(unseen) => Err(TaskError::from(unseen.clone()).into()),
@@ -289,7 +292,7 @@ impl Run<'_> {
         output.err(&format!("{back} of {all} keys {verb} back{values}\n"));
         let mut summary = self.summary(found, all, back);
         summary["commands"] = skipped.commands_by_name().into();
-        self.print_ending(found, summary)?;
+        self.report_absent_keys(found, summary)?;
         let is_partial = matches!(found.doubt, Some(Doubt::MayHaveBegunBy(_)));
         Ok(if back == all && !is_partial { ExitStatus::Done } else { ExitStatus::Failed })
     }
@@ -298,8 +301,12 @@ impl Run<'_> {
         json!({ "v": 1, "keys": all, "back": back, "exact": found.doubt.is_none(), "dry_run": self.options.dry_run })
     }
 
-    /// Prints what is still absent, in JSON as a part of the summary.
-    fn print_ending(&self, found: &Found, mut summary: Value) -> Result<(), Error> {
+    fn summary_without_keys(&self, found: &Found) -> Value {
+        self.summary(found, 0, 0)
+    }
+
+    /// Tells the user which deleted keys are still absent. With `-o json`, it also adds them to `summary`, and prints that.
+    fn report_absent_keys(&self, found: &Found, mut summary: Value) -> Result<(), Error> {
         if self.context.is_json() {
             remainders::add_to_summary(&mut summary, found, &self.commands);
             self.context.output.out(&json(&summary))?;

@@ -78,6 +78,8 @@ impl Upgrade {
         })
     }
 
+    /// Deploys the inventory as if it named this version. The file itself gets each version only once all members run it.
+    /// `begin_attempt` records the run for a later rollback, under the cluster's name.
     fn deploy_version(
         self,
         version: Version,

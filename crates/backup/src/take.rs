@@ -232,11 +232,12 @@ impl Backups<'_> {
         Ok(opened)
     }
 
-    /// The hosts with the adopted cluster may all be down, so that only the ID shows that this is another one.
+    /// Warns if the host serves another cluster than the adopted one. If the adopted cluster's hosts are down, nothing else shows that.
     async fn warn_of_other_id(&self, host: &Host, cluster: ClusterId) {
         let Some(adopted) = host.adopted.filter(|adopted| adopted.cluster_id != cluster) else { return };
         // After a takeover, each restore changes the ID, and the member's own files have the right one.
-        if self.fleet.facts(host).await.is_ok_and(|facts| facts.config.active.is_some()) {
+        let is_taken_over = self.fleet.facts(host).await.is_ok_and(|facts| facts.config.active.is_some());
+        if is_taken_over {
             return;
         }
         self.warn(format!(

@@ -63,6 +63,10 @@ impl<'a> Member<'a> {
         }
     }
 
+    fn returns_to_recorded_spec(&self) -> bool {
+        matches!(self.rollback, HostRollback::KeptFiles(_) | HostRollback::NewFiles(_))
+    }
+
     /// Whether the host has an earlier spec or earlier files to return to.
     fn has_change_to_undo(&self) -> bool {
         match self.rollback {

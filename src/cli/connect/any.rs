@@ -89,7 +89,8 @@ impl AnyClient {
     }
 }
 
-/// Prints the configuration with the inventory's endpoints, and updates the file that has it with the password. Needs no host.
+/// Prints a client's configuration with the inventory's endpoints. A client with a password also has that configuration in a file of
+/// the PKI folder, which gets the same endpoints. Needs no host.
 fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<ExitStatus, Error> {
     let Connecting { context, inventory, .. } = connecting;
     let configuration = configuration(inventory, name);
@@ -102,6 +103,7 @@ fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<Ex
     }
     let login = Login::load_or_create(inventory, name, &configuration)?;
     let is_current = std::fs::read_to_string(&login.file).is_ok_and(|text| text == login.configuration);
+    // A new login exists only in memory: this client has no password, and so no file to update.
     if login.is_new || is_current {
         return Ok(connecting.finish());
     }
@@ -109,7 +111,8 @@ fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<Ex
     if connecting.change.dry_run {
         context.output.err(&format!("would update {}\n", login.file.display()));
     } else {
-        pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
+        let replaces_file = true;
+        pki::write_private_file(&login.file, login.configuration.as_bytes(), replaces_file)?;
         context.output.err(&format!("wrote {}: the same configuration, with the password\n", login.file.display()));
     }
     Ok(connecting.finish())

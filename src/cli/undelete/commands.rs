@@ -48,12 +48,13 @@ impl Commands {
         format!("{cluster}{encryption}{}", self.common_flags)
     }
 
-    /// `extra_flags` has a space before each flag.
-    pub fn undelete(&self, found: &Found, pick: Pick, extra_flags: &str) -> String {
+    /// The command line that brings back the picked deletions. `extra_flags` has a space before each flag.
+    pub fn format_undelete(&self, found: &Found, pick: Pick, extra_flags: &str) -> String {
         let which = match pick {
             // By the time of the next command, another deletion may be the newest.
             Pick::List | Pick::Newest => {
-                found.deletions.first().map(|one| format!(" --revision {}", one.last)).unwrap_or_default()
+                let newest_revision = found.deletions.first().map(|newest| newest.last);
+                newest_revision.map(|revision| format!(" --revision {revision}")).unwrap_or_default()
             }
             Pick::At(revision) => format!(" --revision {revision}"),
             Pick::From(revision) => format!(" --from-revision {revision}"),

@@ -37,7 +37,7 @@ impl Group<'_> {
 
     fn command(&self, found: &Found, commands: &Commands) -> String {
         let leases = if self.category() == Category::Expired { " --without-leases" } else { "" };
-        commands.undelete(found, self.pick(), leases)
+        commands.format_undelete(found, self.pick(), leases)
     }
 
     fn describe(&self) -> String {

@@ -69,7 +69,11 @@ impl<'a> Skipped<'a> {
         let mut advice = Vec::new();
         let mut advise = |name, purpose, flag: &str, needs_consent: bool| {
             let yes = if needs_consent && !commands.can_confirm { " --yes" } else { "" };
-            advice.push(Advice { name, purpose, command: commands.undelete(found, pick, &format!(" {flag}{yes}")) });
+            advice.push(Advice {
+                name,
+                purpose,
+                command: commands.format_undelete(found, pick, &format!(" {flag}{yes}")),
+            });
         };
         if keys.contains_key(&Reason::NewValue) || keys.contains_key(&Reason::NewValueWithLease) {
             advise("show_values", "to read the old values", "--show-values", false);

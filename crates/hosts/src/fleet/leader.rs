@@ -30,31 +30,53 @@ pub async fn call_leader(
     fleet: &Fleet,
     call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
 ) -> Result<(), TaskError> {
-    // The gate has just asked the members.
+    // The check of the quorum has just asked the members, so their answers are still good.
     let members = fleet.standing_cluster(Instant::now().checked_sub(RECENT)).await?;
-    let leading = members.reports().find(|(_, report)| Some(report.status.member) == members.leader());
-    if let Some(host) = leading.and_then(|(probe, _)| fleet.inventory.host(&probe.host)) {
+    let answering_leader = members.reports().find(|(_, report)| Some(report.status.member) == members.leader());
+    if let Some(host) = answering_leader.and_then(|(probe, _)| fleet.inventory.host(&probe.host)) {
         return fleet.change_member(host, call).await;
     }
+    // No host of the inventory has answered as the leader, so only etcd's member list tells where the leader is.
     let Some(leader) = listed_leader(&members) else {
-        // During an election, a follower waits for the result.
+        // An election is under way. Any voter takes the request, and waits for the result.
         return fleet.change_list(call).await;
     };
     match Box::pin(open_tunnel(fleet, &members, leader)).await {
-        Ok(tunnel) => match fleet.change_member(tunnel.through, async |_| call(tunnel.leader).await).await {
-            Err(TaskError::Member { source, .. }) => Err(TaskError::Member { member: leader.name.clone(), source }),
-            result => result,
-        },
-        // Without authentication, a follower can still forward a promotion.
-        Err(why) => match fleet.change_list(call).await {
-            Err(TaskError::Member { source, .. }) if !source.is_temporary() => Err(TaskError::problem(
-                ExitStatus::Failed,
-                format!("the leader `{}` cannot be reached ({why}), and a follower failed: {source}", leader.name),
-                "let the other hosts reach the leader's port for clients, or restart etcd on the leader's host so that another \
-                 member leads; then run the same command again",
-            )),
-            result => result,
-        },
+        Ok(tunnel) => call_through_tunnel(fleet, tunnel, &leader.name, call).await,
+        Err(why_unreachable) => call_follower_instead(fleet, &leader.name, &why_unreachable, call).await,
+    }
+}
+
+/// Calls the leader while this run holds the lock on the tunnel's host. An error names the leader, and not that host's member.
+async fn call_through_tunnel(
+    fleet: &Fleet,
+    tunnel: Tunnel<'_>,
+    leader_name: &str,
+    call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
+) -> Result<(), TaskError> {
+    match fleet.change_member(tunnel.through, async |_own_member| call(tunnel.leader).await).await {
+        Err(TaskError::Member { source, .. }) => Err(TaskError::Member { member: leader_name.to_owned(), source }),
+        result => result,
+    }
+}
+
+/// The last resort for a leader that no host reaches. Without authentication, a follower can still forward a promotion.
+async fn call_follower_instead(
+    fleet: &Fleet,
+    leader_name: &str,
+    why_unreachable: &str,
+    call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
+) -> Result<(), TaskError> {
+    match fleet.change_list(call).await {
+        Err(TaskError::Member { source, .. }) if !source.is_temporary() => Err(TaskError::problem(
+            ExitStatus::Failed,
+            format!(
+                "the leader `{leader_name}` cannot be reached ({why_unreachable}), and a follower failed: {source}"
+            ),
+            "let the other hosts reach the leader's port for clients, or restart etcd on the leader's host so that another \
+             member leads; then run the same command again",
+        )),
+        result => result,
     }
 }
 

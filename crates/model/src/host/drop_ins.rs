@@ -4,6 +4,7 @@ use super::configured::{in_file, words};
 use super::started::decode;
 use etcd::options::{Options, environment_name};
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// The drop-ins of a unit. Of two with the same file name, the one that systemd uses comes first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,6 +39,16 @@ pub struct OverriddenOption {
     pub file: Option<String>,
 }
 
+impl OverriddenOption {
+    fn removed_by(drop_in: &str, option: &str) -> Self {
+        Self { option: option.to_owned(), drop_in: drop_in.to_owned(), file: None }
+    }
+
+    fn changed_by(drop_in: &str, file: &str, option: &str) -> Self {
+        Self { option: option.to_owned(), drop_in: drop_in.to_owned(), file: Some(file.to_owned()) }
+    }
+}
+
 impl DropIns {
     /// Adds a line of `drop_ins.sh`.
     pub(super) fn read(&mut self, key: &str, value: &str) {
@@ -68,7 +79,9 @@ impl DropIns {
     fn directives_in_order(&self) -> Vec<(&str, &Directive)> {
         let mut by_file_name = BTreeMap::new();
         for drop_in in &self.0 {
-            by_file_name.entry(drop_in.path.rsplit('/').next()).or_insert(drop_in);
+            let file_name = Path::new(&drop_in.path).file_name();
+            // Of several files with one name, systemd uses only the one that the host has reported first.
+            by_file_name.entry(file_name).or_insert(drop_in);
         }
         let mut directives = Vec::new();
         for drop_in in by_file_name.into_values() {
@@ -89,16 +102,16 @@ impl DropIns {
         let our_assignment = format!("{variable}={our_value}");
         let mut last_override = None;
         for (drop_in, directive) in self.directives_in_order() {
-            let removal = OverriddenOption { option: option.to_owned(), drop_in: drop_in.to_owned(), file: None };
             match directive {
+                // systemd removes variables after it has read all files, so no later directive matters.
                 Directive::Unsets(words) if words.contains(&variable) || words.contains(&our_assignment) => {
-                    return Some(removal);
+                    return Some(OverriddenOption::removed_by(drop_in, option));
                 }
-                Directive::ForgetsFiles => last_override = Some(removal),
+                Directive::ForgetsFiles => last_override = Some(OverriddenOption::removed_by(drop_in, option)),
                 Directive::ReadsOurFile => last_override = None,
                 Directive::ReadsFile { path, variables } => match variables.get(&variable) {
                     Some(value) if value == our_value => last_override = None,
-                    Some(_) => last_override = Some(OverriddenOption { file: Some(path.clone()), ..removal }),
+                    Some(_) => last_override = Some(OverriddenOption::changed_by(drop_in, path, option)),
                     None => {}
                 },
                 Directive::Unsets(_) | Directive::SetsDefault(_) => {}

@@ -5,7 +5,6 @@ use crate::next_pass::Remark;
 use crate::request::Request;
 use diagnosis::command::Command;
 use model::cluster::Cluster;
-use model::cluster::last_deploy::HostRollback;
 use model::host::{Deploy, HostFacts, Undo};
 use model::inventory::{Host, KeyChange};
 use report::visible;
@@ -43,18 +42,19 @@ pub(super) fn offer_last_applied(request: &Request, applied_deploy: Option<&Depl
     format!("{change} stays; to undo it, too: `{command}`")
 }
 
-/// Says which deploy is undone. A dry run shows the keys in its plan, so only a real run lists them here.
+/// Says which deploy is undone. A dry run shows the inventory's changed keys in its plan, so only a real run lists them here.
 pub(super) fn announce_undo(
     deploy: Option<&Deploy>,
     members: &[Member<'_>],
     key_changes: &[(String, KeyChange)],
     dry_run: bool,
 ) -> Vec<Remark> {
-    let returns_to_spec =
-        members.iter().any(|member| matches!(member.rollback, HostRollback::KeptFiles(_) | HostRollback::NewFiles(_)));
+    let undoes_recorded_deploy = members.iter().any(Member::returns_to_recorded_spec);
+    if !undoes_recorded_deploy && key_changes.is_empty() {
+        return Vec::new();
+    }
     let mut text = match deploy.and_then(name_deploy) {
-        Some(name) if returns_to_spec => format!("This undoes {name}.\n"),
-        _ if key_changes.is_empty() => return Vec::new(),
+        Some(name) if undoes_recorded_deploy => format!("This undoes {name}.\n"),
         _ => "This undoes the last change of each member's files.\n".to_owned(),
     };
     if !dry_run {
@@ -63,7 +63,8 @@ pub(super) fn announce_undo(
         }
     }
     let mut remarks = vec![Remark::Note(text)];
-    if key_changes.is_empty() && members.iter().all(|member| member.with_kept_files().is_none()) {
+    let activates_other_files = members.iter().any(|member| member.with_kept_files().is_some());
+    if key_changes.is_empty() && !activates_other_files {
         remarks.push(explain_empty_rollback(members));
     }
     remarks
