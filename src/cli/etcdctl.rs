@@ -81,7 +81,8 @@ impl Etcdctl {
         query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, stop| {
             hosts.ask_about_new_keys().await;
             let write = async |said| output.write(said).await;
-            let work = hosts.etcdctl(on.as_deref(), access, &arguments, tokio::io::stdin(), write);
+            let warn = |text: &str| context.output.warn(text);
+            let work = hosts.etcdctl(on.as_deref(), access, &arguments, tokio::io::stdin(), warn, write);
             unless_stopped(stop, work).await.unwrap_or(Ok(ExitStatus::Interrupted))
         })?
     }

@@ -37,6 +37,7 @@ impl Hosts {
         access: Option<Access>,
         arguments: &[String],
         stdin: impl AsyncRead + Unpin + Send + 'static,
+        warn: impl Fn(&str),
         mut write: impl AsyncFnMut(Said) -> Result<bool, Error>,
     ) -> Result<ExitStatus, Error> {
         let fleet = &self.fleet;
@@ -48,7 +49,7 @@ impl Hosts {
             return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint).into());
         };
         for other in &others {
-            fleet.warn(other, "etcdctl leaves out this member, which belongs to a separate cluster".to_owned());
+            warn(&format!("etcdctl leaves out {other}, which belongs to a separate cluster"));
         }
         let chosen = choose(fleet, on, &others).await;
         let mut access = match (access, &chosen) {

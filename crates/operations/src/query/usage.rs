@@ -55,7 +55,7 @@ impl Hosts {
         let members = self.fleet.members_without_strays().await?;
         let (name, report) = source(&members)?;
         if let Some(split) = self.fleet.split().await {
-            self.fleet.warn(name, format!("only its side is measured: {split}"));
+            (backups.tell)(Notice::Warning(format!("{split}\n    only the database of {name} is measured")));
         }
         let host = self.inventory().hosts.iter().find(|host| host.name == name);
         let host = host.ok_or_else(|| TaskError::Unobserved { host: name.to_owned() })?;
