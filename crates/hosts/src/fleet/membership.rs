@@ -6,7 +6,7 @@ use common::boxed;
 use diagnosis::split;
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use model::cluster::bootstrap::split::Split;
+use model::cluster::bootstrap::split::{Split, add_answering_members};
 use model::cluster::bootstrap::{Found, membership, membership_of_some};
 use model::cluster::health::ClusterHealth;
 use model::desired::Membership;
@@ -25,14 +25,19 @@ impl Fleet {
     /// so that a healthy cluster costs no observation.
     #[boxed(?Send)]
     pub async fn look_for_second_cluster(&self) -> Vec<Found> {
-        if self.standing_cluster(None).await.is_ok_and(|members| members.all_answer_for_one_cluster()) {
+        let members = self.standing_cluster(None).await.ok();
+        if members.as_ref().is_some_and(|members| members.all_answer_for_one_cluster()) {
             return Vec::new();
         }
         let observe = async |host| {
             let facts = self.within(host, OBSERVATION_LIMIT, self.facts(host)).await.ok()?;
             Some(Found::on(host, &facts))
         };
-        join_all(self.inventory.hosts.iter().map(observe)).await.into_iter().flatten().collect()
+        let mut found = join_all(self.inventory.hosts.iter().map(observe)).await.into_iter().flatten().collect();
+        if let Some(members) = &members {
+            add_answering_members(&mut found, &self.inventory, members);
+        }
+        found
     }
 
     /// The clusters on the hosts, if only the user can choose between them.
@@ -53,7 +58,7 @@ impl Fleet {
         Ok(members)
     }
 
-    /// The same for a command that must not choose a side.
+    /// The members' answers, for a command that must not choose a side.
     ///
     /// # Errors
     /// Also if only the user can tell which cluster is right.

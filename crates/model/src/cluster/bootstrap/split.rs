@@ -7,7 +7,8 @@ use super::found::Found;
 use super::strays::is_left_out;
 use crate::cluster::Cluster;
 use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
-use etcd::identity::ClusterId;
+use crate::inventory::Inventory;
+use etcd::identity::{ClusterId, WalHead};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -85,6 +86,25 @@ fn group_by_cluster(holders: &[&Found], expected_ids: &BTreeSet<ClusterId>) -> V
     sides
 }
 
+/// Adds the adopted members that tell their cluster although their logs were not read, for example for lack of root. Otherwise
+/// the other side would pass for the only one.
+pub fn add_answering_members(found: &mut Vec<Found>, inventory: &Inventory, members: &ClusterHealth) {
+    // After a restore by etcd-ha, the adopted ID is out of date, and the restore's record decides.
+    if found.iter().any(|host| host.restored.is_some()) {
+        return;
+    }
+    for (probe, report) in members.reports() {
+        let Some(adopted) = inventory.host(&probe.host).and_then(|host| host.adopted) else { continue };
+        let Some(cluster) = members.proven_cluster(&probe.host) else { continue };
+        if found.iter().any(|host| host.host == probe.host && host.wal.is_some()) {
+            continue;
+        }
+        found.retain(|host| host.host != probe.host);
+        let wal = Some(WalHead { member: report.status.member, cluster, had_leader: true });
+        found.push(Found { host: probe.host.clone(), wal, adopted: Some(adopted.cluster_id), ..Found::default() });
+    }
+}
+
 impl Split {
     /// `None` if the hosts have one cluster, or it is clear which one is right.
     #[must_use]
@@ -95,10 +115,14 @@ impl Split {
         }
     }
 
-    /// The same for the observed hosts of a cluster.
+    /// The split that the observed hosts and the members' answers show, if there is one.
     #[must_use]
     pub fn of(cluster: &Cluster<'_>) -> Option<Self> {
-        Self::among(&cluster.found())
+        let mut found = cluster.found();
+        if let Some(members) = &cluster.members {
+            add_answering_members(&mut found, cluster.inventory, members);
+        }
+        Self::among(&found)
     }
 
     #[must_use]
@@ -147,5 +171,30 @@ impl fmt::Display for Split {
         };
         let sides: Vec<String> = self.sides.iter().map(describe).collect();
         write!(f, "the hosts have {} clusters, and nothing proves which is right: {}", sides.len(), sides.join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::scene::{CLUSTER, Scene};
+    use crate::cluster::testing::State::{Elsewhere, Follows, Leads};
+    use crate::cluster::testing::probes;
+    use crate::inventory::Adopted;
+
+    #[test]
+    fn a_side_counts_although_its_host_cannot_be_observed() {
+        let mut scene = Scene::deployed().unobserved("node01").facts_of_all(|facts| facts.config = Default::default());
+        let mut probes = probes(&[Elsewhere, Leads, Follows]);
+        let adopted = ClusterId(7);
+        for (probe, cluster) in probes.iter_mut().zip([adopted, CLUSTER, CLUSTER]) {
+            probe.report.as_mut().unwrap().status.cluster = cluster;
+        }
+        scene.members = Some(ClusterHealth::assess(probes).into());
+        for host in &mut scene.inventory.hosts {
+            host.adopted = Some(Adopted { cluster_id: adopted, read_only: false, unread: false });
+        }
+        let sides = Split::of(&scene.cluster()).unwrap().sides;
+        assert_eq!(sides.iter().map(|side| side.hosts.join(" ")).collect::<Vec<_>>(), ["node01", "node02 node03"]);
     }
 }
