@@ -143,7 +143,13 @@ impl Backups<'_> {
             Listing { backups: self.copies(name).await?, failures: Vec::new() }
         } else {
             let places = with_member_folders(self, self.all_places(&[]), Unreachable::Skip).await;
-            self.list_named(&places, name).await
+            let of_reachable_hosts = self.list_named(&places, name).await;
+            if of_reachable_hosts.backups.is_empty() {
+                // A host that does not answer may have it.
+                self.list_named(&with_member_folders(self, places, Unreachable::Report).await, name).await
+            } else {
+                of_reachable_hosts
+            }
         };
         listing.backups.retain(|backup| {
             let is_ours = backup.manifest.as_ref().map(|manifest| manifest.cluster == *cluster);

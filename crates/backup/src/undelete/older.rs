@@ -2,6 +2,7 @@
 
 use super::pick::Pick;
 use super::{Doubt, Finder, Found};
+use crate::member_folders::{Unreachable, with_member_folders};
 use crate::store::Store;
 use hosts::fleet::TaskError;
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ impl Finder<'_> {
         let places =
             [backups.all_places(&[]), search.places.iter().map(|place| backups.configured(place.clone())).collect()]
                 .concat();
+        let places = with_member_folders(backups, places, Unreachable::Skip).await;
         let (mut all, mut names) = (backups.list(&places).await.backups, BTreeSet::new());
         all.retain(|backup| backup.entry().is_usable() && names.insert(backup.file.clone()));
         for backup in all.iter_mut().take(TRIED) {
