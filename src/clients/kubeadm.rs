@@ -1,7 +1,6 @@
 //! The configuration with which kubeadm uses the cluster for Kubernetes.
 
 use super::files::copies;
-use etcd::version;
 use model::cluster::space::{RETENTION, enables_auto_compaction};
 use model::desired::config::client_url;
 use model::inventory::Inventory;
@@ -21,7 +20,7 @@ const LARGEST_OBJECT: u64 = 3 << 19;
 
 /// What in the inventory does not suit Kubernetes.
 #[must_use]
-pub fn warnings(inventory: &Inventory) -> Vec<String> {
+pub fn warnings(inventory: &Inventory, recommend_release: impl Fn() -> Version) -> Vec<String> {
     let (file, version) = (inventory.shell_path(), &inventory.version);
     let settings = || inventory.hosts.iter().map(|host| &host.settings);
     let in_settings = format!("the inventory's `etcd.settings`, and run `etcd-ha deploy -i {file}`");
@@ -33,7 +32,7 @@ pub fn warnings(inventory: &Inventory) -> Vec<String> {
         (*version < OLDEST).then(|| {
             format!(
                 "{upgrade}, and the inventory has {version}: run `etcd-ha upgrade -i {file} {}`",
-                version::recommended()
+                recommend_release()
             )
         }),
         settings().any(|own| !own.keys().any(|option| option.ends_with(PROGRESS))).then(|| {
@@ -95,7 +94,7 @@ mod tests {
             let text = format!(
                 "cluster: prod\netcd: {{ version: {version}, settings: {{ {settings} }} }}\nhosts: [{{ name: a, address: 192.0.2.1 }}]"
             );
-            let said = warnings(&model::cluster::testing::inventory(&text));
+            let said = warnings(&model::cluster::testing::inventory(&text), etcd::version::recommended);
             assert!(said.len() == usize::from(!want.is_empty()) && said.concat().contains(want), "{text}: {said:?}");
         }
     }

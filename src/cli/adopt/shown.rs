@@ -1,5 +1,7 @@
 //! What `adopt` has found, for people and for programs.
 
+use crate::cli::context::Context;
+use crate::cli::flags::provisioning::recommend_release;
 use etcd::version;
 use etcd_ha::adopt::{Adoption, Described, ListSource, Source};
 use etcd_ha::desired::config::{advertised_url, peer_url};
@@ -66,7 +68,7 @@ pub(super) fn as_text(
 }
 
 /// The diagnosis of a broken cluster has the steps after the backup.
-pub(super) fn next_steps(adoption: &Adoption, is_broken: bool) -> String {
+pub(super) fn next_steps(context: &Context, adoption: &Adoption, is_broken: bool) -> String {
     let (inventory, file) = (&adoption.inventory, adoption.inventory.shell_path());
     let mut text =
         format!("\nwrote {} and {}; no host was changed\n", inventory.path.display(), inventory.pki.dir.display());
@@ -83,7 +85,7 @@ pub(super) fn next_steps(adoption: &Adoption, is_broken: bool) -> String {
     text += &format!("next:\n  etcd-ha backup -i {file}\n");
     if adoption.read_only.is_none() && !is_broken && !version::is_unknown(&inventory.version) {
         text += &if version::is_old(&inventory.version) {
-            format!("  etcd-ha upgrade {} -i {file} --allow-outage\n", version::recommended())
+            format!("  etcd-ha upgrade {} -i {file} --allow-outage\n", recommend_release(context, inventory))
         } else {
             let outage = if inventory.hosts.len() == 2 { " --allow-outage" } else { "" };
             format!("  etcd-ha deploy -i {file} --take-over{outage}\n")

@@ -101,7 +101,17 @@ fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<Ex
         ));
         return Ok(ExitStatus::Done);
     }
-    let login = Login::load_or_create(inventory, name, &configuration)?;
+    update_login_file(connecting, name, &configuration)
+}
+
+/// Writes the configuration into the client's file with its password, if there is such a file, and ends the command.
+pub(super) fn update_login_file(
+    connecting: Connecting<'_>,
+    name: &ClientName,
+    configuration: &str,
+) -> Result<ExitStatus, Error> {
+    let Connecting { context, inventory, .. } = connecting;
+    let login = Login::load_or_create(inventory, name, configuration)?;
     let is_current = std::fs::read_to_string(&login.file).is_ok_and(|text| text == login.configuration);
     // A new login exists only in memory: this client has no password, and so no file to update.
     if login.is_new || is_current {

@@ -5,6 +5,7 @@ use crate::cli::connect::role;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
+use crate::cli::flags::provisioning::recommend_release;
 use crate::cli::query::Query;
 use crate::cli::terminal::confirm::declined;
 use crate::cli::user_name::check_user;
@@ -68,7 +69,9 @@ impl Kubeadm {
         if self.control_plane_endpoint.is_none() {
             context.output.warn("for more than one control-plane node, add `--control-plane-endpoint HOST:PORT`");
         }
-        warnings(&inventory).iter().for_each(|warning| context.output.warn(warning));
+        for warning in warnings(&inventory, || recommend_release(&context, &inventory)) {
+            context.output.warn(&warning);
+        }
         Ok(connecting.finish())
     }
 }

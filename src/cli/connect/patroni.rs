@@ -57,7 +57,7 @@ impl Patroni {
         let configuration = configuration(&inventory, &self.name);
         if !self.role {
             context.output.out(&configuration)?;
-            return Ok(connecting.finish());
+            return super::any::update_login_file(connecting, &self.name, &configuration);
         }
         connecting.require_no_common_name(&common_name)?;
         let user =

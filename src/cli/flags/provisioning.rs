@@ -70,6 +70,11 @@ pub(in crate::cli) fn choose_without_hosts(
     chosen
 }
 
+/// The release that advice names for an upgrade. A named version has no fallback, so the inventory's source has to have it.
+pub(in crate::cli) fn recommend_release(context: &Context, inventory: &Inventory) -> Version {
+    choose_without_hosts(context, inventory, &Candidates::new(etcd::version::recommended(), &[]))
+}
+
 /// Flags about the snapshot that precedes a risky change.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct SnapshotArgs {

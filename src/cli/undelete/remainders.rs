@@ -37,7 +37,8 @@ impl Group<'_> {
 
     fn command(&self, found: &Found, commands: &Commands) -> String {
         let leases = if self.category() == Category::Expired { " --without-leases" } else { "" };
-        commands.format_undelete(found, self.pick(), leases)
+        let yes = if found.doubt.is_some() && !commands.can_confirm { " --yes" } else { "" };
+        commands.format_undelete(found, self.pick(), &format!("{leases}{yes}"))
     }
 
     fn describe(&self) -> String {
