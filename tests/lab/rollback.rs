@@ -156,6 +156,9 @@ pub fn a_rollback_is_refused_if_the_earlier_files_no_longer_fit() {
     );
     write("", "quota-backend-bytes: 64MiB\nsnapshot-count: 5000");
     assert_refused("deploy", &["`snapshot-count`", "/etc/default/tuning", "own.conf"]);
+    let pid = site.pid(1);
+    site.run("rollback").exits(0);
+    assert_eq!(site.pid(1), pid, "the clean-up has restarted the member into the drop-in");
     site.lab.read("node01", ": >/etc/default/tuning");
     site.run("deploy").exits(0);
     members.assert_variable("ETCD_SNAPSHOT_COUNT", Some("5000"));

@@ -8,7 +8,7 @@ use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
 use super::restore::refused;
-use crate::playbook::Playbook;
+use crate::playbook::{Playbook, Tasks};
 use crate::tasks::HostTaskKind;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;
@@ -203,7 +203,7 @@ impl Decision<'_> {
             matches!(member.rollback, HostRollback::KeptFiles(_)) && member.with_kept_files().is_none()
         };
         let mut playbook = if scope == RollbackScope::CleanUp {
-            Playbook::built_in("clean-up")?
+            clean_up_playbook(members, &inventory)?
         } else if changes_more {
             Playbook::built_in("earlier-spec")?
         } else if members.iter().any(stores_spec) {
@@ -243,6 +243,21 @@ impl Decision<'_> {
         pass.client_effects = self.spare_clients_of_deploy(&pass)?;
         Ok(pass)
     }
+}
+
+/// The playbook that cleans up after a failed deploy. It restarts only members whose last change is not confirmed, since the reason
+/// for any other restart is not that deploy.
+fn clean_up_playbook(members: &[Member<'_>], inventory: &Inventory) -> Result<Playbook, Halt> {
+    let unconfirmed = members.iter().filter(|member| member.facts.kept().is_some());
+    let unconfirmed_names = names_in(inventory, unconfirmed.map(|member| member.host));
+    let mut playbook = Playbook::built_in("clean-up")?;
+    for play in &mut playbook.plays {
+        let Tasks::Hosts { hosts, tasks, .. } = &mut play.tasks else { continue };
+        if tasks.iter().any(|named| matches!(named.task, HostTaskKind::Restart(_))) {
+            *hosts = Some(unconfirmed_names.clone());
+        }
+    }
+    Ok(playbook)
 }
 
 /// The names that these hosts have in another inventory.

@@ -13,13 +13,19 @@ plays:
     hosts: controller
     tasks: [firewall]
 
-  # Only for a change that is not confirmed, and for a member that the others were told to call at a new address.
+  # The command limits this play to the hosts whose last change is not confirmed. No other member is restarted or started.
   - name: Roll back, one member at a time
     mode: rolling
     tasks:
       - activate_previous
       - move_member: { as_active: true }
       - restart
+
+  # Only if the others were told to call a member at a new address.
+  - name: Reset peer URLs
+    mode: rolling
+    tasks:
+      - move_member: { as_active: true }
 
   - name: Check health
     hosts: controller
