@@ -126,12 +126,21 @@ fn largest_database(cluster: &Cluster<'_>) -> u64 {
 }
 
 /// The quota with which the member runs, or would start. `None` on a host without a member.
-fn present_quota(node: &HostNode<'_>) -> Option<u64> {
+fn own_quota(node: &HostNode<'_>) -> Option<u64> {
     let report = node.member().and_then(|member| member.probe.report.as_ref().ok());
     match node.facts.process_variables() {
         Some(variables) => Some(quota_in_use(report, Some(variables))),
         None => node.facts.config.environment.as_deref().map(quota_in_file),
     }
+}
+
+/// The quota with which a new one is compared: the member's own or, for a host that joins, the lowest of the others.
+fn present_quota(node: &HostNode<'_>) -> Option<u64> {
+    if let Some(quota) = own_quota(node) {
+        return Some(quota);
+    }
+    let others = node.cluster.observed().map(|(host, facts)| HostNode { host, facts, ..*node });
+    others.filter_map(|other| own_quota(&other)).min()
 }
 
 /// The size of the largest database, if `next_quota` is lower than the member's present one, and that database has reached it.

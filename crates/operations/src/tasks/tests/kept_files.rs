@@ -140,3 +140,13 @@ fn every_task_that_activates_files_has_a_check() {
         }
     }
 }
+
+#[test]
+fn no_host_joins_with_a_quota_below_the_database() {
+    let mut scene = Scene::deployed().facts_of_all(|facts| facts.data_files.database_size = 11 << 20);
+    scene.facts.insert("node01".into(), Scene::fresh().facts["node01"].clone());
+    for (quota, is_refused) in [("8388608", true), ("16777216", false)] {
+        scene.inventory.hosts[0].settings.insert("quota-backend-bytes".into(), quota.into());
+        assert_eq!(diagnosis::fitness::quota_below_database(&scene.node(&scene.cluster())).is_some(), is_refused);
+    }
+}
