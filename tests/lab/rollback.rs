@@ -162,6 +162,17 @@ pub fn a_rollback_is_refused_if_the_earlier_files_no_longer_fit() {
     site.lab.read("node01", ": >/etc/default/tuning");
     site.run("deploy").exits(0);
     members.assert_variable("ETCD_SNAPSHOT_COUNT", Some("5000"));
+
+    // An override with which the member runs already holds up only a deploy.
+    write("", "quota-backend-bytes: 64MiB\nsnapshot-count: 5000\nheartbeat-interval: 120");
+    site.run("deploy").exits(0);
+    site.lab.read("node01", "echo ETCD_SNAPSHOT_COUNT=3000 >/etc/default/tuning; systemctl restart etcd");
+    site.run("plan").exits(4).says(&["`snapshot-count`"]);
+    site.run("rollback").exits(0);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+    let pid = site.pid(1);
+    site.run("certs renew").exits(0);
+    assert_eq!(site.pid(1), pid);
 }
 
 /// `deploy || rollback`, for the ways in which a deploy can fail without a lasting change.

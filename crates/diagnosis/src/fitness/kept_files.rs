@@ -2,7 +2,7 @@
 //! taken. The checks need no quorum, no release and no CA key.
 
 use super::objection::{Objection, Subject};
-use super::overrides::object_to_override;
+use super::overrides::object_to_new_overrides;
 use super::setting_files::unusable_files;
 use super::{database_above_lowered_quota, taken_ports};
 use common::text::human_bytes;
@@ -28,7 +28,7 @@ pub fn object_to_rollback(node: &HostNode<'_>, generation: &str) -> Vec<Objectio
     if generation != FOUND {
         objections.extend(object_to_lost_certificates(node, generation, &options));
         objections.extend(object_to_expired_certificate(node));
-        objections.extend(node.facts.service.drop_ins.find_overridden(&options).iter().map(object_to_override));
+        objections.extend(object_to_new_overrides(node.facts, &options));
     }
     objections
 }

@@ -3,7 +3,10 @@
 use super::objection::{Objection, Subject};
 use etcd::identity::ClusterId;
 use etcd::options::Options;
+use model::cluster::HostNode;
 use model::desired::config::{environment, settings_in, values, with_revocations};
+use model::desired::next_record::Occasion;
+use model::desired::served::present_options;
 use model::host::{HostFacts, OverriddenOption};
 use model::inventory::Host;
 use semver::Version;
@@ -19,11 +22,46 @@ pub fn find_overridden_options(host: &Host, facts: &HostFacts, version: &Version
     if !has_relevant_drop_ins(facts) {
         return Vec::new();
     }
+    facts.service.drop_ins.find_overridden(&options_of_entry(host, facts, version))
+}
+
+fn options_of_entry(host: &Host, facts: &HostFacts, version: &Version) -> Options {
     // The cluster's name and ID are no options of etcd.
     let text = environment(host, facts, version, "", ClusterId(0));
-    let text = with_revocations(text, host, !facts.tls.revoked.is_empty());
-    let options: Options = values(&text);
-    facts.service.drop_ins.find_overridden(&options)
+    values(&with_revocations(text, host, !facts.tls.revoked.is_empty()))
+}
+
+/// Objects to the overrides that a start with `next_options` would bring about: the option gets a new value in our files, or the
+/// process does not have the drop-in's value yet. An override with which the member runs already breaks nothing new.
+pub fn object_to_new_overrides(facts: &HostFacts, next_options: &Options) -> Vec<Objection> {
+    if !has_relevant_drop_ins(facts) {
+        return Vec::new();
+    }
+    let in_active_files = values(facts.config.environment.as_deref().unwrap_or_default());
+    let in_process = present_options(facts).unwrap_or_default();
+    let mut objections = Vec::new();
+    for overridden in facts.service.drop_ins.find_overridden(next_options) {
+        let next_value = next_options.get(&overridden.option);
+        let gets_new_value = in_active_files.get(&overridden.option) != next_value;
+        let runs_with_our_value = facts.unit.ready() && in_process.get(&overridden.option) == next_value;
+        if gets_new_value || runs_with_our_value {
+            objections.push(object_to_override(&overridden));
+        }
+    }
+    objections
+}
+
+/// Why the host must not get the files of its entry. A deploy promises every setting. A renewal, a repair and a rollback do not, so
+/// only new overrides hold those up.
+pub fn object_to_activation(node: &HostNode<'_>, occasion: &Occasion) -> Vec<Objection> {
+    let version = &node.cluster.inventory.version;
+    if !has_relevant_drop_ins(node.facts) {
+        return Vec::new();
+    }
+    if matches!(occasion, Occasion::Deploy(_)) {
+        return objections(node.host, node.facts, version);
+    }
+    object_to_new_overrides(node.facts, &options_of_entry(node.host, node.facts, version))
 }
 
 /// Names the option, and the file that the user has to edit.

@@ -5,10 +5,11 @@ use super::{HostTaskKind, install::confirm, service::move_leadership, service::s
 use model::desired::next_record::Occasion;
 
 impl HostTaskKind {
-    /// Tells a task that stores the member's spec why it runs.
+    /// Tells a task that checks or stores the member's spec why it runs.
     pub(crate) fn set_occasion(&mut self, occasion: &Occasion) {
         match self {
             Self::Activate(task) | Self::Revive(Revive::Activate(task)) => task.occasion = occasion.clone(),
+            Self::Preflight(task) => task.occasion = occasion.clone(),
             Self::ScheduleBackups(task) => task.occasion = occasion.clone(),
             _ => {}
         }

@@ -16,6 +16,7 @@ use hosts::fleet::TaskError;
 use model::cluster::bootstrap::DataProblem;
 use model::cluster::health::ClusterHealth;
 use model::cluster::{HostNode, MemberState, Needs};
+use model::desired::next_record::Occasion;
 use model::host::Inabilities;
 use serde::Deserialize;
 
@@ -32,6 +33,9 @@ pub struct Preflight {
     /// Whether the user's own tasks may bring the files that the settings name, or edit drop-ins. The command sets it.
     #[serde(skip)]
     pub files_may_follow: bool,
+    /// The command sets it.
+    #[serde(skip)]
+    pub occasion: Occasion,
 }
 
 impl HostTask for Preflight {
@@ -75,7 +79,7 @@ impl HostTask for Preflight {
         refuse(unfit(node).into_iter().chain(tried(node, Weight::Failed)).collect(), ExitStatus::Failed)?;
         refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
         if !self.files_may_follow {
-            refuse(overrides::objections(node.host, node.facts, &node.cluster.inventory.version), ExitStatus::Refused)?;
+            refuse(overrides::object_to_activation(node, &self.occasion), ExitStatus::Refused)?;
             refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
         }
         Ok(match behind(node.cluster).filter(|_| !self.any_version) {

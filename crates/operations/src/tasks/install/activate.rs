@@ -142,8 +142,8 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
 
 /// Repeats the checks whose failure no rollback of the turn would undo. A user's playbook may lack `preflight`, and the database
 /// may have grown since that task.
-fn require_usable_options(node: &HostNode<'_>) -> Result<(), TaskError> {
-    let mut objections = overrides::objections(node.host, node.facts, &node.cluster.inventory.version);
+fn require_usable_options(node: &HostNode<'_>, occasion: &Occasion) -> Result<(), TaskError> {
+    let mut objections = overrides::object_to_activation(node, occasion);
     objections.extend(quota_below_database(node));
     refuse(objections, ExitStatus::Refused)
 }
@@ -168,7 +168,7 @@ impl HostTask for Activate {
             return Ok(Decision::Nothing);
         }
         if !same {
-            require_usable_options(node)?;
+            require_usable_options(node, &self.occasion)?;
         }
         Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
     }

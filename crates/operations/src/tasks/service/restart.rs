@@ -2,17 +2,22 @@
 
 use super::start::{fit, start};
 use super::wait_healthy::{STEADY, crashed, readiness};
+use crate::tasks::check::preflight::refuse;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use common::error::ExitStatus;
+use diagnosis::fitness::overrides::object_to_new_overrides;
 use diagnosis::refusal::ChangeObstacle;
+use etcd::options::environment_name;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
-use model::desired::config::{additional, options_in, runs_with_others};
+use model::desired::config::{additional, options_in, runs_with_others, values};
 use model::desired::served::as_served;
-use model::host::Installation;
+use model::host::{HostFacts, Installation};
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long the script waits until the member is ready. After that the engine waits, which also watches the other members.
@@ -27,12 +32,35 @@ pub struct Restart {
     pub always: bool,
 }
 
+/// The variables of the active files, without those that a drop-in overrides. No restart would give those to the process.
+fn attainable_options(facts: &HostFacts) -> BTreeSet<String> {
+    let environment = facts.config.environment.as_deref().unwrap_or_default();
+    let mut variables = options_in(environment);
+    if !facts.service.drop_ins.affect_variables() {
+        return variables;
+    }
+    for overridden in facts.service.drop_ins.find_overridden(&values(environment)) {
+        let assignment = format!("{}=", environment_name(&overridden.option));
+        variables.retain(|variable| !variable.starts_with(&assignment));
+    }
+    variables
+}
+
+/// Fails if a restart with the same files would put a drop-in's override into effect, which no plan has shown.
+fn require_no_new_override(facts: &HostFacts) -> Result<(), TaskError> {
+    if !facts.runs_active() {
+        return Ok(());
+    }
+    let active_options = values(facts.config.environment.as_deref().unwrap_or_default());
+    refuse(object_to_new_overrides(facts, &active_options), ExitStatus::Refused)
+}
+
 /// Why the running process does not match the active files, if it does not.
 #[must_use]
 pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     let facts = node.facts;
     let process = facts.process.as_ref()?;
-    let options = options_in(facts.config.environment.as_deref().unwrap_or_default());
+    let options = attainable_options(facts);
     // Drop-ins of the unit may add options.
     let altered = || runs_with_others(&process.variables, &options, !facts.unit.drop_ins.is_empty());
     match facts.running_generation().filter(|_| facts.installation() != Installation::TakingOver) {
@@ -71,7 +99,10 @@ impl HostTask for Restart {
         }
         Ok(match outdated(node) {
             _ if self.always => Decision::one(Change::Restart, "restart etcd"),
-            Some(why) => Decision::one(Change::Restart, format!("restart etcd: {why}")),
+            Some(why) => {
+                require_no_new_override(node.facts)?;
+                Decision::one(Change::Restart, format!("restart etcd: {why}"))
+            }
             None => Decision::Nothing,
         })
     }
