@@ -4,7 +4,7 @@ use crate::cli::flags::target::Target;
 use common::error::{Error, ExitStatus};
 use etcd_ha::operations::attempts::{Attempt, Subject};
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Runs a deploy, and leaves a record on this machine unless it succeeds. `deploy` calls its argument as soon as it has read the
 /// cluster's name.
@@ -34,10 +34,24 @@ fn record_unread_inventory(target: &Target) {
     let _ = Attempt::begin(Subject::Path(&path));
 }
 
-/// Records a deploy whose command line is wrong. Its inventory is unknown, so the record is for the working folder.
+/// Records a deploy whose command line is wrong.
 pub(super) fn record_usage_error(subcommand: &str, args: &[OsString]) {
     let is_dry_run = args.iter().any(|arg| arg == "--dry-run");
     if matches!(subcommand, "deploy" | "upgrade") && !is_dry_run {
-        let _ = Attempt::begin(Subject::Path(Path::new(".")));
+        record_unread_inventory(&Target::new(find_named_inventory(args)));
     }
+}
+
+/// The inventory that a command line names, which the parser has rejected.
+fn find_named_inventory(args: &[OsString]) -> Option<PathBuf> {
+    let mut words = args.iter().filter_map(|arg| arg.to_str());
+    while let Some(word) = words.next() {
+        if word == "-i" || word == "--inventory" {
+            return words.next().map(PathBuf::from);
+        }
+        if let Some(path) = word.strip_prefix("--inventory=").or(word.strip_prefix("-i")) {
+            return Some(PathBuf::from(path));
+        }
+    }
+    std::env::var_os("ETCD_HA_INVENTORY").map(PathBuf::from)
 }

@@ -105,7 +105,9 @@ impl etcd_ha::operations::Site for Sim<'_> {
             Need::Release(candidates) => evidence.assume_preferred_release(candidates),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::TakeOver => evidence.takes_over = Some(false),
-            Need::FailedDeploy => evidence.failed_deploy = Some(self.site.borrow().failed_deploy),
+            Need::FailedDeploys => {
+                evidence.failed_deploys = Some(self.site.borrow().failed_deploy.into_iter().collect())
+            }
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
                 let (site, own) = (self.site.borrow(), self.content(place(&host.address)));

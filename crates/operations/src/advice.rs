@@ -233,7 +233,7 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
 /// The command as it would be accepted, which may be with `--take-over`, or why it is refused.
 fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Result<Command, TaskError>, Halt> {
     // Advice means the members' earlier files, to which a mere clean-up does not return.
-    if *command == Command::Rollback && cluster.last_deploy_changed_no_member(evidence.failed_deploy()?) {
+    if *command == Command::Rollback && cluster.last_deploy_changed_no_member(evidence.failed_deploys()?) {
         return runnable(&Command::RollbackLastApplied, cluster, evidence);
     }
     let Some(error) = refusal(command, cluster, evidence)? else { return Ok(Ok(command.clone())) };

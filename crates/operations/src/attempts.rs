@@ -73,26 +73,26 @@ fn read_times(folder: &Path) -> BTreeSet<i64> {
     entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
 }
 
-/// When the last deploy began whose success no host has recorded.
-fn last_failure_in_history(notes: &[Note]) -> Option<i64> {
+/// When the deploys began whose success no host has recorded.
+fn find_failures_in_history(notes: &[Note]) -> BTreeSet<i64> {
     let succeeded: BTreeSet<&String> = notes.iter().filter(|note| note.exit == Some(0)).map(|note| &note.run).collect();
     let of_failed_runs = notes.iter().filter(|note| !succeeded.contains(&note.run));
-    of_failed_runs.filter_map(|note| note.deploy_begun).max()
+    of_failed_runs.filter_map(|note| note.deploy_begun).collect()
 }
 
-/// When the last deploy began that did not succeed, by the records of the hosts and of this machine.
-pub(crate) async fn find_last_failure(fleet: &Fleet) -> Option<i64> {
+/// When the deploys began that did not succeed, by the records of the hosts and of this machine.
+pub(crate) async fn find_failed_deploys(fleet: &Fleet) -> BTreeSet<i64> {
     let inventory = &fleet.inventory;
     let logs = join_all(inventory.hosts.iter().map(|host| fleet.log(host))).await;
     let notes: Vec<Note> = logs.into_iter().flatten().flat_map(|(notes, _)| notes).collect();
-    let mut failures = BTreeSet::from_iter(last_failure_in_history(&notes));
+    let mut failures = find_failures_in_history(&notes);
     for subject in [Subject::Cluster(&inventory.cluster), Subject::Path(&inventory.path), Subject::Path(Path::new("."))]
     {
         if let Ok(folder) = subject.folder_of_records() {
             failures.extend(read_times(&folder));
         }
     }
-    failures.pop_last()
+    failures
 }
 
 #[cfg(test)]
@@ -111,7 +111,7 @@ mod tests {
             (vec![(1, Some(0)), (2, None)], Some(2)),
             (vec![(1, Some(1)), (2, Some(4)), (3, None), (3, Some(0))], Some(2)),
         ] {
-            assert_eq!(last_failure_in_history(&Vec::from_iter(lines.into_iter().map(note))), failure);
+            assert_eq!(find_failures_in_history(&Vec::from_iter(lines.into_iter().map(note))).pop_last(), failure);
         }
     }
 }

@@ -89,7 +89,7 @@ pub enum Need {
     /// A backup with later writes than this host's member has, or than the revision if that is known.
     NewerBackup(Box<Host>, Option<i64>),
     OwnWrites(Box<Suspect>),
-    FailedDeploy,
+    FailedDeploys,
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
 }
@@ -183,8 +183,8 @@ pub struct Evidence {
     pub own_writes: Vec<(Suspect, OwnWrites)>,
     /// How much the command does to find that out.
     pub effort: Effort,
-    /// When the last deploy began that did not succeed, if there is one, in milliseconds since the epoch.
-    pub failed_deploy: Option<Option<i64>>,
+    /// When the deploys began that did not succeed, in milliseconds since the epoch.
+    pub failed_deploys: Option<BTreeSet<i64>>,
     /// The user's answer to the offer of a takeover.
     pub takes_over: Option<bool>,
 }
@@ -198,7 +198,7 @@ impl Evidence {
     pub(super) fn forget_members(&mut self) {
         (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
         self.own_writes.clear();
-        self.failed_deploy = None;
+        self.failed_deploys = None;
     }
 
     /// Keeps a snapshot, without what was known of another one.
@@ -218,8 +218,8 @@ impl Evidence {
         or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
     }
 
-    pub(super) fn failed_deploy(&self) -> Result<Option<i64>, Halt> {
-        or_ask(self.failed_deploy, || Need::FailedDeploy)
+    pub(super) fn failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
+        or_ask(self.failed_deploys.as_ref(), || Need::FailedDeploys)
     }
 
     /// Requires that observations include the PKI folder.

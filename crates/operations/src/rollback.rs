@@ -118,7 +118,7 @@ impl Decision<'_> {
         let applied_deploy = cluster.deploy_to_undo();
         let applied_scope =
             applied_deploy.map_or(RollbackScope::LastChanges, |deploy| RollbackScope::Deploy(deploy.number));
-        let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(self.evidence.failed_deploy()?);
+        let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(self.evidence.failed_deploys()?);
         let scope = if only_cleans_up { RollbackScope::CleanUp } else { applied_scope };
 
         let members = select_members(cluster, limit, scope);

@@ -82,7 +82,7 @@ fn decide_with(
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 1),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::OwnWrites(suspect) => evidence.own_writes.push((*suspect, own_writes.clone())),
-            Need::FailedDeploy => evidence.failed_deploy = Some(None),
+            Need::FailedDeploys => evidence.failed_deploys = Some([].into()),
             Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }

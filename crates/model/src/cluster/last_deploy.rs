@@ -4,6 +4,7 @@ use super::state::{Cluster, HostNode};
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
 use crate::host::{Deploy, Deployed, FOUND, HostFacts, SpecRecord, SpecState, Undo};
 use crate::inventory::{Host, MemberSpec};
+use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
 /// What a rollback undoes in the whole cluster.
@@ -93,16 +94,28 @@ impl Cluster<'_> {
     }
 
     /// Whether the last deploy has ended without a lasting change of a member: it failed before it activated any files, or each host
-    /// has rolled those back. `failed_run_begun` is the beginning of the last deploy that did not succeed, from [`unix_millis`].
+    /// has rolled those back. `failed_runs` has the beginnings of the deploys that did not succeed, from [`unix_millis`].
     #[must_use]
-    pub fn last_deploy_changed_no_member(&self, failed_run_begun: Option<i64>) -> bool {
-        let begun = |state: &SpecState| state.run_begun.unwrap_or(state.deploy.time.saturating_mul(1000));
-        let activating_run_begun = self.recorded_states().map(begun).max().unwrap_or_default();
-        if failed_run_begun.is_some_and(|failed| failed > activating_run_begun) {
+    pub fn last_deploy_changed_no_member(&self, failed_runs: &BTreeSet<i64>) -> bool {
+        if self.has_failed_since_last_activation(failed_runs) {
             return true;
         }
         let Some(last) = self.last_deploy() else { return false };
         self.states_of(last).next().is_none() && !self.has_unrecorded_files()
+    }
+
+    /// Whether another deploy has failed after the last run that activated files.
+    fn has_failed_since_last_activation(&self, failed_runs: &BTreeSet<i64>) -> bool {
+        let Some(&last_failed_run) = failed_runs.last() else { return false };
+        let begun = |state: &SpecState| state.run_begun.unwrap_or(state.deploy.time.saturating_mul(1000));
+        let activating_run = self.recorded_states().map(begun).max().unwrap_or_default();
+        if activating_run > unix_millis(self.local.begun) {
+            // A clock is wrong, so the order is unknown. A clean-up is the answer that cannot undo a good change.
+            return true;
+        }
+        // A second try of a deploy that has stopped halfway is the same deploy.
+        let is_half_applied = failed_runs.contains(&activating_run) && self.last_deploy() == Some(&self.next_deploy());
+        last_failed_run > activating_run && !is_half_applied
     }
 
     /// Whether a member's record lacks its active files. An earlier release of etcd-ha writes files without a record.
@@ -173,5 +186,35 @@ impl HostNode<'_> {
             newest.run_begun = Some(unix_millis(self.cluster.local.begun));
         }
         record
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::scene::Scene;
+
+    #[test]
+    fn only_a_later_deploy_hides_the_one_that_changed_a_member() {
+        let scene = Scene::deployed().wanting_another_setting();
+        let cluster = scene.cluster();
+        let node = scene.node(&cluster);
+        let now = unix_millis(cluster.local.begun);
+        let mut record =
+            node.next_record(&Occasion::Deploy(cluster.next_deploy()), node.facts.config.active.as_ref().unwrap());
+        // Only `node01` has the deploy. The times are milliseconds from now.
+        for (what, activated, failed, only_cleans_up) in [
+            ("no deploy has failed", -5, &[][..], false),
+            ("an earlier deploy has failed", -5, &[-9], false),
+            ("the deploy has failed halfway", -5, &[-5], false),
+            ("and so has its second try", -5, &[-5, -2], false),
+            ("the rest has failed after a good `--limit`", -5, &[-2], true),
+            ("the clock was set back", 5, &[-2], true),
+        ] {
+            record.states[0].run_begun = Some(now + activated);
+            let scene = scene.clone().facts(|facts| facts.config.specs = Some(record.clone().into()));
+            let failed = failed.iter().map(|offset| now + offset).collect();
+            assert_eq!(scene.cluster().last_deploy_changed_no_member(&failed), only_cleans_up, "{what}");
+        }
     }
 }

@@ -64,7 +64,7 @@ impl Remote<'_> {
             Need::Hash(bumped) => {
                 evidence.hashes.insert(bumped, self.backups(fleet)?.restored_hash(opened()?, bumped).await?);
             }
-            Need::FailedDeploy => evidence.failed_deploy = Some(crate::attempts::find_last_failure(fleet).await),
+            Need::FailedDeploys => evidence.failed_deploys = Some(crate::attempts::find_failed_deploys(fleet).await),
             Need::Quorum => evidence.in_quorum = Some(fleet.hosts_in_quorum().await),
             Need::Auth => {
                 let backups = self.backups(fleet)?;

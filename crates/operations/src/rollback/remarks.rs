@@ -28,7 +28,7 @@ pub(super) fn warn_of_silent_host(host: &Host) -> Remark {
 
 pub(super) fn announce_clean_up() -> Remark {
     Remark::Note(
-        "The last deploy has failed, and has left no member with new files. This only cleans up after it.\n".to_owned(),
+        "The last deploy has failed without a lasting change of a member. This only cleans up after it.\n".to_owned(),
     )
 }
 
