@@ -78,6 +78,7 @@ fn no_command_chooses_a_side(site: &Site) {
     site.run("usage").says(&[UNDECIDED]);
     site.run("backup timeline").says(&[&format!("only the log of {old}")]);
     site.run_with("etcdctl put side any").exits(4).says(&[&old, &new, "--on HOST"]);
+    site.run_with("etcdctl --on etcd3 defrag --cluster").exits(4).says(&["omit `--cluster`"]);
     site.run_with("etcdctl --on etcd3 endpoint health")
         .exits(0)
         .says(&["leaves out etcd1", &site.lab.address(2), &site.lab.address(3)])

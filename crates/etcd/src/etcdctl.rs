@@ -70,6 +70,12 @@ pub fn has_endpoints(arguments: &[String]) -> bool {
     parse(arguments).flags.contains("--endpoints")
 }
 
+/// Whether etcdctl takes its endpoints from the member list.
+#[must_use]
+pub fn uses_member_list(arguments: &[String]) -> bool {
+    parse(arguments).flags.contains("--cluster")
+}
+
 /// Whether only the leader can serve the command, and the arguments do not say which member to call.
 #[must_use]
 pub fn needs_leader(arguments: &[String]) -> bool {

@@ -179,7 +179,7 @@ impl Fleet {
         match &mut report {
             Err(_) => self.forget_client(host).await,
             // Without a login, only the member's files name its cluster.
-            Ok(Report { status, denied: true, .. }) if !self.options.direct => {
+            Ok(Report { status, denied, .. }) if (*denied || status.cluster.0 == 0) && !self.options.direct => {
                 let own = self.facts(host).await.ok().and_then(|facts| wal_head(&facts));
                 status.cluster =
                     own.filter(|own| own.member == status.member).map_or(status.cluster, |own| own.cluster);

@@ -4,7 +4,9 @@ use super::host_clusters::HostClusters;
 use super::hosts::Hosts;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell::quote;
-use etcd::etcdctl::{Setup, calls_each_endpoint, has_endpoints, has_user, may_print_secrets, needs_leader, variables};
+use etcd::etcdctl::{
+    Setup, calls_each_endpoint, has_endpoints, has_user, may_print_secrets, needs_leader, uses_member_list, variables,
+};
 use futures::future::{OptionFuture, join_all};
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use hosts::fleet::{Fleet, TaskError, credentials_input, leader_url};
@@ -48,6 +50,10 @@ impl Hosts {
                 "`--on HOST` runs etcdctl against the cluster of that host; `etcd-ha explain` shows how to keep one";
             return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint).into());
         };
+        if !others.is_empty() && uses_member_list(arguments) {
+            let hint = "omit `--cluster`, since the member list may still have the hosts of the other cluster";
+            return Err(TaskError::problem(ExitStatus::Refused, clusters.describe(), hint).into());
+        }
         for other in &others {
             warn(&format!("etcdctl leaves out {other}, which belongs to a separate cluster"));
         }

@@ -103,7 +103,7 @@ async fn plan_role(member: &MemberClient, user: &User, was_connected: bool) -> R
 }
 
 async fn answering_host(fleet: &Fleet) -> Result<&Host, Error> {
-    let health = fleet.standing_cluster(None).await?;
+    let health = fleet.members_of_one_cluster().await?;
     if let Some(denial) = health.denial() {
         return Err(denial.into());
     }
