@@ -80,9 +80,6 @@ impl Tunnel {
                 if context.is_json() {
                     context.output.out(&as_json(inventory, &addresses, &problems))?;
                 }
-                if let Some(warning) = hosts.separate_clusters_warning().await {
-                    context.output.warn(&warning);
-                }
                 accepting.join_all().await;
                 Ok::<_, Error>(())
             };

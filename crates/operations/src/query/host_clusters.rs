@@ -1,6 +1,5 @@
 //! Which hosts a client may use together. A client spreads its requests over its endpoints, whatever cluster answers there.
 
-use super::hosts::Hosts;
 use etcd::api::{CallError, Report};
 use etcd::identity::ClusterId;
 use hosts::fleet::Fleet;
@@ -96,17 +95,6 @@ impl HostClusters {
             .map(|(identity, hosts)| format!("cluster {} on {}", identity.cluster, hosts.join(", ")))
             .collect();
         format!("the hosts have separate clusters: {}", groups.join("; "))
-    }
-}
-
-impl Hosts {
-    /// The warning for a user who gets the endpoints of all hosts, if those are not one cluster.
-    pub async fn separate_clusters_warning(&self) -> Option<String> {
-        let clusters = HostClusters::observe(&self.fleet).await;
-        if clusters.other_hosts(None).is_some_and(|others| others.is_empty()) {
-            return None;
-        }
-        Some(format!("{}; give a client the endpoints of only one", clusters.describe()))
     }
 }
 
