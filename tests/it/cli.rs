@@ -341,7 +341,11 @@ fn invalid_command_lines() {
     }
     assert!(sshd.accept().is_err(), "somebody connected");
     assert_eq!(desk.names(), ["empty.yaml", "old.yaml", "prod.yaml", "typo.yaml"]);
-    assert_eq!(names(desk.home.path()), ["work"]);
+    // Only the records of failed deploys are left, which keep a later rollback from undoing a good deploy.
+    assert_eq!(names(desk.home.path()), [".local", "work"]);
+    let state = desk.home.path().join(".local/state/etcd-ha");
+    assert_eq!(names(&state), [".attempts", "prod"]);
+    assert_eq!(names(&state.join("prod")), ["attempts"]);
 }
 
 #[test]
