@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: CLIENT FILES PEER SNAPSHOT TOKEN WORK
 # Restores SNAPSHOT in the new folder WORK, and serves it on loopback until the input ends. That also happens if the controller is
 # killed, so only this script makes and deletes the folder. The input begins with FILES, `size:name` each. Prints the last message if
 # something fails.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2086,SC3045
+# inputs: CLUSTER_OPTIONS MEMORY SERVER_OPTIONS SNAPSHOT WORK
 # Runs an etcd in the new folder WORK, with the data of SNAPSHOT if there is one, until the input ends. That also happens if the
 # controller is killed, so only this script makes and deletes the folder. Prints the process ID of etcd, and at the end its log.
 set -eu

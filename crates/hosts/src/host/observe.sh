@@ -1,4 +1,7 @@
 # shellcheck shell=sh disable=SC2164,SC2034,SC2317,SC3013
+# inputs: ACCOUNT ADOPTED AGAIN BACKUP_JOB BACKUP_UNIT BIN CHECKED CONFIG DATA DELIMITER FIREWALL FORMER_ROUTES INSTALL
+# inputs: INSTALLERS LAYOUT1_MARK LOGS MARK MARKS_UNIT OLD_DATA PORT_FILTER PROPERTIES RESTORE_DATA ROUTES SETTING_FILES
+# inputs: SOURCES SPEC_FILE TRASH UNIT UNIT_FILE WAL
 # Prints the facts about a host, one `key value` per line. A program costs more than all other lines, so each one runs once, and
 # sections.rs takes its output apart. With AGAIN, the controller still has the facts that only a user or a reboot changes.
 
