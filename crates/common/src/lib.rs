@@ -5,6 +5,7 @@ pub mod files;
 pub mod no_proxy;
 pub mod proxy;
 pub mod release;
+pub mod script;
 pub mod shell;
 pub mod ssh_target;
 pub mod storage;
