@@ -50,8 +50,11 @@ impl Hosts {
     #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
         let (cluster, mut details) = survey(&self.fleet, Depth::Quick, limit).await;
-        let (reach, manual_backup, returned) =
-            tokio::join!(self.reach(limit), self.manual_backup(), Box::pin(crate::unretired::returned(&self.fleet)));
+        let (reach, manual_backup, returned) = tokio::join!(
+            self.reach(limit),
+            self.manual_backup(),
+            Box::pin(crate::tasks::unretired::returned(&self.fleet))
+        );
         details.upkeep = Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
@@ -67,7 +70,7 @@ impl Hosts {
         let period = past.unwrap_or_else(Period::recent);
         let limit = fleet.options.call_limit * CALLS_PER_OBSERVATION;
         let (cluster, mut details) = examine(fleet, limit).await;
-        let (reach, returned) = tokio::join!(self.reach(limit), Box::pin(crate::unretired::returned(fleet)));
+        let (reach, returned) = tokio::join!(self.reach(limit), Box::pin(crate::tasks::unretired::returned(fleet)));
         details.upkeep = Some(Upkeep { reach, returned, ..upkeep(fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let unchecked = diagnose(&observation);

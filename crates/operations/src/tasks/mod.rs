@@ -32,6 +32,7 @@ pub(crate) use install::certificates::{no_other_list, require_unfrozen, same_tru
 pub use install::change_pki::ChangePki;
 pub(crate) use install::firewall::Firewall;
 pub use install::rollback::{BUSY, GRACE, roll_back};
+pub use membership::unretired;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
 pub use service::wait_healthy::STEADY;

@@ -1,7 +1,7 @@
 //! The commands that a refusal may advise.
 
 use super::adopted::TLS;
-use crate::advice::checked;
+use crate::advice::commands::checked;
 use crate::tasks::tests::adopted::found;
 use crate::{Evidence, Halt, Need};
 use common::error::Explain as _;

@@ -196,7 +196,7 @@ fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
 
 /// The findings of a repair that has tried nothing yet.
 fn found(scene: &Scene, has_backup: bool) -> Vec<Finding> {
-    advice::advice(&scene.cluster(), &evidence(scene, has_backup), &Details::default()).unwrap()
+    advice::commands::advice(&scene.cluster(), &evidence(scene, has_backup), &Details::default()).unwrap()
 }
 
 /// What `explain` prints.
@@ -247,7 +247,10 @@ fn no_restore_is_a_choice_while_the_member_of_a_silent_host_answers() {
     let scene = Scene::deployed().members(&[Down, Down, NoLeader]).facts(lose_data).unobserved("node02");
     let mut evidence = evidence(&scene, true);
     evidence.refusing.push(OtherHost::of(&scene.inventory.hosts[1]));
-    let said = after_refusal(&advice::advice(&scene.cluster(), &evidence, &Details::default()).unwrap(), "prod.yaml");
+    let said = after_refusal(
+        &advice::commands::advice(&scene.cluster(), &evidence, &Details::default()).unwrap(),
+        "prod.yaml",
+    );
     assert!(said.iter().all(|line| !line.contains("choice: ")), "{said:?}");
 }
 
@@ -340,7 +343,8 @@ fn data_that_was_too_large_to_compare_is_left_to_a_repair() {
             .facts(|facts| facts.service.unit_owner = if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours });
         let evidence =
             Evidence { own_writes: own_writes::everywhere(&scene, &OwnWrites::NotCompared), ..evidence(&scene, true) };
-        let said = advice::advice(&scene.cluster(), &evidence, &Details::default()).unwrap()[0].text("prod.yaml");
+        let said =
+            advice::commands::advice(&scene.cluster(), &evidence, &Details::default()).unwrap()[0].text("prod.yaml");
         assert!(said.contains(&format!("only this member has: `{want}`")), "{said}");
     }
 }

@@ -72,7 +72,7 @@ impl ControllerTask for LeaveCluster {
         let Some((host, id)) = leaving(cluster)? else { return Ok(()) };
         remove(cluster, fleet, host, id).await?;
         if !cluster.node(host).is_observed()
-            && let Err(error) = crate::unretired::note(cluster.inventory, host)
+            && let Err(error) = super::unretired::note(cluster.inventory, host)
         {
             fleet.warn(&host.name, format!("`status` will not notice when this host is back: {error}"));
         }

@@ -8,3 +8,4 @@ pub(super) mod move_member;
 pub(super) mod promote_member;
 pub(super) mod remove_member;
 pub(super) mod retire_data;
+pub mod unretired;

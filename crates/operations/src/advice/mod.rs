@@ -1,0 +1,3 @@
+//! Checks the commands that findings and refusals print.
+
+pub(crate) mod commands;

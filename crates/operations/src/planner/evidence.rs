@@ -1,0 +1,354 @@
+//! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
+
+use super::pass::Step;
+use backup::{PutBack, Wanted};
+use common::error::Explain;
+use diagnosis::cause::Obstacle;
+use diagnosis::refusal::Refusal;
+use etcd::api::Report;
+use etcd::snapshot::Auth;
+use etcd::wal::Wal;
+use hosts::fleet::{TaskError, V2Keys};
+use model::cluster::offer::ClientConnection;
+use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
+use model::cluster::replacement::Refused;
+use model::cluster::restore::Unfinished;
+use model::cluster::{Cluster, ExpiredCa, Needs, Restriction, health};
+use model::desired::upgrade::Candidates;
+use model::host::{HostFacts, OtherHost, RestoreRecord};
+use model::inventory::{Host, NoSuchHost};
+use model::yaml::DocumentError;
+use pki::Connected;
+use semver::Version;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Why no pass can begin now.
+#[derive(Debug)]
+pub enum Halt {
+    /// The run has to find this out, and ask again.
+    Needs(Need),
+    Refused(TaskError),
+}
+
+impl From<TaskError> for Halt {
+    fn from(error: TaskError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+/// Lets `?` turn these errors into a [`Halt`].
+macro_rules! halt_from {
+    ($convert:expr; $($error:ty),+) => {$(
+        impl From<$error> for Halt {
+            fn from(error: $error) -> Self {
+                Self::Refused($convert(error))
+            }
+        }
+    )+};
+}
+
+fn typed(error: impl Into<Refusal>) -> TaskError {
+    TaskError::from(error.into())
+}
+
+fn in_words(error: impl Explain) -> TaskError {
+    TaskError::explained(&error)
+}
+
+halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused);
+halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost, health::Refusal);
+
+/// The question behind each field of [`Evidence`].
+#[derive(Debug, Clone, PartialEq)]
+pub enum Need {
+    Observation(Needs),
+    Hosts(Vec<Host>),
+    Answers(Vec<OtherHost>),
+    Logs,
+    Revision,
+    Snapshot(Origin),
+    Proof,
+    /// After a bump to this revision, if there is one.
+    Hash(Option<i64>),
+    Quorum,
+    Auth,
+    PutBack {
+        wanted: Wanted,
+        dry: bool,
+    },
+    V2Keys,
+    /// Which of these releases to take from the user's source.
+    Release(Candidates),
+    Clients,
+    /// Of the inventory's hosts, and of these.
+    Connections(Vec<Host>),
+    /// Whether there is any backup of the cluster.
+    Backup,
+    /// A backup with later writes than this host's member has, or than the revision if that is known.
+    NewerBackup(Box<Host>, Option<i64>),
+    OwnWrites(Box<Suspect>),
+    FailedDeploys,
+    /// Whether the user agrees to a takeover that the request lacks.
+    TakeOver,
+}
+
+/// Where the data of a restore comes from.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Origin {
+    /// `latest`, or the name, path or URL of a backup.
+    Backup(String),
+    /// A copy of this host's data.
+    Survivor(Box<Host>),
+    /// A copy of what this restore put aside, on one of these hosts. Each has the name of its release.
+    Before(Box<RestoreRecord>, BTreeMap<String, String>),
+}
+
+/// A verified snapshot on the controller.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    /// Where it comes from, for messages.
+    pub name: String,
+    pub path: PathBuf,
+    pub sha256: String,
+    /// In bytes.
+    pub size: u64,
+    /// The revision of its newest key.
+    pub revision: i64,
+    /// The revision of a member that is restored from it.
+    pub newest: i64,
+    /// The revision of its last compaction.
+    pub compacted: i64,
+    pub keys: u64,
+    /// The minor version that wrote it.
+    pub version: Option<Version>,
+    /// The version that the members ran, if an upgrade has taken it as its way back.
+    pub before_upgrade_from: Option<Version>,
+    pub peer_urls: Vec<String>,
+    pub auth: Auth,
+    /// Whether it or a later backup shows a CA that is later than the PKI folder's.
+    pub has_later_ca: bool,
+    /// Why it is not one of the inventory's cluster.
+    pub foreign: Option<String>,
+    /// What the user has to know before a restore of it.
+    pub warning: Option<String>,
+}
+
+/// What a run has done and found out so far.
+#[derive(Debug, Clone, Default)]
+pub struct Evidence {
+    /// The passes that are complete.
+    pub done: Vec<Step>,
+    /// What observations include.
+    pub needs: Needs,
+    /// Hosts outside of the inventory. `None` for those that cannot be reached.
+    pub hosts: BTreeMap<OtherHost, Option<Arc<HostFacts>>>,
+    /// What members answer if the inventory's hosts ask them.
+    pub answers: BTreeMap<OtherHost, Option<Report>>,
+    /// The members in `answers` that have no report because they refuse this machine's credentials.
+    pub refusing: Vec<OtherHost>,
+    /// The end of each member's log, by host.
+    pub logs: Option<BTreeMap<String, Wal>>,
+    /// Why a host has not sent its log, if sudo would have recorded it.
+    pub withheld_log: Option<Arc<TaskError>>,
+    /// The highest revision of the members that answer.
+    pub revision: Option<i64>,
+    pub snapshot: Option<(Origin, Snapshot)>,
+    /// Whether no member contradicts the snapshot.
+    pub proven: bool,
+    /// How the proven snapshot compares with the cluster.
+    pub stakes: Option<backup::Stakes>,
+    /// The hash of a member with the snapshot's data, by the revision after the bump.
+    pub hashes: BTreeMap<Option<i64>, u32>,
+    /// The hosts whose members are part of a quorum, as root finds out there.
+    pub in_quorum: Option<Vec<String>>,
+    /// The cluster's authentication now, if a member tells it.
+    pub auth: Option<Option<Auth>>,
+    /// The keys to write, if the backup has any of those that are wanted.
+    pub put_back: Option<Option<Arc<PutBack>>>,
+    /// The keys in etcd's v2 store, if there are any.
+    pub v2_keys: Option<Option<V2Keys>>,
+    /// The release to take, by its candidates.
+    pub releases: BTreeMap<Candidates, Version>,
+    /// The clients that `connect` has given endpoints.
+    pub clients: Option<Vec<Connected>>,
+    /// The clients that are connected to each member, by host.
+    pub connections: Option<BTreeMap<String, BTreeSet<ClientConnection>>>,
+    /// True also if a place for backups could not be searched.
+    pub has_backup: Option<bool>,
+    /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
+    pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
+    /// Whether members have writes that the others lack.
+    pub own_writes: Vec<(Suspect, OwnWrites)>,
+    /// How much the command does to find that out.
+    pub effort: Effort,
+    /// When the deploys began that did not succeed, in milliseconds since the epoch.
+    pub failed_deploys: Option<BTreeSet<i64>>,
+    /// The user's answer to the offer of a takeover.
+    pub takes_over: Option<bool>,
+}
+
+fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
+    known.ok_or_else(|| Halt::Needs(need()))
+}
+
+impl Evidence {
+    /// Drops what another run may have changed.
+    pub(crate) fn forget_members(&mut self) {
+        (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
+        self.own_writes.clear();
+        self.failed_deploys = None;
+    }
+
+    /// Keeps a snapshot, without what was known of another one.
+    pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
+        (self.proven, self.stakes, self.hashes) = Default::default();
+        self.snapshot = Some((origin, snapshot));
+    }
+
+    pub(crate) fn own_writes(&self, suspect: Suspect) -> Result<&OwnWrites, Halt> {
+        let known = self.own_writes.iter().find(|(known, _)| *known == suspect).map(|(_, found)| found);
+        or_ask(known, || Need::OwnWrites(suspect.into()))
+    }
+
+    /// Requires that the members were compared by hash and, with `members`, that they can be asked.
+    pub(crate) fn require_hashes(&self, members: bool) -> Result<(), Halt> {
+        let needs = Needs { hashes: true, members: members || self.needs.members, ..self.needs };
+        or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
+    }
+
+    pub(crate) fn failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
+        or_ask(self.failed_deploys.as_ref(), || Need::FailedDeploys)
+    }
+
+    /// Requires that observations include the PKI folder.
+    pub(crate) fn require_pki(&self) -> Result<(), Halt> {
+        or_ask(self.needs.pki.then_some(()), || Need::Observation(Needs { pki: true, ..self.needs }))
+    }
+
+    /// Those of the hosts that can be reached.
+    pub(crate) fn reached<'h>(&self, hosts: &'h [Host]) -> Result<Vec<(&'h Host, &HostFacts)>, Halt> {
+        let facts = |host: &'h Host| Some(self.hosts.get(&OtherHost::of(host))?.as_deref().map(|facts| (host, facts)));
+        let known: Option<Vec<_>> = hosts.iter().map(facts).collect();
+        Ok(or_ask(known, || Need::Hosts(hosts.to_vec()))?.into_iter().flatten().collect())
+    }
+
+    /// Those of the members that answer, with their reports unless they refuse this machine.
+    pub(crate) fn answering<'h>(&self, hosts: &'h [OtherHost]) -> Result<Vec<(&'h OtherHost, Option<&Report>)>, Halt> {
+        let known = hosts.iter().map(|host| Some((host, self.answers.get(host)?.as_ref()))).collect();
+        let mut known: Vec<_> = or_ask(known, || Need::Answers(hosts.to_vec()))?;
+        known.retain(|(host, report)| report.is_some() || self.refusing.contains(host));
+        Ok(known)
+    }
+
+    /// The members' logs, to choose whose data stays. Fails if a host withholds its own, which may be the newest.
+    pub(crate) fn logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
+        let logs = self.readable_logs()?;
+        match &self.withheld_log {
+            Some(error) => Err(Halt::Refused(TaskError::explained(&**error))),
+            None => Ok(logs),
+        }
+    }
+
+    pub(crate) fn readable_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
+        or_ask(self.logs.as_ref(), || Need::Logs)
+    }
+
+    pub(crate) fn revision(&self) -> Result<i64, Halt> {
+        or_ask(self.revision, || Need::Revision)
+    }
+
+    pub(crate) fn snapshot(&self, origin: Origin) -> Result<&Snapshot, Halt> {
+        let known = self.snapshot.as_ref().filter(|(known, _)| *known == origin);
+        or_ask(known.map(|(_, snapshot)| snapshot), || Need::Snapshot(origin))
+    }
+
+    pub(crate) fn require_proof(&self) -> Result<(), Halt> {
+        or_ask(self.proven.then_some(()), || Need::Proof)
+    }
+
+    pub(crate) fn hash(&self, bumped: Option<i64>) -> Result<u32, Halt> {
+        or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
+    }
+
+    pub(crate) fn in_quorum(&self) -> Result<&[String], Halt> {
+        or_ask(self.in_quorum.as_deref(), || Need::Quorum)
+    }
+
+    /// Drops the answers that a fix may have changed. A member that was silent is not waited for again.
+    pub(crate) fn forget_answers(&mut self) {
+        self.in_quorum = None;
+        self.answers.retain(|_, report| report.is_none());
+    }
+
+    /// The problem if the members have a quorum that the controller does not see.
+    pub(crate) fn unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
+        let members = cluster.members.as_deref();
+        if let Some(refusal) =
+            members.filter(|members| members.has_undisputed_quorum()).and_then(|members| members.refused_login())
+        {
+            return Ok(Some(format!("the members have a quorum, but {refusal}")));
+        }
+        let issue = |host: &Host| members?.member(&host.name)?.issue.as_ref();
+        let mut ready = cluster.observed().filter(|(_, facts)| facts.unit.ready());
+        if members.is_some_and(|members| members.has_quorum() || members.undecided().is_some()) {
+            return Ok(None);
+        }
+        if !ready.any(|(host, _)| members.is_none() || issue(host).is_some_and(|issue| issue.error().is_some())) {
+            return Ok(None);
+        }
+        let hosts = self.in_quorum()?.iter();
+        let mut hosts = hosts.filter_map(|name| cluster.inventory.host(name));
+        let why = |host: &Host| match members {
+            Some(_) => Some(issue(host)?.error()?.to_string()),
+            None => Some("it has no valid certificates".to_owned()),
+        };
+        Ok(hosts.find_map(why).map(|why| format!("the members have a quorum, but do not answer this machine: {why}")))
+    }
+
+    pub(crate) fn auth(&self) -> Result<Option<&Auth>, Halt> {
+        or_ask(self.auth.as_ref().map(Option::as_ref), || Need::Auth)
+    }
+
+    pub(crate) fn put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
+        or_ask(self.put_back.clone(), || Need::PutBack { wanted: wanted.clone(), dry })
+    }
+
+    pub(crate) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
+        or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
+    }
+
+    pub(crate) fn release(&self, candidates: &Candidates) -> Result<Version, Halt> {
+        if candidates.fallbacks.is_empty() {
+            return Ok(candidates.preferred.clone());
+        }
+        or_ask(self.releases.get(candidates).cloned(), || Need::Release(candidates.clone()))
+    }
+
+    /// Answers [`Need::Release`] without asking the source.
+    pub fn assume_preferred_release(&mut self, candidates: Candidates) {
+        self.releases.insert(candidates.clone(), candidates.preferred);
+    }
+
+    pub(crate) fn clients(&self) -> Result<&[Connected], Halt> {
+        or_ask(self.clients.as_deref(), || Need::Clients)
+    }
+
+    pub(crate) fn connections(&self, leaving: &[Host]) -> Result<&BTreeMap<String, BTreeSet<ClientConnection>>, Halt> {
+        or_ask(self.connections.as_ref(), || Need::Connections(leaving.to_vec()))
+    }
+
+    pub(crate) fn takes_over(&self) -> Result<bool, Halt> {
+        or_ask(self.takes_over, || Need::TakeOver)
+    }
+
+    pub(crate) fn has_backup(&self) -> Result<bool, Halt> {
+        or_ask(self.has_backup, || Need::Backup)
+    }
+
+    pub(crate) fn newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
+        let known = self.newer_backups.get(&revision).map(Option::as_deref);
+        or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
+    }
+}

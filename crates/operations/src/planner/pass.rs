@@ -1,0 +1,177 @@
+//! One run of a playbook, on the way to a request.
+
+use crate::playbook::Playbook;
+use crate::tasks::ChangePki;
+use diagnosis::remedy::Fix;
+use model::cluster::Restriction;
+use model::cluster::offer::ClientEffect;
+use model::cluster::restore::{Action, Restore};
+use model::inventory::{Host, Inventory, KeyChange};
+use semver::Version;
+use std::sync::Arc;
+
+#[derive(Debug, Clone)]
+pub struct Pass {
+    pub step: Step,
+    pub playbook: Playbook,
+    pub scope: Scope,
+    /// The hosts that may be changed; empty means all.
+    pub limit: Vec<String>,
+    /// Whether it takes all members down on purpose, which the gate then allows.
+    pub outage: bool,
+    /// Limits its changes, if something else manages the members.
+    pub restriction: Option<Restriction>,
+    /// Whether the passes after it depend on its result, so that they are decided again.
+    pub decides_again: bool,
+    /// The change of the inventory's file afterwards.
+    pub edit: Option<Edit>,
+    /// What the user has to agree to, if the plan does not say it.
+    pub loss: Option<String>,
+    /// One sentence each.
+    pub warnings: Vec<String>,
+    /// What the user is told at the end of the run, or of its preview.
+    pub closing_notes: Vec<String>,
+    /// The keys that get other values, each with its host.
+    pub key_changes: Vec<(String, KeyChange)>,
+    /// What this pass and those after it do to clients.
+    pub client_effects: Vec<ClientEffect>,
+}
+
+/// What a pass achieves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Whatever its playbook does.
+    Play,
+    /// All members run a version on the way to the inventory's.
+    Stopover(Version),
+    /// All members have our unit, with the version and the protocols that they had.
+    TakeOver,
+    /// All members have a peer certificate, so that each can call one that serves TLS.
+    PeerCertificates,
+    /// The certificates of all members have the addresses from which they will call each other.
+    PeerAddresses,
+    /// All members of a cluster that is too old for a takeover are stopped.
+    StopOld,
+    /// The hosts are as the inventory says.
+    Deploy,
+    /// This host is checked, and has the files for a member.
+    Prepare(String),
+    /// This host has a new member.
+    Join(String),
+    /// This host's member has left the cluster.
+    Leave(String),
+    /// This remedy was tried for these hosts. If it has failed, another one may still help.
+    Repair(Fix, Vec<String>),
+    /// The PKI folder has this change.
+    ChangePki(ChangePki),
+    /// All members have what the PKI folder has for them.
+    Certificates,
+    /// The restore with this number and this snapshot is done, undone or cancelled.
+    Restore { action: Action, number: u64, sha256: String },
+}
+
+/// The cluster that a pass works towards.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Scope {
+    /// The user's inventory, or one with other hosts or another version.
+    pub inventory: Arc<Inventory>,
+    /// The host whose member is to leave the cluster.
+    pub leaving: Option<String>,
+    pub restore: Option<Restore>,
+}
+
+/// A change of the inventory's text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Edit {
+    pub old: String,
+    pub new: String,
+    /// What the user has to do if the file cannot be written.
+    pub by_hand: String,
+    /// What the user is told afterwards.
+    pub notes: Vec<String>,
+}
+
+impl Step {
+    /// Whether a preview can tell the cluster afterwards. It makes no keys and copies no data. Nor can it know what a member will
+    /// answer that a repair brings back, or whether etcd raises an alarm again.
+    pub(crate) fn can_be_foreseen(&self) -> bool {
+        match self {
+            Self::Repair(fix, _) => matches!(fix, Fix::CancelJoin | Fix::Remove | Fix::Rebuild | Fix::FreeSpace),
+            Self::ChangePki(_) | Self::StopOld | Self::Restore { .. } => false,
+            _ => true,
+        }
+    }
+
+    /// Whether it gives the members the inventory's specs, or specs on the way there.
+    pub(crate) fn applies_specs(&self) -> bool {
+        matches!(self, Self::Stopover(_) | Self::TakeOver | Self::PeerCertificates | Self::Deploy)
+    }
+
+    /// Whether it is a remedy that changes something.
+    pub(crate) fn repairs(&self) -> bool {
+        matches!(self, Self::Repair(fix, _) if *fix != Fix::Wait)
+    }
+}
+
+impl Scope {
+    #[must_use]
+    pub fn of(inventory: &Arc<Inventory>) -> Self {
+        Self { inventory: inventory.clone(), leaving: None, restore: None }
+    }
+
+    /// Its hosts without the one that leaves.
+    #[must_use]
+    pub fn staying(&self) -> Vec<Host> {
+        self.inventory.hosts.iter().filter(|host| Some(&host.name) != self.leaving.as_ref()).cloned().collect()
+    }
+}
+
+impl Pass {
+    /// A pass on all hosts, behind the gate.
+    pub(crate) fn new(step: Step, playbook: Playbook, inventory: &Arc<Inventory>) -> Self {
+        let (limit, warnings, scope) = (Vec::new(), Vec::new(), Scope::of(inventory));
+        Self {
+            step,
+            playbook,
+            scope,
+            limit,
+            outage: false,
+            restriction: None,
+            decides_again: false,
+            edit: None,
+            loss: None,
+            warnings,
+            closing_notes: Vec::new(),
+            key_changes: Vec::new(),
+            client_effects: Vec::new(),
+        }
+    }
+
+    /// The same on one host.
+    pub(crate) fn on(self, host: &str) -> Self {
+        Self { limit: vec![host.to_owned()], ..self }
+    }
+
+    /// The same within the user's limit. A playbook that stops all members at once asks for an outage.
+    pub(crate) fn within(self, limit: &[String]) -> Self {
+        let hosts: Vec<&str> = self.scope.inventory.hosts.iter().map(|host| host.name.as_str()).collect();
+        Self { outage: limit.is_empty() && self.playbook.stops_all(&hosts), limit: limit.to_vec(), ..self }
+    }
+
+    /// The entry that the pass gives a host of the request, unless its limit leaves that host out.
+    pub(crate) fn entry_for(&self, host: &Host) -> Option<&Host> {
+        let entry = self.scope.inventory.hosts.iter().find(|entry| entry.is_at_place_of(host))?;
+        (self.limit.is_empty() || self.limit.contains(&entry.name)).then_some(entry)
+    }
+
+    /// Whether it restores the cluster on other hosts than before.
+    #[must_use]
+    pub fn leaves_hosts_out(&self) -> bool {
+        self.scope.restore.as_ref().is_some_and(|restore| !restore.left_out.is_empty())
+    }
+
+    /// The version, if the pass deploys one.
+    pub(crate) fn version(&self) -> Option<&Version> {
+        self.step.applies_specs().then_some(&self.scope.inventory.version)
+    }
+}

@@ -1,0 +1,189 @@
+//! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
+
+use super::suspects::own_writes;
+use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::found_certificates::stays_without;
+use crate::planner::guards::credentials::is_uncertified;
+use crate::planner::take_over::found;
+use common::text::some_of;
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::finding::Finding;
+use diagnosis::kubeadm::is_of_kubeadm;
+use diagnosis::remedy::{Fix, Remedy};
+use diagnosis::rules::needs_new_member;
+use diagnosis::survivors::best;
+use hosts::fleet::survivors;
+use model::cluster::bootstrap::split::Split;
+use model::cluster::health::quorum;
+use model::cluster::own_writes::OwnWrites;
+use model::cluster::restore::Unfinished;
+use model::cluster::{Cluster, HostNode};
+use model::host::OtherHost;
+use model::inventory::Host;
+
+/// Adds the choices to the findings that no fix ends.
+pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {
+    let has_move = findings.iter().any(|finding| matches!(finding.cause, Cause::Moved(_)));
+    let lacks_data = too_few_have_data(cluster);
+    if lacks_data {
+        for finding in findings.iter_mut().filter(|finding| finding.fix() == Some(Fix::Wait)) {
+            // It only lacks the others.
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Repair(_)));
+        }
+    }
+    let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none());
+    let is_corrupt = findings.iter().any(|finding| finding.cause == Cause::Corrupt);
+    for finding in findings {
+        match &finding.cause {
+            Cause::Restoring(unfinished) => finding.remedies = for_restore(cluster, unfinished, evidence)?,
+            Cause::NotDeployed | Cause::NotFounded => {
+                let place = if evidence.has_backup()? { 0 } else { finding.remedies.len() };
+                finding.remedies.insert(place, restore_latest(cluster, Vec::new(), evidence)?);
+            }
+            Cause::DifferentData | Cause::DifferentClusters if !has_move => {
+                finding.remedies.extend(for_recovery(cluster, evidence)?)
+            }
+            Cause::Split(split) => {
+                finding.evidence.extend(compare_sides(cluster, split, evidence)?);
+                finding.remedies.extend(for_split(cluster, split, evidence)?);
+            }
+            // That quorum may accept writes.
+            Cause::TooFewServe { .. } if !is_corrupt => {}
+            cause if cause.is_of_quorum() && is_stuck && !has_move && !is_of_kubeadm(cluster.inventory) => {
+                let choices = for_recovery(cluster, evidence)?;
+                if !choices.is_empty() {
+                    finding
+                        .remedies
+                        .push(Remedy::text("only if the missing members are gone permanently, choose one:"));
+                }
+                finding.remedies.extend(choices);
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// The hosts that do not answer, which a restore has to leave out. `None` if none answers, or the member of one answers the others: a restore would
+/// refuse that only after it has opened its snapshot.
+pub(super) fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<String>>, Halt> {
+    let hosts = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
+    let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
+    let can_restore = silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty();
+    // Nor can a host take part that gets no certificates.
+    let is_out = |host: &&Host| {
+        !cluster.node(host).is_observed() || is_uncertified(cluster, host) || stays_without(cluster, host)
+    };
+    Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
+}
+
+/// The restore of the newest backup, if there is one.
+fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Evidence) -> Result<Remedy, Halt> {
+    if evidence.has_backup()? {
+        return Ok(Remedy::Choose(
+            Command::Restore(Source::Latest, without),
+            "loses the writes since the last backup".to_owned(),
+        ));
+    }
+    let mut restore = Command::Restore(Source::Backup("FILE".to_owned()), without);
+    if !found(cluster).is_empty() {
+        restore = Command::TakingOver(restore.into());
+    }
+    let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
+    let unread: Vec<String> = unread.map(|host| host.name.clone()).collect();
+    let lead = if unread.is_empty() {
+        "no backup was found; if you have one elsewhere:".to_owned()
+    } else {
+        format!("no backup was found, but {} could not be searched; if you have one:", some_of(&unread))
+    };
+    Ok(Remedy::Template(lead, restore.line(&cluster.inventory.shell_path())))
+}
+
+/// A sentence for each side with writes that another side lacks.
+fn compare_sides(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Result<Vec<String>, Halt> {
+    let mut sentences = Vec::new();
+    for side in &split.sides {
+        let Some(host) = cluster.inventory.host(side.representative(cluster.members.as_deref())) else { continue };
+        match own_writes(cluster, evidence, host)? {
+            OwnWrites::Found(sides) => sentences.push(sides.describe().join("; ")),
+            OwnWrites::Unknown(why) => sentences.push(format!("the data of {} was not compared: {why}", host.name)),
+            OwnWrites::None | OwnWrites::NotCompared => {}
+        }
+    }
+    Ok(sentences)
+}
+
+/// A recovery for each side, from its member with the newest intact log.
+fn for_split(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
+    if cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
+        return Ok(Vec::new());
+    }
+    let Some(without) = silent(cluster, evidence)? else {
+        return Ok(vec![Remedy::text(
+            "a recovery needs SSH and root on each host whose member runs; correct that first",
+        )]);
+    };
+    let survivors = survivors(cluster, evidence.readable_logs()?);
+    let mut choices = Vec::new();
+    for side in &split.sides {
+        let Some(best) = survivors.iter().find(|survivor| side.has_host(&survivor.host.name)) else { continue };
+        let recover = Command::Restore(Source::Survivor(Some(best.host.name.clone())), without.clone());
+        choices.push(Remedy::Choose(
+            recover,
+            format!("keeps the data of {side}, and loses the writes that only the others have"),
+        ));
+    }
+    Ok(choices)
+}
+
+/// The ways out of an unfinished restore. Only the user knows whether it is still wanted.
+fn for_restore(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
+    let mut choices = Vec::new();
+    let Some(without) = silent(cluster, evidence)? else { return Ok(choices) };
+    let choice = |source, loss: &str| Remedy::Choose(Command::Restore(source, without.clone()), loss.to_owned());
+    if cluster.last_restore().is_some_and(|last| !last.is_stranded() && cluster.has_all_restored_data(last.record)) {
+        if !unfinished.undoing {
+            choices.push(choice(Source::Interrupted, "loses the writes since its backup"));
+        }
+        choices.push(choice(Source::Before, "loses the writes since that restore"));
+    }
+    choices.push(restore_latest(cluster, without, evidence)?);
+    Ok(choices)
+}
+
+/// Whether the voters that are known to have usable data are no quorum.
+fn too_few_have_data(cluster: &Cluster<'_>) -> bool {
+    let Some(members) = cluster.members.as_deref() else { return false };
+    let usable = cluster
+        .observed()
+        .filter(|&(host, facts)| !needs_new_member(&HostNode { cluster, host, facts, turn: None, probe: None }));
+    !members.has_quorum() && usable.count() < quorum(members.voters())
+}
+
+/// The choices if there is no quorum, or the members contradict each other.
+fn for_recovery(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
+    let mut choices = Vec::new();
+    if evidence.unseen_quorum(cluster)?.is_some() {
+        return Ok(choices);
+    }
+    let Some(without) = silent(cluster, evidence)? else { return Ok(choices) };
+    let recover = |from: Option<&String>, loss| {
+        Remedy::Choose(Command::Restore(Source::Survivor(from.cloned()), without.clone()), loss)
+    };
+    let survivors = survivors(cluster, evidence.readable_logs()?);
+    let has_intact = survivors.iter().any(|survivor| survivor.damage.is_none());
+    if has_intact && best(cluster, &survivors, 0, None).is_ok() {
+        choices.push(recover(None, "loses the writes that only the lost members had".to_owned()));
+    } else {
+        // A database with a damaged or shorter log still has more than a backup.
+        let usable = survivors
+            .iter()
+            .filter(|survivor| if has_intact { survivor.damage.is_none() } else { survivor.has_database });
+        for name in usable.map(|survivor| &survivor.host.name) {
+            choices.push(recover(Some(name), format!("loses the writes that {name} lacks")));
+        }
+    }
+    choices.push(restore_latest(cluster, without, evidence)?);
+    Ok(choices)
+}

@@ -1,0 +1,10 @@
+//! Runs a request: the preview, the consent, the loop over passes, and the real hosts.
+
+pub mod attempts;
+pub(crate) mod consent;
+pub(crate) mod existing;
+pub(crate) mod outcome;
+pub(crate) mod passes;
+pub(crate) mod probe;
+pub(crate) mod remote;
+pub(crate) mod site;

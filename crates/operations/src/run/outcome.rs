@@ -1,0 +1,75 @@
+//! How a run ends.
+
+use crate::engine::{Plan, Run};
+use crate::planner::evidence::Origin;
+use crate::planner::pass::{Pass, Step};
+use common::error::{Error, ExitStatus, Explain};
+use hosts::fleet::TaskError;
+
+/// The result of a run that has begun.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// The sum of all passes.
+    pub run: Run,
+    /// Whether nothing was changed on purpose.
+    pub dry: bool,
+    /// The passes that began.
+    pub passes: Vec<Planned>,
+    /// Why the inventory's file lacks the last pass.
+    pub not_recorded: Option<Error>,
+    /// The copy of a member's data that the next pass needs, and a dry run must not make.
+    pub copy: Option<Origin>,
+}
+
+#[derive(Debug)]
+pub struct Planned {
+    pub pass: Pass,
+    /// Its changes.
+    pub plan: Plan,
+}
+
+impl Outcome {
+    /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data or a repaired member.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.copy.is_none() && self.passes.iter().all(|planned| planned.pass.step.can_be_foreseen())
+    }
+
+    /// Whether this preview has failed so that no run follows. A repair does what it can, even if that will not be enough.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        let repairs = self.passes.iter().any(|planned| matches!(planned.pass.step, Step::Repair(..)));
+        self.run.exit() != ExitStatus::Done && (!repairs || self.run.exit() == ExitStatus::Interrupted)
+    }
+}
+
+/// Why a run changed nothing.
+#[derive(Debug, thiserror::Error)]
+pub enum NotStarted {
+    #[error("not confirmed")]
+    Declined,
+    #[error("that is not the cluster's name")]
+    OtherName,
+    #[error("interrupted")]
+    Interrupted,
+    /// The hosts cannot be locked, or the playbook does not fit the inventory.
+    #[error(transparent)]
+    Failed(TaskError),
+}
+
+impl Explain for NotStarted {
+    fn exit(&self) -> ExitStatus {
+        match self {
+            Self::OtherName => ExitStatus::Usage,
+            Self::Declined | Self::Interrupted => ExitStatus::Interrupted,
+            Self::Failed(error) => error.exit(),
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::Failed(error) => error.hint(),
+            Self::Declined | Self::OtherName | Self::Interrupted => None,
+        }
+    }
+}

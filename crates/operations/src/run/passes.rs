@@ -1,0 +1,400 @@
+//! Runs a request: previews it, asks, locks the hosts, and runs one pass after the other.
+
+use super::consent::Consent;
+use super::outcome::{NotStarted, Outcome, Planned};
+use super::site::{Site, User};
+use crate::advice::commands::check_refusals;
+use crate::engine::{Ask, Engine, Failure, Preview, Run, Turns, World};
+use crate::planner::evidence::{Evidence, Halt, Need, Origin};
+use crate::planner::next_pass::{Next, NextPassFn, Remark};
+use crate::planner::pass::{Pass, Scope, Step};
+use crate::request::{Intent, Request, TakeOver};
+use common::error::{ExitStatus, Explain as _, line};
+use diagnosis::refusal::Refusal;
+use hosts::fleet::TaskError;
+use model::cluster::gate::GateFn;
+use model::cluster::own_writes::Effort;
+use model::cluster::{Cluster, Foreseen};
+use model::inventory::Inventory;
+use report::{Event, Reporter};
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How to run the passes. The simulation replaces the two decisions with mutants.
+pub struct Settings<'a> {
+    pub reporter: &'a Reporter,
+    /// How long a member may take to become healthy.
+    pub health_timeout: Duration,
+    /// The maximum number of hosts that a parallel play works on at once.
+    pub forks: usize,
+    /// Asks the user before each member of a rolling play except the first.
+    pub ask: Option<&'a Ask>,
+    /// Becomes true when the user asks to stop.
+    pub stop: watch::Receiver<bool>,
+    pub gate: GateFn,
+    pub next_pass: NextPassFn,
+}
+
+/// Why the passes end early.
+#[derive(Debug, thiserror::Error)]
+enum Ended {
+    #[error(transparent)]
+    NotStarted(#[from] NotStarted),
+    #[error(transparent)]
+    Refused(#[from] TaskError),
+}
+
+struct Runner<'a, S, U> {
+    request: &'a Request,
+    site: &'a mut S,
+    user: &'a U,
+    settings: &'a Settings<'a>,
+    /// The inventory as the user's next command will find it.
+    inventory: Arc<Inventory>,
+    evidence: Evidence,
+    consent: Consent,
+    told: Vec<Remark>,
+    has_warned_since_question: bool,
+    /// The model of the current preview.
+    foreseen: RefCell<Foreseen>,
+}
+
+/// Runs a request. The hosts stay locked over all passes, and until the site is closed.
+///
+/// # Errors
+/// Nothing was changed.
+pub async fn run(
+    request: &Request,
+    site: &mut impl Site,
+    user: &impl User,
+    settings: &Settings<'_>,
+) -> Result<Outcome, NotStarted> {
+    let effort = if request.dry_run { Effort::Compare } else { Effort::CompareAndSave };
+    let mut runner = Runner {
+        request,
+        site,
+        user,
+        settings,
+        inventory: request.inventory.clone(),
+        evidence: Evidence { effort, ..Evidence::default() },
+        consent: Consent::All,
+        told: Vec::new(),
+        has_warned_since_question: false,
+        foreseen: RefCell::default(),
+    };
+    if request.dry_run {
+        return runner.preview().await;
+    }
+    // The lock is taken after the question, so that an open question blocks no other run.
+    if user.reviews() {
+        let preview = runner.preview().await?;
+        runner.consent = match &preview.copy {
+            Some(origin) => runner.accept(origin).await?,
+            None if !user.confirm(&preview).await? => return Ok(preview),
+            None => Consent::to(&preview),
+        };
+        runner.has_warned_since_question = false;
+        runner.evidence.forget_members();
+        runner.foreseen.take();
+    }
+    runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::Failed)?;
+    runner.site.lock().await.map_err(NotStarted::Failed)?;
+    runner.passes(false).await
+}
+
+impl<S: Site, U: User> Runner<'_, S, U> {
+    /// The whole run on a model, with all its warnings.
+    async fn preview(&mut self) -> Result<Outcome, NotStarted> {
+        let preview = self.passes(true).await?;
+        if let Some(message) = self.site.warning_about(self.request, &preview.run.plan).await {
+            self.emit(Event::Warning { host: None, message });
+        }
+        Ok(preview)
+    }
+
+    async fn passes(&mut self, dry: bool) -> Result<Outcome, NotStarted> {
+        let mut outcome = Outcome { dry, ..Outcome::default() };
+        let source = match self.until_fulfilled(&mut outcome).await {
+            Ok(()) => return Ok(outcome),
+            Err(Ended::NotStarted(error)) if outcome.run.changes == 0 && !outcome.run.touched => return Err(error),
+            Err(Ended::NotStarted(error)) => TaskError::explained(&error),
+            Err(Ended::Refused(error)) => error,
+        };
+        let (host, task) = ("controller".to_owned(), "next_pass".to_owned());
+        let failed = report::Outcome::Failed { error: line(&source), hint: source.hint() };
+        self.emit(Event::TaskFinished {
+            host: host.clone(),
+            task: task.clone(),
+            title: None,
+            outcome: failed,
+            seconds: 0.0,
+        });
+        outcome.run.failures.push(Failure { host, task, source });
+        Ok(outcome)
+    }
+
+    async fn until_fulfilled(&mut self, outcome: &mut Outcome) -> Result<(), Ended> {
+        let mut request = Request { inventory: self.site.inventory().await?, ..self.request.clone() };
+        self.inventory = request.inventory.clone();
+        'decide: loop {
+            let passes = self.decide(&request, outcome).await?;
+            outcome.run.versions.truncate(outcome.run.passes);
+            outcome.run.versions.extend(passes.iter().filter_map(Pass::version).cloned());
+            for pass in passes {
+                let (decides_again, is_foreseen) = (pass.decides_again, pass.step.can_be_foreseen());
+                let edited = pass.edit.as_ref().and_then(|edit| request.inventory.edited(&edit.new).ok());
+                if !self.pass(pass, outcome).await? {
+                    return Ok(());
+                }
+                request.inventory = edited.map_or(request.inventory, Arc::new);
+                if !outcome.dry {
+                    self.inventory = request.inventory.clone();
+                }
+                if decides_again && (is_foreseen || !outcome.dry) {
+                    continue 'decide;
+                }
+            }
+            return Ok(());
+        }
+    }
+
+    /// Observes the cluster, and finds out what the decision asks for.
+    async fn decide(&mut self, request: &Request, outcome: &mut Outcome) -> Result<Vec<Pass>, Ended> {
+        self.site.enter(&Scope::of(&request.inventory)).await?;
+        loop {
+            // Outside of a preview, nothing is foreseen.
+            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
+            let cluster = world.observe(None, self.evidence.needs, None).await?;
+            let Next { passes, mut remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
+            if matches!(passes, Err(Halt::Needs(Need::TakeOver)))
+                && !request.dry_run
+                && self.user.is_asked_about_takeover()
+            {
+                remarks.extend(self.warnings_of_takeover(request, &cluster));
+            }
+            drop(cluster);
+            self.tell(remarks);
+            let need = match passes {
+                Ok(passes) => return Ok(passes),
+                Err(Halt::Refused(mut error)) => {
+                    self.check_advice(error.refusal_mut(), &Scope::of(&request.inventory)).await;
+                    return Err(error.into());
+                }
+                Err(Halt::Needs(Need::TakeOver)) => {
+                    self.evidence.takes_over = Some(!request.dry_run && self.user.allows_takeover().await?);
+                    continue;
+                }
+                Err(Halt::Needs(need)) => need,
+            };
+            if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need {
+                if outcome.dry {
+                    outcome.copy = Some(origin.clone());
+                    return Ok(Vec::new());
+                }
+                match &self.consent {
+                    Consent::All => {}
+                    Consent::Copy(agreed) if agreed == origin => {}
+                    _ => self.consent = self.accept(origin).await?,
+                }
+            }
+            self.site.find_out(need, &mut self.evidence).await?;
+        }
+    }
+
+    /// Tells the user what is new.
+    fn tell(&mut self, remarks: impl IntoIterator<Item = Remark>) {
+        for remark in remarks {
+            if !self.told.contains(&remark) {
+                self.has_warned_since_question |= matches!(remark, Remark::Warning(_) | Remark::Clients(_));
+                self.user.tell(&remark);
+                self.told.push(remark);
+            }
+        }
+    }
+
+    /// The warnings that would follow if the user agreed to a takeover.
+    fn warnings_of_takeover(&self, request: &Request, cluster: &Cluster<'_>) -> Vec<Remark> {
+        let evidence = Evidence { takes_over: Some(true), ..self.evidence.clone() };
+        let mut remarks = (self.settings.next_pass)(request, cluster, &evidence).remarks;
+        remarks.retain(|remark| matches!(remark, Remark::Warning(_)));
+        remarks
+    }
+
+    async fn accept(&mut self, origin: &Origin) -> Result<Consent, NotStarted> {
+        self.user.accept(&origin.loss().unwrap_or_default()).await?;
+        self.has_warned_since_question = false;
+        Ok(Consent::Copy(origin.clone()))
+    }
+
+    /// The preview of the pass, if the user has to be asked again: about a new step, new changes, or a new warning.
+    async fn preview_to_confirm(&mut self, pass: &Pass, is_first: bool) -> Result<Option<Outcome>, NotStarted> {
+        if matches!(self.consent, Consent::All) {
+            return Ok(None);
+        }
+        let must_ask = self.consent.lacks_step(pass, &self.evidence) || (is_first && self.has_warned_since_question);
+        let takes_over =
+            pass.step == Step::TakeOver || (self.request.take_over != TakeOver::No && pass.version().is_some());
+        if !must_ask && !pass.step.repairs() && !takes_over {
+            return Ok(None);
+        }
+        let mut preview = Outcome { dry: true, ..Outcome::default() };
+        self.play(pass.clone(), &mut preview).await?;
+        self.foreseen.take();
+        Ok((must_ask || self.consent.lacks_changes(&preview)).then_some(preview))
+    }
+
+    /// Runs a pass, and returns whether the next one may follow.
+    async fn pass(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<bool, Ended> {
+        self.site.enter(&pass.scope).await?;
+        for message in pass.warnings.iter().cloned() {
+            self.emit(Event::Warning { host: None, message });
+        }
+        if !outcome.dry
+            && let Some(preview) = self.preview_to_confirm(&pass, outcome.passes.is_empty()).await?
+        {
+            if self.has_failed_remedy(&preview) {
+                self.evidence.done.push(pass.step);
+                return Ok(true);
+            }
+            if !self.user.confirm(&preview).await? {
+                outcome.run.add(preview.run);
+                return Ok(false);
+            }
+            self.consent.add(&preview);
+        }
+        if let Some(version) = pass.version() {
+            outcome.run.passes += 1;
+            let (pass, passes) = (outcome.run.passes, outcome.run.versions.len());
+            if passes > 1 && !outcome.dry {
+                self.emit(Event::PassStarted { pass, passes, version: version.to_string() });
+            }
+        }
+        // The client of `--probe` would write before the engine refuses the playbook.
+        if !outcome.dry && (pass.restriction.is_none() || matches!(self.request.intent, Intent::Maintain)) {
+            self.site.begin(&pass).await;
+        }
+        self.play(pass.clone(), outcome).await?;
+        if matches!(pass.step, Step::Repair(..)) && self.may_go_on(&outcome.run) {
+            self.evidence.forget_answers();
+            // The next decision is about all hosts, and about what this pass has done to the others.
+            self.site.enter(&Scope::of(&self.request.inventory)).await?;
+            for host in self.request.inventory.hosts.iter().filter(|_| !outcome.dry) {
+                self.site.world().forget(host, true).await;
+            }
+        } else if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
+            return Ok(false);
+        }
+        if !outcome.dry {
+            outcome.not_recorded = self.user.record(&pass).err();
+        }
+        self.evidence.done.push(pass.step);
+        Ok(outcome.not_recorded.is_none())
+    }
+
+    /// Whether the preview shows that a remedy fails. Another one may still help.
+    fn has_failed_remedy(&self, preview: &Outcome) -> bool {
+        let is_remedy = preview.passes.last().is_some_and(|planned| matches!(planned.pass.step, Step::Repair(..)));
+        is_remedy && !preview.run.failures.is_empty() && self.may_go_on(&preview.run)
+    }
+
+    /// Whether the user has not stopped the run, and it still has its locks.
+    fn may_go_on(&self, run: &Run) -> bool {
+        let has_lost_lock = run.failures.iter().any(|failure| failure.source.is_of_lock());
+        !*self.settings.stop.borrow() && run.exit() != ExitStatus::Interrupted && !has_lost_lock
+    }
+
+    /// Has the engine run the pass's playbook, and adds the result.
+    async fn play(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
+        let played = if outcome.dry {
+            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
+            let report = |event| {
+                if Preview::<S::World>::reports(&event) {
+                    self.emit(event);
+                }
+            };
+            let played = self.play_in(&world, &pass, &report, None).await;
+            played.map(|run| Run { changes: 0, touched: false, turns: Turns::default(), ..run })
+        } else {
+            self.play_in(self.site.world(), &pass, &|event| self.emit(event), self.settings.ask).await
+        };
+        let mut run = match played {
+            Ok(run) => run,
+            Err(mut error) => {
+                self.check_advice(error.refusal_mut(), &pass.scope).await;
+                return Err(NotStarted::Failed(error));
+            }
+        };
+        self.report_refusals(&mut run, &pass.scope).await;
+        run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
+        outcome.passes.push(Planned { plan: run.plan.clone(), pass });
+        outcome.run.add(run);
+        Ok(())
+    }
+
+    /// Reports the events that the engine has withheld, with checked commands.
+    async fn report_refusals(&mut self, run: &mut Run, scope: &Scope) {
+        let of_events = run.withheld.iter_mut().map(|(_, refusal)| refusal);
+        let of_failures = run.failures.iter_mut().filter_map(|failure| failure.source.refusal_mut());
+        self.check_advice(of_events.chain(of_failures), scope).await;
+        for (mut event, refusal) in run.withheld.drain(..) {
+            if let Event::TaskFinished { outcome: report::Outcome::Failed { hint, .. }, .. } = &mut event {
+                *hint = refusal.hint();
+            }
+            self.emit(event);
+        }
+    }
+
+    /// Checks the commands of refusals against the user's inventory and the real cluster, and returns to `scope`. The commands
+    /// stay as they are if that fails, or if the user stops the run.
+    async fn check_advice(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
+        let mut refusals: Vec<_> = refusals.into_iter().filter(|refusal| refusal.commands().next().is_some()).collect();
+        if refusals.is_empty() {
+            return;
+        }
+        if let Intent::Restore { without, .. } = &self.request.intent {
+            let names: Vec<String> = without.iter().map(|host| host.name.clone()).collect();
+            refusals.iter_mut().for_each(|refusal| refusal.restore_without(&names));
+        }
+        if self.site.enter(&Scope::of(&self.inventory)).await.is_ok() {
+            let mut stop = self.settings.stop.clone();
+            tokio::select! {
+                biased;
+                Ok(_) = stop.wait_for(|is_stopped| *is_stopped) => {}
+                () = check_refusals(self.site, refusals) => {}
+            }
+        }
+        // The refusal is the result of the pass, also if a lock is lost by now.
+        _ = self.site.enter(scope).await;
+    }
+
+    async fn play_in(
+        &self,
+        world: &impl World,
+        pass: &Pass,
+        report: &dyn Fn(Event),
+        ask: Option<&Ask>,
+    ) -> Result<Run, TaskError> {
+        let Settings { health_timeout, forks, ref stop, gate, .. } = *self.settings;
+        let engine = Engine {
+            world,
+            inventory: &pass.scope.inventory,
+            report,
+            health_timeout,
+            gate,
+            outage: pass.outage,
+            restriction: pass.restriction.as_ref(),
+            playbook: &pass.playbook,
+            forks,
+            limit: &pass.limit,
+            ask,
+            stop: stop.clone(),
+        };
+        engine.run().await
+    }
+
+    fn emit(&self, event: Event) {
+        self.settings.reporter.emit(event);
+    }
+}

@@ -1,0 +1,253 @@
+//! Real hosts as the site of a run.
+
+mod evidence;
+mod rewinds;
+
+use super::existing;
+use super::outcome::Outcome;
+use super::probe::Probe;
+use super::site::Site;
+use crate::advice::commands::advise;
+use crate::engine::{Failure, Plan, unless_stopped};
+use crate::planner::evidence::{Evidence, Need};
+use crate::planner::pass::{Pass, Scope, Step};
+use crate::request::{Intent, Request};
+use backup::{Backups, Notice, Opened};
+use common::error::{ExitStatus, Explain as _, line};
+use diagnosis::Details;
+use diagnosis::finding::Finding;
+use hosts::fleet::{Fleet, FleetOptions, TaskError};
+use model::cluster::health::{ClusterHealth, Verdict};
+use model::inventory::Inventory;
+use release::Arch;
+use report::{Activity, Event, Waits};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+pub(crate) struct Remote<'a> {
+    fleet: Arc<Fleet>,
+    /// The fleets of earlier scopes. They share their hosts' connections and locks with the current one.
+    earlier: Vec<Arc<Fleet>>,
+    is_locked: bool,
+    /// Whether a pass has begun after which the log continues no earlier backup.
+    needs_base: bool,
+    tell: &'a dyn Fn(Notice),
+    stop: watch::Receiver<bool>,
+    /// The snapshot of the evidence. A downloaded file lives as long as this.
+    opened: Option<Opened>,
+    /// The record of tasks, if a client is to write while members change, and has not begun yet.
+    activity: Option<Activity>,
+    probe: Option<Probe>,
+    waits: Waits,
+}
+
+/// What the hosts show after a run.
+#[derive(Default)]
+pub struct Finished {
+    /// The health, if the run should have left all members in service.
+    pub health: Option<Arc<ClusterHealth>>,
+    /// The last snapshot that the run took.
+    pub snapshot: Option<PathBuf>,
+    /// What the client of `--probe` noticed.
+    pub waits: Waits,
+    /// The digests of the release archives of the inventory's version.
+    pub digests: BTreeMap<Arch, String>,
+    /// What is wrong with the cluster, if the run was refused.
+    pub findings: Vec<Finding>,
+}
+
+impl<'a> Remote<'a> {
+    /// Connects to no host yet. With `activity`, a client writes while members change.
+    #[must_use]
+    pub fn new(
+        fleet: Arc<Fleet>,
+        activity: Option<Activity>,
+        tell: &'a dyn Fn(Notice),
+        stop: watch::Receiver<bool>,
+    ) -> Self {
+        Self {
+            fleet,
+            earlier: Vec::new(),
+            is_locked: false,
+            needs_base: false,
+            tell,
+            stop,
+            opened: None,
+            activity,
+            probe: None,
+            waits: Waits::default(),
+        }
+    }
+
+    /// Checks the cluster's health, notes the end of the run on the hosts, and releases them.
+    pub async fn finish(mut self, request: &Request, outcome: Option<&Outcome>) -> Finished {
+        let fleet = self.fleet.clone();
+        let fleets = self.fleets();
+        let mut finished = Finished::default();
+        if let Some(Outcome { run, dry, .. }) = outcome {
+            if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
+                finished.health = fleet.closing_verdict().await.ok();
+            }
+            if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
+                self.record_pki(false).await;
+                if matches!(&request.intent, Intent::Deploy { playbook, .. } if playbook.stages_config())
+                    && let Err(error) = Box::pin(fleet.store_first_specs(&request.limit, run.changes > 0)).await
+                {
+                    fleet.warn("controller", format!("not all hosts have stored their spec: {}", line(&error)));
+                }
+            }
+            if run.exit() == ExitStatus::Refused {
+                finished.findings = self.findings(request).await;
+            }
+            if matches!(request.intent, Intent::Deploy { .. }) {
+                if self.is_locked && run.exit() != ExitStatus::Done {
+                    Box::pin(fleet.note_failed_attempt(run.exit())).await;
+                }
+                let backups = if run.founded { existing::warning(&fleet).await } else { None };
+                let has_job =
+                    fleet.inventory.backup.schedule.is_some() && run.changes > 0 && run.exit() == ExitStatus::Done;
+                let unreadable = match self.backups(&fleet) {
+                    Ok(backups) if has_job && !dry => Backups { tell: &drop, ..backups }.unreadable_targets().await,
+                    _ => Vec::new(),
+                };
+                for message in backups.into_iter().chain(unreadable) {
+                    fleet.reporter.emit(Event::Warning { host: None, message });
+                }
+            }
+        }
+        let is_healthy = finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
+        fleet.reboot_controller(is_healthy).await;
+        self.end_probe().await;
+        if finished.health.is_some() {
+            Box::pin(self.leave_base()).await;
+        }
+        for fleet in fleets.iter().filter(|_| outcome.is_some()) {
+            let failures = || outcome.iter().flat_map(|outcome| &outcome.run.failures);
+            let describe =
+                |failure: &Failure| (failure.exit(), format!("`{}`: {}", failure.task, line(&failure.source)));
+            let exit = outcome.map_or(ExitStatus::Failed, |outcome| outcome.run.exit());
+            fleet.note_end(exit, |host| failures().find(|failure| failure.host == host).map(describe)).await;
+        }
+        for fleet in &fleets {
+            fleet.close().await;
+        }
+        let snapshot = fleets.iter().find_map(|fleet| fleet.controller.snapshot.get().cloned());
+        Finished { snapshot, waits: self.waits.clone(), digests: fleet.controller.archive_digests().await, ..finished }
+    }
+
+    /// The fleets of all scopes, the newest first. Those in which a member leaves come last, since their inventories are not the user's.
+    fn fleets(&self) -> Vec<Arc<Fleet>> {
+        let mut fleets: Vec<Arc<Fleet>> = [&self.fleet].into_iter().chain(self.earlier.iter().rev()).cloned().collect();
+        fleets.sort_by_key(|fleet| fleet.options.leaving.is_some());
+        fleets
+    }
+
+    /// What `repair` would find, if the cluster is not healthy. The errors of a restore have their own way out.
+    async fn findings(&mut self, request: &Request) -> Vec<Finding> {
+        let fleet = self.fleet.clone();
+        let is_users = fleet.options.leaving.is_none() && fleet.inventory.hosts == request.inventory.hosts;
+        if !is_users
+            || matches!(
+                request.intent,
+                Intent::Certificates { .. }
+                    | Intent::PutBack(_)
+                    | Intent::Repair
+                    | Intent::Restore { .. }
+                    | Intent::Destroy { .. }
+            )
+        {
+            return Vec::new();
+        }
+        match fleet.standing_cluster(None).await {
+            Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
+                unless_stopped(self.stop.clone(), advise(self, Evidence::default(), &Details::default()))
+                    .await
+                    .flatten()
+                    .unwrap_or_default()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// A later run adds what this one could not record.
+    async fn record_pki(&self, rotation: bool) {
+        if let Err(error) = self.fleet.record_pki(rotation).await {
+            self.fleet.warn("controller", format!("not all hosts have recorded the certificates: {}", line(&error)));
+        }
+    }
+
+    async fn end_probe(&mut self) {
+        if let Some(probe) = self.probe.take() {
+            self.waits = probe.end(&self.fleet.reporter).await;
+        }
+    }
+
+    fn turn_to(&mut self, fleet: Fleet) {
+        self.earlier.push(std::mem::replace(&mut self.fleet, Arc::new(fleet)));
+    }
+}
+
+impl Site for Remote<'_> {
+    type World = Fleet;
+
+    fn world(&self) -> &Fleet {
+        &self.fleet
+    }
+
+    async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
+        let Fleet { inventory, options, .. } = &*self.fleet;
+        if *inventory == scope.inventory && options.leaving == scope.leaving && options.restore == scope.restore {
+            return Ok(());
+        }
+        let options =
+            FleetOptions { leaving: scope.leaving.clone(), restore: scope.restore.clone(), ..options.clone() };
+        let next = self.fleet.continued(scope.inventory.clone(), options).await;
+        self.turn_to(next);
+        if self.is_locked { self.fleet.connections.lock().await.map_err(TaskError::Host) } else { Ok(()) }
+    }
+
+    async fn lock(&mut self) -> Result<(), TaskError> {
+        for fleet in self.earlier.iter().chain([&self.fleet]) {
+            fleet.refresh().await;
+        }
+        self.fleet.lock().await?;
+        self.is_locked = true;
+        Ok(())
+    }
+
+    async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
+        if let Some(kept) = self.fleet.with_kept_version().await? {
+            self.turn_to(kept);
+        }
+        Ok(self.fleet.inventory.clone())
+    }
+
+    async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
+        self.gather(need, evidence).await
+    }
+
+    async fn warning_about(&self, request: &Request, plan: &Plan) -> Option<String> {
+        if !matches!(request.intent, Intent::Deploy { .. }) {
+            return None;
+        }
+        self.fleets().first()?.would_undo(&plan.hosts()).await
+    }
+
+    /// The client would also write to a member that leaves, or is not there yet.
+    async fn begin(&mut self, pass: &Pass) {
+        if self.is_locked {
+            Box::pin(self.keep_past(pass)).await;
+        }
+        if pass.step == Step::Certificates {
+            self.record_pki(true).await;
+        }
+        match pass.step {
+            Step::Leave(_) | Step::Prepare(_) => self.end_probe().await,
+            _ => {
+                self.probe = self.probe.take().or_else(|| Some(Probe::start(self.fleet.clone(), self.activity.take()?)))
+            }
+        }
+    }
+}

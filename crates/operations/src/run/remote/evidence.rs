@@ -1,0 +1,216 @@
+//! Finds out on real hosts what a decision has asked for.
+
+use super::Remote;
+use crate::engine::unless_stopped;
+use crate::planner::evidence::{Evidence, Need, Origin, Snapshot};
+use crate::run::existing;
+use backup::{Backups, Opened};
+use common::error::{Explain as _, line};
+use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError};
+use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
+use model::host::OtherHost;
+use model::inventory::{Host, Inventory};
+use report::{ReportError, cluster_folder, state_folder};
+use std::sync::Arc;
+
+impl Remote<'_> {
+    pub(super) async fn gather(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
+        let fleet = &*self.fleet;
+        let opened = || self.opened.as_ref().ok_or_else(|| TaskError::unsound(vec!["there is no snapshot".to_owned()]));
+        match need {
+            Need::Observation(needs) => evidence.needs = needs,
+            Need::Hosts(hosts) => {
+                let others = self.apart(hosts);
+                let facts = async |host: &Host| (OtherHost::of(host), others.facts(host).await.ok());
+                evidence.hosts.extend(join_all(others.inventory.hosts.iter().map(facts)).await);
+                // A host on which no script runs may still allow a tunnel to its member.
+                for host in &others.inventory.hosts {
+                    let other = OtherHost::of(host);
+                    if evidence.hosts[&other].is_none()
+                        && others.connections.existing(host).is_some()
+                        && let Ok(member) = others.member(host).await
+                        && let Ok(report) = member.report().await
+                    {
+                        evidence.answers.insert(other, Some(report));
+                    }
+                }
+                others.close().await;
+            }
+            Need::Answers(mut hosts) => {
+                hosts.retain(|host| !evidence.answers.contains_key(host));
+                let answering = fleet.answering(&hosts).await;
+                let refusing = answering.iter().filter(|(_, report)| report.is_none());
+                evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));
+                evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
+            }
+            Need::Logs => {
+                let (logs, refusal) = fleet.wals_and_refusal().await;
+                evidence.logs = Some(logs);
+                evidence.withheld_log = refusal.map(Arc::new);
+            }
+            Need::Revision => evidence.revision = Some(fleet.highest_revision().await),
+            Need::Snapshot(origin) => {
+                let opened = self.open(&origin).await?;
+                evidence.set_snapshot(origin, self.describe(&opened).await?);
+                self.opened = Some(opened);
+            }
+            Need::Proof => {
+                self.unless_stopped(self.backups(fleet)?.check_data(opened()?)).await?;
+                let is_latest = matches!(&evidence.snapshot, Some((Origin::Backup(name), _)) if name == backup::LATEST);
+                evidence.stakes = Some(self.backups(fleet)?.stakes(opened()?, is_latest).await);
+                evidence.proven = true;
+            }
+            Need::Hash(bumped) => {
+                evidence.hashes.insert(bumped, self.backups(fleet)?.restored_hash(opened()?, bumped).await?);
+            }
+            Need::FailedDeploys => {
+                evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
+            }
+            Need::Quorum => evidence.in_quorum = Some(fleet.hosts_in_quorum().await),
+            Need::Auth => {
+                let backups = self.backups(fleet)?;
+                evidence.auth = Some(self.unless_stopped(async { Ok(backups.live_auth().await) }).await?);
+            }
+            Need::PutBack { wanted, dry } => {
+                let backups = self.backups(fleet)?;
+                let planned = self.unless_stopped(backups.plan_put_back(&wanted, dry, self.stop.clone())).await?;
+                evidence.put_back = Some(planned.map(Arc::new));
+            }
+            Need::V2Keys => {
+                let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
+                evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
+            }
+            Need::Release(candidates) => {
+                let choice = fleet.controller.choose_release(&candidates, fleet.architectures().await);
+                let chosen = self.unless_stopped(choice).await?;
+                evidence.releases.insert(candidates, chosen);
+            }
+            Need::Clients => evidence.clients = Some(pki::Connected::all(&fleet.inventory.pki)?),
+            Need::Connections(mut leaving) => {
+                leaving.retain(|host| !fleet.inventory.hosts.contains(host));
+                let mut connections = fleet.client_addresses().await;
+                if !leaving.is_empty() {
+                    let others = self.apart(leaving);
+                    connections.extend(others.client_addresses().await);
+                    others.close().await;
+                }
+                evidence.connections = Some(connections);
+            }
+            Need::OwnWrites(suspect) => {
+                // A second time-out would leave no time for any advice.
+                let is_too_slow = evidence.own_writes.iter().any(|(_, found)| *found == OwnWrites::NotCompared);
+                let found = if is_too_slow {
+                    OwnWrites::NotCompared
+                } else {
+                    self.own_writes(&suspect, evidence.effort).await?
+                };
+                evidence.own_writes.push((*suspect, found));
+            }
+            Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
+            // Only a run has a user to ask.
+            Need::TakeOver => evidence.takes_over = Some(false),
+            Need::NewerBackup(host, revision) => {
+                let backups = self.backups(fleet)?;
+                let newer = self.unless_stopped(async { Ok(backups.newer_than(&host, revision).await) }).await?;
+                evidence.newer_backups.insert(revision, newer);
+            }
+        }
+        Ok(())
+    }
+
+    /// A fleet with connections of its own.
+    fn apart(&self, hosts: Vec<Host>) -> Fleet {
+        let inventory = Inventory { hosts, ..Inventory::clone(&self.fleet.inventory) };
+        Fleet::new(Arc::new(inventory), self.fleet.reporter.clone(), self.fleet.options.clone())
+    }
+
+    pub(super) fn backups<'f>(&'f self, fleet: &'f Fleet) -> Result<Backups<'f>, TaskError> {
+        let state = state_folder(|name| std::env::var_os(name));
+        let state = state.ok_or_else(|| TaskError::explained(&ReportError::NoStateFolder))?;
+        Ok(Backups { fleet, state: cluster_folder(&state, &fleet.inventory.cluster), tell: self.tell })
+    }
+
+    /// Does work that Ctrl-C ends at once.
+    pub(super) async fn unless_stopped<T>(
+        &self,
+        work: impl Future<Output = Result<T, TaskError>>,
+    ) -> Result<T, TaskError> {
+        unless_stopped(self.stop.clone(), Box::pin(work)).await.unwrap_or(Err(TaskError::Interrupted))
+    }
+
+    /// Opens a backup, or makes a snapshot of a copy on a host. The copy is deleted, however that ends.
+    async fn open(&self, origin: &Origin) -> Result<Opened, TaskError> {
+        let backups = self.backups(&self.fleet)?;
+        let opened = match origin {
+            Origin::Backup(name) => return self.unless_stopped(backups.open(name)).await,
+            Origin::Survivor(host) => self.unless_stopped(backups.salvage(host)).await,
+            Origin::Before(record, holders) => {
+                let hint = "`etcd-ha restore FILE` restores the snapshot from before instead, which `etcd-ha backup list` shows";
+                let with_other_way = |error: TaskError| TaskError::problem(error.exit(), line(&error), hint);
+                self.unless_stopped(async { backups.salvage_old(record, holders).await.map_err(with_other_way) }).await
+            }
+        };
+        if !matches!(opened, Err(TaskError::Interrupted)) {
+            let discarded = backups.discard_copies().await;
+            return opened.and_then(|opened| discarded.map(|()| opened));
+        }
+        // Taking the lock again ends the steps that still run. If that fails, the next run deletes the copy.
+        self.fleet.close().await;
+        let again = self.apart(self.fleet.inventory.hosts.clone());
+        if again.connections.lock().await.is_ok() {
+            let _ = self.backups(&again)?.discard_copies().await;
+        }
+        again.close().await;
+        opened
+    }
+
+    async fn describe(&self, opened: &Opened) -> Result<Snapshot, TaskError> {
+        let (contents, keys) = (&opened.contents, &opened.keys);
+        let (manifest, foreign) = (opened.manifest.as_ref(), self.backups(&self.fleet)?.why_foreign(opened).await?);
+        // The hosts that knew of its revocations may be gone.
+        let mut has_later_ca = false;
+        if foreign.is_none()
+            && let Some(manifest) = manifest
+        {
+            for later in self.backups(&self.fleet)?.manifests_since(manifest).await {
+                self.fleet.controller.see_list(None, &later.revocation_list()).await;
+                has_later_ca |= self.fleet.is_older_than(&later).await;
+            }
+        }
+        Ok(Snapshot {
+            name: opened.name.clone(),
+            path: opened.path.clone(),
+            sha256: contents.sha256.clone(),
+            size: contents.size,
+            revision: contents.revision,
+            newest: contents.newest,
+            compacted: keys.compacted,
+            keys: keys.count(),
+            version: keys.version.clone(),
+            peer_urls: opened.peer_urls().to_vec(),
+            auth: keys.auth.clone(),
+            before_upgrade_from: manifest
+                .filter(|manifest| manifest.from != manifest.to)
+                .and_then(|manifest| manifest.from.clone()),
+            has_later_ca,
+            foreign,
+            warning: opened.warning.clone(),
+        })
+    }
+
+    async fn own_writes(&self, suspect: &Suspect, effort: Effort) -> Result<OwnWrites, TaskError> {
+        let is_outside = self.fleet.inventory.host(&suspect.host.name).is_none();
+        let outside = is_outside.then(|| self.apart(vec![suspect.host.clone()]));
+        let here = match self.backups(&self.fleet) {
+            Ok(backups) => backups,
+            Err(error) => return Ok(OwnWrites::Unknown(line(&error))),
+        };
+        let there = self.backups(outside.as_ref().unwrap_or(&self.fleet))?;
+        let found = self.unless_stopped(async { Ok(here.own_writes(&there, suspect, effort).await) }).await;
+        if let Some(fleet) = &outside {
+            fleet.close().await;
+        }
+        found
+    }
+}

@@ -1,0 +1,72 @@
+//! What a run works with: the hosts, and the user. The simulation has its own of both.
+
+use super::outcome::{NotStarted, Outcome};
+use crate::engine::{Plan, World};
+use crate::planner::evidence::{Evidence, Need};
+use crate::planner::next_pass::Remark;
+use crate::planner::pass::{Pass, Scope};
+use crate::request::Request;
+use common::error::Error;
+use hosts::fleet::TaskError;
+use model::inventory::Inventory;
+use std::sync::Arc;
+
+/// The hosts of all passes. Their connections and locks last until the run ends.
+pub trait Site {
+    type World: World;
+
+    /// The hosts of the current scope.
+    fn world(&self) -> &Self::World;
+
+    /// Turns to another scope. After [`Site::lock`], its hosts are locked, too.
+    fn enter(&mut self, scope: &Scope) -> impl Future<Output = Result<(), TaskError>>;
+
+    /// Locks the hosts, and drops what was observed before.
+    fn lock(&mut self) -> impl Future<Output = Result<(), TaskError>>;
+
+    /// The inventory of the current scope. One without a version gets that of its cluster.
+    fn inventory(&mut self) -> impl Future<Output = Result<Arc<Inventory>, TaskError>>;
+
+    /// Adds what a decision needs to the evidence.
+    fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> impl Future<Output = Result<(), TaskError>>;
+
+    /// The warning if the hosts' history suggests that this plan comes from an old copy of the inventory.
+    fn warning_about(&self, _request: &Request, _plan: &Plan) -> impl Future<Output = Option<String>> {
+        std::future::ready(None)
+    }
+
+    /// Called before a pass changes anything.
+    fn begin(&mut self, _pass: &Pass) -> impl Future<Output = ()> {
+        std::future::ready(())
+    }
+}
+
+/// The user who made the request.
+pub trait User {
+    /// Whether the user wants to see the plan before anything changes.
+    fn reviews(&self) -> bool;
+
+    /// Shows the plan, and asks. Returns false if the plan is the run's result: it has failed, or has nothing to do.
+    fn confirm(&self, preview: &Outcome) -> impl Future<Output = Result<bool, NotStarted>>;
+
+    /// Asks whether the cluster may lose this. No plan can be shown before that.
+    fn accept(&self, loss: &str) -> impl Future<Output = Result<(), NotStarted>>;
+
+    /// Whether [`User::allows_takeover`] shows a question.
+    fn is_asked_about_takeover(&self) -> bool {
+        false
+    }
+
+    /// Asks whether members that something else has set up may be taken over. Returns false if there is nobody to ask.
+    fn allows_takeover(&self) -> impl Future<Output = Result<bool, NotStarted>> {
+        std::future::ready(Ok(false))
+    }
+
+    fn tell(&self, remark: &Remark);
+
+    /// Brings the inventory's file up to date after a pass.
+    ///
+    /// # Errors
+    /// It cannot be written, which ends the run.
+    fn record(&self, pass: &Pass) -> Result<(), Error>;
+}
