@@ -10,7 +10,9 @@ pub use diagnosis;
 pub use hosts::{fleet, probe};
 pub use model::{cluster, desired, inventory, kubernetes};
 pub use operations;
-pub use operations::{adopt, engine, files, playbook, query, tasks};
+pub use operations::{engine, files, playbook, tasks};
+pub use query;
+pub use query::adopt;
 pub use report;
 
 /// The facts about a host, and the connection to it.
@@ -21,6 +23,5 @@ pub mod host {
 
 /// Another name of [`query`] and [`adopt`].
 pub mod tools {
-    pub use operations::adopt;
-    pub use operations::query::*;
+    pub use query::*;
 }

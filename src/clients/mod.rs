@@ -10,5 +10,5 @@ pub mod prometheus;
 
 pub use dashboard::dashboard;
 pub use files::test_command;
-pub use operations::query::tunnel::Forward;
-pub use operations::query::users;
+pub use query::tunnel::Forward;
+pub use query::users;

@@ -3,29 +3,27 @@
 
 #![recursion_limit = "256"]
 
-pub mod adopt;
 mod advice;
 pub mod engine;
 pub mod files;
 mod planner;
 pub mod playbook;
-pub mod query;
 mod request;
 mod run;
 pub mod tasks;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use advice::commands::verify;
+pub use advice::commands::verify;
 pub use advice::commands::{advise, evidence_of};
 pub use planner::evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use planner::next_pass::{Next, NextPassFn, Remark, next_pass, require_known_version};
 pub use planner::pass::{Edit, Pass, Scope, Step};
 pub use request::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
 pub use run::attempts;
-pub(crate) use run::existing;
+pub use run::existing;
 pub use run::outcome::{NotStarted, Outcome, Planned};
 pub use run::passes::{Settings, run};
 pub use run::remote::Finished;
-pub(crate) use run::remote::Remote;
+pub use run::remote::Remote;
 pub use run::site::{Site, User};

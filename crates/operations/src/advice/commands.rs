@@ -378,7 +378,7 @@ pub async fn advise(site: &mut impl Site, mut known: Evidence, details: &Details
 }
 
 /// These findings without the commands that would be refused. `None` if it takes too long to find that out.
-pub(crate) async fn verify(site: &mut impl Site, known: Evidence, findings: &[Finding]) -> Option<Vec<Finding>> {
+pub async fn verify(site: &mut impl Site, known: Evidence, findings: &[Finding]) -> Option<Vec<Finding>> {
     search(site, known, |cluster, evidence| accepted(findings.to_vec(), cluster, evidence)).await
 }
 

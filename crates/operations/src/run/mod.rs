@@ -2,7 +2,7 @@
 
 pub mod attempts;
 pub(crate) mod consent;
-pub(crate) mod existing;
+pub mod existing;
 pub(crate) mod outcome;
 pub(crate) mod passes;
 pub(crate) mod probe;

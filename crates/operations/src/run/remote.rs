@@ -26,7 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-pub(crate) struct Remote<'a> {
+pub struct Remote<'a> {
     fleet: Arc<Fleet>,
     /// The fleets of earlier scopes. They share their hosts' connections and locks with the current one.
     earlier: Vec<Arc<Fleet>>,

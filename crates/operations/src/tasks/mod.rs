@@ -30,7 +30,7 @@ pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;
 pub(crate) use install::certificates::{no_other_list, require_unfrozen, same_trust};
 pub use install::change_pki::ChangePki;
-pub(crate) use install::firewall::Firewall;
+pub use install::firewall::Firewall;
 pub use install::rollback::{BUSY, GRACE, roll_back};
 pub use membership::unretired;
 pub(crate) use restore::discard_old_data::DiscardOldData;

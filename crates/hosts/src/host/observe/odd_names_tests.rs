@@ -37,7 +37,7 @@ fn odd_names_are_neither_evaluated_nor_read_as_facts() {
         }
         fs::write(root.join("data/member/wal").join(LOG), "log").unwrap();
         fs::write(root.join("data/member/snap/0000000000000002-0000000000000009.snap"), r#""Path":"/1/key""#).unwrap();
-        let survey = [include_str!("../../../../operations/src/adopt/survey.sh"), "entries in-data data"].concat();
+        let survey = [include_str!("../../../../query/src/adopt/survey.sh"), "entries in-data data"].concat();
         for (script, line) in [
             (&*script_below(root.to_str().unwrap()), "wal bG9n"),
             (include_str!("../../fleet/v2_keys.sh"), "set /1/key"),

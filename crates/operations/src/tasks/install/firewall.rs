@@ -94,7 +94,7 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
 
 impl Firewall {
     /// The task with the rules that the firewalls really have, if it may open ports.
-    pub(crate) async fn informed(&self, fleet: &Fleet) -> Result<Self, TaskError> {
+    pub async fn informed(&self, fleet: &Fleet) -> Result<Self, TaskError> {
         if self.close.is_some() || fleet.inventory.firewall != inventory::Firewall::Manage {
             return Ok(self.clone());
         }

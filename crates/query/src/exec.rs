@@ -1,6 +1,6 @@
 //! Runs the user's command on a host.
 
-use super::hosts::Hosts;
+use super::handle::Hosts;
 use common::error::{self, Error};
 use common::shell::quote;
 use hosts::fleet::TaskError;

@@ -1,6 +1,6 @@
 //! Gathers the input of a diagnosis from the hosts, the members and the controller.
 
-use crate::query::served::served;
+use crate::served::served;
 use common::error::line;
 use diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;

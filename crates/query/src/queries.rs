@@ -1,8 +1,8 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
-use super::hosts::Hosts;
-use crate::query::check::check;
-use crate::query::served::served;
+use super::handle::Hosts;
+use crate::check::check;
+use crate::served::served;
 use common::error::NewerFormat;
 use diagnosis::certificates::PortReport;
 use diagnosis::check::Report;

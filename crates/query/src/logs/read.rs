@@ -1,6 +1,6 @@
 //! Reads the journals of several hosts to their ends.
 
-use crate::query::hosts::Hosts;
+use crate::handle::Hosts;
 use common::error::Error;
 use diagnosis::logs::LogEntry;
 use futures::future::{join, join_all};

@@ -1,6 +1,6 @@
 //! Measures what fills the database of a member or a backup.
 
-use super::hosts::Hosts;
+use super::handle::Hosts;
 use backup::{Backups, Notice, Opened};
 use common::error::{Error, ExitStatus};
 use diagnosis::usage::{Space, has_auto_compaction};

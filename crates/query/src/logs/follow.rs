@@ -1,7 +1,7 @@
 //! Follows the journals of several hosts.
 
 use super::read::{LogPrinter, Position};
-use crate::query::hosts::Hosts;
+use crate::handle::Hosts;
 use common::error::{self, Error};
 use diagnosis::logs::{LogEntry, Window};
 use futures::future::join_all;

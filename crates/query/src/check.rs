@@ -57,7 +57,7 @@ pub async fn check(
     let paths = paths::paths(&reached, &probes, &latencies);
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
-    let mut firewall = crate::tasks::Firewall::default();
+    let mut firewall = operations::tasks::Firewall::default();
     if all && let Ok(informed) = Box::pin(firewall.informed(fleet)).await {
         firewall = informed;
     }

@@ -1,11 +1,11 @@
 //! The handle on the hosts of an inventory.
 
 use super::host_keys::MAX_CONNECTIONS;
-use crate::{Finished, NotStarted, Outcome, Remote, Request, Settings, User};
 use backup::Notice;
 use futures::StreamExt as _;
 use hosts::fleet::{Fleet, FleetOptions, TaskError};
 use model::inventory::Inventory;
+use operations::{Finished, NotStarted, Outcome, Remote, Request, Settings, User};
 use report::{Activity, Reporter};
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ impl Hosts {
         tell: &dyn Fn(Notice),
     ) -> (Result<Outcome, NotStarted>, Finished) {
         let mut site = Remote::new(self.fleet, activity, tell, settings.stop.clone());
-        let outcome = Box::pin(crate::run(request, &mut site, user, settings)).await;
+        let outcome = Box::pin(operations::run(request, &mut site, user, settings)).await;
         let finished = site.finish(request, outcome.as_ref().ok()).await;
         (outcome, finished)
     }

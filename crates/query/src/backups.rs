@@ -1,6 +1,6 @@
 //! Work with the backups of a cluster.
 
-use super::hosts::Hosts;
+use super::handle::Hosts;
 use backup::{Backups, Notice};
 use common::error::{Error, ExitStatus};
 use hosts::fleet::TaskError;

@@ -1,9 +1,8 @@
 //! `health`, `status` and `explain`: three views of one diagnosis. `limit` is the time limit for a host's answer after the login.
 
-use super::hosts::Hosts;
-use crate::query::observe::{examine, survey, upkeep};
-use crate::query::timeline::Period;
-use crate::{Remote, advise, evidence_of, existing, verify};
+use super::handle::Hosts;
+use crate::observe::{examine, survey, upkeep};
+use crate::timeline::Period;
 use common::boxed;
 use diagnosis::cause::Cause;
 use diagnosis::command::Command;
@@ -16,6 +15,7 @@ use diagnosis::{ClusterStatus, Observation, diagnose};
 use hosts::fleet::{Depth, TaskError};
 use model::cluster::Reach;
 use model::cluster::health::ClusterHealth;
+use operations::{Remote, advise, evidence_of, existing, verify};
 use report::without_host;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +53,7 @@ impl Hosts {
         let (reach, manual_backup, returned) = tokio::join!(
             self.reach(limit),
             self.manual_backup(),
-            Box::pin(crate::tasks::unretired::returned(&self.fleet))
+            Box::pin(operations::tasks::unretired::returned(&self.fleet))
         );
         details.upkeep = Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
@@ -70,7 +70,8 @@ impl Hosts {
         let period = past.unwrap_or_else(Period::recent);
         let limit = fleet.options.call_limit * CALLS_PER_OBSERVATION;
         let (cluster, mut details) = examine(fleet, limit).await;
-        let (reach, returned) = tokio::join!(self.reach(limit), Box::pin(crate::tasks::unretired::returned(fleet)));
+        let (reach, returned) =
+            tokio::join!(self.reach(limit), Box::pin(operations::tasks::unretired::returned(fleet)));
         details.upkeep = Some(Upkeep { reach, returned, ..upkeep(fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let unchecked = diagnose(&observation);

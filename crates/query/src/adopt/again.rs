@@ -6,7 +6,7 @@ use super::census::is_listed_as;
 use super::inventory_text::{Given, entry};
 use super::member::Member;
 use super::search::Visit;
-use crate::query::hosts::Hosts;
+use crate::handle::Hosts;
 use common::boxed;
 use common::error::{Error, line};
 use diagnosis::refusal::AdoptionObstacle;

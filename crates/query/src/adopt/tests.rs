@@ -5,12 +5,12 @@ use super::inventory_text::{Given, inventory_text, key};
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
 use super::version_for;
-use crate::files::parse_inventory;
 use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use model::desired::config::{environment, found_environment, option_changes, peer_url};
 use model::host::HostFacts;
 use model::inventory::{ClientCertificates, Host, PeerScheme};
+use operations::files::parse_inventory;
 use semver::Version;
 use std::path::Path;
 

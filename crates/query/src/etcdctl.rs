@@ -1,7 +1,7 @@
 //! Runs the cluster's own etcdctl on a host.
 
+use super::handle::Hosts;
 use super::host_clusters::HostClusters;
-use super::hosts::Hosts;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell::quote;
 use etcd::etcdctl::{

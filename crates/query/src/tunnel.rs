@@ -1,6 +1,6 @@
 //! Forwards local connections to the members through SSH.
 
-use crate::query::Hosts;
+use crate::Hosts;
 use common::error;
 use model::desired::config::LOOPBACK;
 use model::inventory::Host;

@@ -15,8 +15,7 @@ mod survey_tests;
 #[cfg(test)]
 mod tests;
 
-use crate::files::parse_inventory;
-use crate::query::hosts::Hosts;
+use crate::handle::Hosts;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
 pub use again::Completion;
 pub use census::ListSource;
@@ -38,6 +37,7 @@ use model::cluster::found_version::prevailing_version;
 use model::cluster::health::ClusterHealth;
 use model::desired::upgrade::{Candidates, Runs};
 use model::inventory::{DocumentError, Inventory, Tls};
+use operations::files::parse_inventory;
 use report::one_line;
 use search::Visit;
 use semver::Version;

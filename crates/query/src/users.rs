@@ -1,6 +1,6 @@
 //! The users of clients in etcd, for the time when authentication is enabled.
 
-use crate::query::Hosts;
+use crate::Hosts;
 use common::error::{Error, ExitStatus};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::api::CallError;

@@ -1,13 +1,16 @@
 //! What the command line does with hosts: [`Hosts`] is its only handle on them, and hands out no connection.
 
+#![recursion_limit = "256"]
+
+pub mod adopt;
 mod backups;
 pub mod check;
-mod diagnosis;
 mod etcdctl;
 mod exec;
+mod findings;
+mod handle;
 mod host_clusters;
 mod host_keys;
-pub(crate) mod hosts;
 mod logs;
 pub mod observe;
 mod queries;
@@ -17,9 +20,9 @@ pub mod tunnel;
 mod usage;
 pub mod users;
 
-pub use ::hosts::fleet::FleetOptions;
 pub use exec::Status;
+pub use handle::Hosts;
 pub use host_keys::{HostKeys, Machine, route};
-pub use hosts::Hosts;
+pub use hosts::fleet::FleetOptions;
 pub use logs::{LogPrinter, Position};
 pub use queries::PerHost;
