@@ -7,7 +7,7 @@ mod closed;
 
 pub use closed::{Closed, Consequence, FirstStep, Margin};
 
-use super::change::{Change, Risk};
+use super::changes::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
 use crate::host::UnitState;

@@ -1,6 +1,6 @@
 //! The changes that a cluster allows as long as something else manages its members.
 
-use super::change::Change;
+use crate::cluster::changes::change::Change;
 use crate::host::HostFacts;
 
 /// Why most changes are refused.

@@ -1,6 +1,6 @@
 //! The state of a restore, put together from all hosts.
 
-use super::health::quorum;
+use crate::cluster::health::quorum;
 use crate::host::{HostFacts, OtherHost, RestoreRecord, Stage};
 use crate::inventory::Host;
 use std::path::PathBuf;

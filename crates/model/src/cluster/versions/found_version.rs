@@ -2,7 +2,7 @@
 //!
 //! The programs on the hosts do not tell that version: a user may have replaced one, or begun an upgrade by hand.
 
-use super::{Cluster, member_version};
+use crate::cluster::{Cluster, member_version};
 use crate::desired::upgrade::Runs;
 use crate::inventory::Host;
 use etcd::version;

@@ -3,10 +3,10 @@
 //! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
 
 use super::after::after;
-use super::bootstrap::{Found, membership, membership_of_some, wal_head};
-use super::health::{ClusterHealth, MemberProbe, quorum};
-use super::problem::Problem;
-use super::{Change, Cluster, HostNode, MemberState};
+use crate::cluster::bootstrap::{Found, membership, membership_of_some, wal_head};
+use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
+use crate::cluster::problem::Problem;
+use crate::cluster::{Change, Cluster, HostNode, MemberState};
 use crate::desired::config::{client_url, peer_url};
 use crate::desired::{Founding, Membership};
 use crate::host::facts::ConfigFolder;

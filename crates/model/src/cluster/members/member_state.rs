@@ -1,9 +1,9 @@
 //! The relation between a host and the cluster's member list.
 
-use super::bootstrap::Found;
-use super::health::{ClusterHealth, HealthIssue};
-use super::problem::Problem;
-use super::{Cluster, HostNode};
+use crate::cluster::bootstrap::Found;
+use crate::cluster::health::{ClusterHealth, HealthIssue};
+use crate::cluster::problem::Problem;
+use crate::cluster::{Cluster, HostNode};
 use crate::desired::Membership;
 use crate::desired::config::{has_place_of, peer_url};
 use crate::host::HostFacts;
@@ -32,7 +32,7 @@ pub enum MemberState {
 
 /// Matches a host with the member list: by the ID in its member's answer or in its `wal`, otherwise by its peer URL, and at last
 /// by its name. Returns that ID and the list's entry, or `None` if the list is unknown.
-pub(super) fn entry<'m>(
+pub(in crate::cluster) fn entry<'m>(
     host: &Host,
     wal: Option<MemberId>,
     members: &'m ClusterHealth,

@@ -3,8 +3,8 @@
 //! A member with an old data directory can be healthy, follow the leader and report the same raft index as the others.
 //! Only a hash of all its keys shows the difference.
 
-use super::health::{ClusterHealth, MemberHealth, quorum};
-use super::problem::Problem;
+use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
+use crate::cluster::problem::Problem;
 use etcd::api::{CORRUPT, CallError, KeyHash};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

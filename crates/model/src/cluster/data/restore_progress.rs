@@ -1,7 +1,7 @@
 //! How far the restore of this run has come.
 
 use super::restore::{Action, LastRestore, Unfinished};
-use super::{Cluster, HostNode};
+use crate::cluster::{Cluster, HostNode};
 use crate::host::{HostRestore, RestoreRecord, Stage};
 
 impl Cluster<'_> {

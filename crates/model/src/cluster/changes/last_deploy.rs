@@ -1,6 +1,6 @@
 //! The last deploy of a cluster, as its hosts have recorded it, and what undoes it on each host.
 
-use super::state::{Cluster, HostNode};
+use crate::cluster::state::{Cluster, HostNode};
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
 use crate::host::{Deploy, Deployed, FOUND, HostFacts, SpecRecord, SpecState, Undo};
 use crate::inventory::{Host, MemberSpec};

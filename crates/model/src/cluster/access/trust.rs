@@ -1,6 +1,6 @@
 //! Which certificates the members accept.
 
-use super::state::{Cluster, LocalPki};
+use crate::cluster::state::{Cluster, LocalPki};
 use crate::desired::sha256;
 use crate::host::HostFacts;
 use crate::inventory::Host;

@@ -3,8 +3,8 @@
 //! A member whose database reaches its quota raises the alarm NOSPACE. All members then refuse writes until the alarm
 //! is disarmed. Reads, elections, member changes and restarts still work.
 
-use super::health::ClusterHealth;
-use super::state::Cluster;
+use crate::cluster::health::ClusterHealth;
+use crate::cluster::state::Cluster;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::api::{NOSPACE, Report};

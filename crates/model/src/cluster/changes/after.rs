@@ -1,6 +1,6 @@
 //! Predicts the state of a host after a change that succeeds.
 
-use super::{Change, HostNode};
+use crate::cluster::{Change, HostNode};
 use crate::desired::Desired;
 use crate::desired::config::options_in;
 use crate::host::facts::{DataFiles, UnitOwner};

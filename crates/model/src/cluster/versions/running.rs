@@ -1,7 +1,7 @@
 //! The versions of etcd that the members run.
 
-use super::Cluster;
-use super::health::ClusterHealth;
+use crate::cluster::Cluster;
+use crate::cluster::health::ClusterHealth;
 use crate::desired::upgrade::Runs;
 use crate::host::HostFacts;
 use crate::inventory::Host;

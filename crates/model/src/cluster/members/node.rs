@@ -1,10 +1,10 @@
 //! The nodes of a cluster: its hosts and its members, joined.
 
-use super::bootstrap::Found;
-use super::fact::{Fact, Reason};
-use super::health::{MemberHealth, UnknownHost};
 use super::member_state::entry;
-use super::state::Cluster;
+use crate::cluster::bootstrap::Found;
+use crate::cluster::fact::{Fact, Reason};
+use crate::cluster::health::{MemberHealth, UnknownHost};
+use crate::cluster::state::Cluster;
 use crate::desired::config::{has_place_of, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::Host;

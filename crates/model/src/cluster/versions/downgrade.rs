@@ -4,7 +4,7 @@
 //! data, and each of them can be restarted with the earlier binary. etcd ends the procedure once all members run that
 //! (<https://etcd.io/docs/v3.6/downgrades/downgrade_3_6/>).
 
-use super::health::ClusterHealth;
+use crate::cluster::health::ClusterHealth;
 use semver::Version;
 
 /// The next step before members are restarted with another version.

@@ -1,6 +1,6 @@
 //! What a change on a host makes outdated. The rest need not be observed again.
 
-use super::Change;
+use crate::cluster::Change;
 use crate::host::{FileState, HostFacts};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ fn tls_files(facts: &HostFacts) -> impl Iterator<Item = (&String, &FileState)> {
 mod tests {
     use super::*;
 
-    const RUNNING: &str = include_str!("../host/facts/recorded/running.txt");
+    const RUNNING: &str = include_str!("../../host/facts/recorded/running.txt");
 
     #[test]
     fn a_connection_lasts_until_a_restart_or_new_certificates() {

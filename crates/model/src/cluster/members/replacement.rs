@@ -1,6 +1,6 @@
 //! Decides in which order a member moves to another host, or why it must not.
 
-use super::health::ClusterHealth;
+use crate::cluster::health::ClusterHealth;
 use crate::inventory::Inventory;
 
 /// `etcd-ha replace OLD --with NAME[=ADDRESS]`, and what is known of the old host.

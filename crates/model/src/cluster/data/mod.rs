@@ -1,0 +1,9 @@
+//! The members' data: its agreement, its size, and its restore.
+
+pub mod compare;
+pub mod own_writes;
+pub(super) mod reach;
+pub mod restore;
+pub(super) mod restore_progress;
+pub mod space;
+pub(super) mod survivor;
