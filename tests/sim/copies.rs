@@ -6,7 +6,7 @@ use crate::host_files::{Variant, name};
 use crate::site::Site;
 use etcd::api::{CallError, Report, UNNAMED};
 use etcd_ha::cluster::LocalPki;
-use etcd_ha::cluster::health::Refusal;
+use etcd_ha::cluster::health::AccessDenial;
 use etcd_ha::desired::sha256;
 use etcd_ha::host::HostFacts;
 use pki::{Rotation, Stage};
@@ -87,9 +87,9 @@ impl Site {
         report
     }
 
-    pub fn refused_admin(&self) -> Option<Refusal> {
+    pub fn refused_admin(&self) -> Option<AccessDenial> {
         let problem = "the admin certificate has expired".to_owned();
-        (self.copy.files == Files::ExpiredAdmin).then_some(Refusal::Admin { problem, has_ca_key: true })
+        (self.copy.files == Files::ExpiredAdmin).then_some(AccessDenial::Admin { problem, has_ca_key: true })
     }
 
     /// The user's folder with the revocations that a run has seen on the hosts.

@@ -9,7 +9,7 @@ use crate::{Play, search};
 use common::error::ExitStatus;
 use etcd_ha::cluster::bootstrap::{Found, membership};
 use etcd_ha::cluster::gate::{Closed, Gate, GateInput, MAX_LAG, Margin, gate};
-use etcd_ha::cluster::health::{Refusal, quorum};
+use etcd_ha::cluster::health::{AccessDenial, quorum};
 use etcd_ha::cluster::own_writes::OwnWrites;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
@@ -415,7 +415,7 @@ fn counting(scene: &GateInput<'_>, host: &str) -> Gate {
 fn silent(scene: &GateInput<'_>, host: &str) -> Gate {
     match gate(scene, host) {
         Gate::Refuse { .. } => Gate::Refuse {
-            reason: Closed::Denied(Refusal::Admin { problem: String::new(), has_ca_key: false }),
+            reason: Closed::Denied(AccessDenial::Admin { problem: String::new(), has_ca_key: false }),
             fix: None,
         },
         answer => answer,

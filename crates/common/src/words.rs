@@ -2,15 +2,15 @@
 
 /// A problem with a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct ValueProblem {
     /// The problem, in lower case and without a full stop.
     pub message: String,
     /// The remedy, or the reason for the rule.
     pub help: Option<String>,
 }
 
-impl Finding {
-    /// Creates a finding without help.
+impl ValueProblem {
+    /// Creates a problem without help.
     #[must_use]
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), help: None }

@@ -15,7 +15,7 @@ use etcd::signature::Signature;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::{BootstrapError, DataProblem};
 use model::cluster::gate::Closed;
-use model::cluster::health::{HealthIssue, Refusal};
+use model::cluster::health::{AccessDenial, HealthIssue};
 use model::cluster::problem::Problem;
 use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
@@ -193,7 +193,7 @@ pub enum Cause {
 
     // Certificates and logins.
     #[error("{}{refusal}", if *.has_quorum { "the members have a quorum, but " } else { "" })]
-    Credentials { refusal: Refusal, has_quorum: bool },
+    Credentials { refusal: AccessDenial, has_quorum: bool },
     #[error("the members could not be asked")]
     NoCredentials,
     #[error("no TLS connection to its client port is possible")]

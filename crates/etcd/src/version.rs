@@ -1,6 +1,6 @@
 //! The versions of etcd that can be run, and their known defects, as listed in `releases.yaml`.
 
-use common::words::Finding;
+use common::words::ValueProblem;
 use semver::Version;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -160,24 +160,24 @@ pub fn patroni_warning(version: &Version) -> Option<String> {
 ///
 /// # Errors
 /// The reason why it does not, and what to run instead.
-pub fn supported(version: &Version) -> Result<(), Finding> {
+pub fn supported(version: &Version) -> Result<(), ValueProblem> {
     if !version.pre.is_empty() || !version.build.is_empty() {
         let release = Version::new(version.major, version.minor, version.patch);
-        return Err(Finding::new(format!("etcd {version} is not a release"))
+        return Err(ValueProblem::new(format!("etcd {version} is not a release"))
             .help(format!("write a release, for example `{release}`")));
     }
     let Some(series) = series(version) else {
         let newest = all_series().iter().map(|series| &series.newest);
         let minors: Vec<String> = newest.clone().map(|newest| format!("{}.{}", newest.major, newest.minor)).collect();
         let releases: Vec<String> = newest.map(Version::to_string).collect();
-        return Err(Finding::new(format!("etcd {version} is not supported")).help(format!(
+        return Err(ValueProblem::new(format!("etcd {version} is not supported")).help(format!(
             "supported are {}; newest known: {}",
             minors.join(", "),
             releases.join(", ")
         )));
     };
     if series.first.as_ref().is_some_and(|first| version < first) {
-        return Err(Finding::new(format!("etcd {version} must not be run"))
+        return Err(ValueProblem::new(format!("etcd {version} must not be run"))
             .help(format!("{}; use {}", series.why_first, series.newest)));
     }
     Ok(())
@@ -237,7 +237,7 @@ mod tests {
             ("3.6.0-rc.1", "is not a release", "write a release, for example `3.6.0`"),
             ("3.5.16+deb", "is not a release", "write a release, for example `3.5.16`"),
         ] {
-            let expected = Finding::new(format!("etcd {version} {problem}")).help(help);
+            let expected = ValueProblem::new(format!("etcd {version} {problem}")).help(help);
             assert_eq!(supported(&version.parse().unwrap()), Err(expected), "{version}");
         }
     }

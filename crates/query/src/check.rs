@@ -3,7 +3,7 @@
 use common::error::{Explain, line};
 use common::release::Arch;
 use common::text::count;
-use diagnosis::check::finding::{Finding, Report, Verdict};
+use diagnosis::check::finding::{CheckResult, Report, Verdict};
 use diagnosis::check::host::HostCheck;
 use diagnosis::check::peer_certificates;
 use diagnosis::check::{disk, network, paths};
@@ -86,7 +86,7 @@ pub async fn check(
                 findings
             }
         };
-        report.findings.extend(findings.into_iter().map(|finding| Finding { host: host.name.clone(), ..finding }));
+        report.findings.extend(findings.into_iter().map(|finding| CheckResult { host: host.name.clone(), ..finding }));
     }
     report
 }
@@ -117,7 +117,7 @@ async fn releases<'a>(
     fleet: &Fleet,
     hosts: impl Iterator<Item = &'a HostFacts>,
     progress: impl Fn(&str),
-) -> BTreeMap<Arch, Finding> {
+) -> BTreeMap<Arch, CheckResult> {
     let version = fleet.inventory.version.to_string();
     let without = hosts.filter(|facts| !facts.releases.contains_key(&version));
     let archs: BTreeSet<Arch> = without.filter_map(|facts| Arch::from_uname(&facts.system.machine)).collect();
@@ -125,8 +125,10 @@ async fn releases<'a>(
     for arch in archs {
         progress(&format!("fetching etcd {version}"));
         let finding = match fleet.controller.archive(arch).await {
-            Ok(_) => Finding::new("release", Verdict::Ok, format!("etcd {version} is on this machine")),
-            Err(error) => Finding { hint: error.hint(), ..Finding::new("release", Verdict::Failed, line(&error)) },
+            Ok(_) => CheckResult::new("release", Verdict::Ok, format!("etcd {version} is on this machine")),
+            Err(error) => {
+                CheckResult { hint: error.hint(), ..CheckResult::new("release", Verdict::Failed, line(&error)) }
+            }
         };
         findings.insert(arch, finding);
     }
@@ -134,14 +136,14 @@ async fn releases<'a>(
 }
 
 /// Most results are good only because a deploy has no objection, so there are none without the state of the cluster.
-fn not_judged(error: &TaskError) -> Finding {
-    let finding = Finding::new("system", Verdict::Failed, format!("not checked: {}", line(error)));
-    Finding { hint: error.hint(), ..finding }
+fn not_judged(error: &TaskError) -> CheckResult {
+    let finding = CheckResult::new("system", Verdict::Failed, format!("not checked: {}", line(error)));
+    CheckResult { hint: error.hint(), ..finding }
 }
 
-fn unreachable(error: &TaskError) -> Finding {
-    let finding = Finding::new("connection", Verdict::Failed, line(error));
-    Finding { hint: error.hint(), ..finding }
+fn unreachable(error: &TaskError) -> CheckResult {
+    let finding = CheckResult::new("connection", Verdict::Failed, line(error));
+    CheckResult { hint: error.hint(), ..finding }
 }
 
 /// The time from which all existing certificates are valid, in seconds since the epoch.

@@ -1,6 +1,6 @@
 //! The report of a check as JSON lines.
 
-use etcd_ha::diagnosis::check::{Finding, PeerPath, Report, Timing, Verdict};
+use etcd_ha::diagnosis::check::{CheckResult, PeerPath, Report, Timing, Verdict};
 use serde_json::{Map, Value, json};
 
 /// Renders one line per finding and per path between two hosts, the suggested timing, and a summary.
@@ -45,7 +45,7 @@ fn milliseconds(seconds: f64) -> Value {
     rounded(seconds * 1e3)
 }
 
-fn finding(finding: &Finding) -> Value {
+fn finding(finding: &CheckResult) -> Value {
     let numbers: Map<String, Value> =
         finding.numbers.iter().map(|(name, number)| ((*name).to_owned(), rounded(*number))).collect();
     json!({

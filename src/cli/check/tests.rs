@@ -1,9 +1,9 @@
 use crate::cli::check::{json, text};
-use etcd_ha::diagnosis::check::{Finding, Report, Source, Verdict};
+use etcd_ha::diagnosis::check::{CheckResult, Report, Source, Verdict};
 use etcd_ha::report::Style;
 
-fn finding(host: &str, subject: &'static str, verdict: Verdict, measured: &str, threshold: &str) -> Finding {
-    Finding {
+fn finding(host: &str, subject: &'static str, verdict: Verdict, measured: &str, threshold: &str) -> CheckResult {
+    CheckResult {
         host: host.to_owned(),
         subject,
         verdict,

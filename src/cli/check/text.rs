@@ -1,6 +1,6 @@
 //! The report of a check as text.
 
-use etcd_ha::diagnosis::check::{Finding, Report, Verdict};
+use etcd_ha::diagnosis::check::{CheckResult, Report, Verdict};
 use etcd_ha::report::{Style, count, host_names, one_line, pad, width, without_host, wrap};
 
 /// The width of the longest verdict.
@@ -10,9 +10,9 @@ const NARROWEST: usize = 24;
 
 /// Renders the warnings and failures, each once for all hosts that have it. Wraps lines at `columns`, if given.
 pub(super) fn problems(report: &Report, style: Style, columns: Option<usize>) -> String {
-    let mut problems: Vec<(&Finding, Vec<&str>)> = Vec::new();
+    let mut problems: Vec<(&CheckResult, Vec<&str>)> = Vec::new();
     for finding in report.findings.iter().filter(|finding| finding.verdict > Verdict::Ok) {
-        let same = |(other, _): &&mut (&Finding, _)| {
+        let same = |(other, _): &&mut (&CheckResult, _)| {
             (other.subject, other.verdict, &other.hint) == (finding.subject, finding.verdict, &finding.hint)
         };
         match problems.iter_mut().find(same) {
@@ -28,7 +28,7 @@ pub(super) fn problems(report: &Report, style: Style, columns: Option<usize>) ->
         let example = if hosts.len() > 1 { format!(", such as {}", finding.host) } else { String::new() };
         let own = without_host(&finding.host, &finding.measured);
         let measured = format!("{names}{example}: {own}");
-        text += &lines(&Finding { measured, ..finding.clone() }, subjects, style, columns);
+        text += &lines(&CheckResult { measured, ..finding.clone() }, subjects, style, columns);
     }
     text + &summary(report, style) + "\n"
 }
@@ -55,7 +55,7 @@ fn painted(verdict: Verdict, text: &str, style: Style) -> String {
 }
 
 /// Renders a finding. `subjects` is the width of the column with the subjects.
-fn lines(finding: &Finding, subjects: usize, style: Style, columns: Option<usize>) -> String {
+fn lines(finding: &CheckResult, subjects: usize, style: Style, columns: Option<usize>) -> String {
     let verdict = painted(finding.verdict, &pad(finding.verdict.name(), VERDICT), style);
     let head = format!("  {verdict}  {}  ", pad(finding.subject, subjects));
     let indent = VERDICT + subjects + 6;

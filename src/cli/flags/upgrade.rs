@@ -3,7 +3,7 @@
 use crate::cli::flags::common::release_version;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use common::words::Finding;
+use common::words::ValueProblem;
 use etcd_ha::desired::upgrade::{Choice, OnePass, check_stopovers};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
@@ -26,7 +26,7 @@ pub(crate) struct UpgradeArgs {
 impl UpgradeArgs {
     /// The user's choices. Fails if they do not fit the inventory's version.
     pub fn choice(&self, inventory: &Inventory) -> Result<Choice, Error> {
-        if let Err(Finding { message, help }) = check_stopovers(&self.via, &inventory.version) {
+        if let Err(ValueProblem { message, help }) = check_stopovers(&self.via, &inventory.version) {
             return Err(TaskError::Problems { problems: vec![message], hint: help, exit: ExitStatus::Usage }.into());
         }
         let fixed = release::key_fixing_version(&inventory.release).map(OnePass::FixedRelease);

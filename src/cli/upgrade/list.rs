@@ -4,7 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::flags::provisioning::{ReleaseSource, choose_without_hosts};
 use crate::cli::query::{Patience, Query};
 use common::error::{Error, ExitStatus};
-use common::words::Finding;
+use common::words::ValueProblem;
 use etcd::version;
 use etcd_ha::cluster::member_version;
 use etcd_ha::desired::upgrade::{Choice, OnePass, Runs, Target, stopover_candidates, targets};
@@ -82,7 +82,7 @@ fn as_text(targets: &[Target], columns: Option<usize>) -> String {
         let (stopovers, why) = match stopovers {
             Ok(stopovers) if stopovers.is_empty() => ("-".to_owned(), why),
             Ok(stopovers) => (stopovers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "), why),
-            Err(Finding { message, .. }) => ("-".to_owned(), format!("not now: {message}")),
+            Err(ValueProblem { message, .. }) => ("-".to_owned(), format!("not now: {message}")),
         };
         vec![version.to_string(), stopovers, why]
     });

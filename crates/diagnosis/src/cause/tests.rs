@@ -98,7 +98,7 @@ fn examples() -> Vec<Cause> {
         Cause::QuorumUnknown,
         Cause::TooFewServe { serving: 1, voters: 3 },
         Cause::Unexplained { summary: "cluster is degraded".into() },
-        Cause::Credentials { refusal: Refusal::Password, has_quorum: true },
+        Cause::Credentials { refusal: AccessDenial::Password, has_quorum: true },
         Cause::NoCredentials,
         Cause::NoTls,
         Cause::CertificateExpired,

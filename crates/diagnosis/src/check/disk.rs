@@ -1,6 +1,6 @@
 //! Judges how fast a disk syncs small writes.
 
-use super::finding::{Finding, Source, Verdict};
+use super::finding::{CheckResult, Source, Verdict};
 use common::text::count;
 
 /// The p99 of WAL syncs from which a disk is too slow, in seconds (etcd's FAQ).
@@ -18,15 +18,16 @@ pub fn percentiles(times: &[f64]) -> Option<(f64, f64)> {
 ///
 /// A leader syncs its log in the same loop that sends its heartbeats. If one write in a hundred takes as long as the
 /// interval, followers keep missing heartbeats, so the verdict is [`Verdict::Failed`].
-pub fn judge(times: &Result<Vec<f64>, String>, heartbeat: u64) -> Finding {
+pub fn judge(times: &Result<Vec<f64>, String>, heartbeat: u64) -> CheckResult {
     const SUBJECT: &str = "disk";
     let threshold = format!("p99 under 10 ms; fails from {heartbeat} ms, the heartbeat-interval");
     let times = match times {
         Ok(times) => times,
-        Err(why) => return Finding::new(SUBJECT, Verdict::Warning, format!("not measured: {why}")),
+        Err(why) => return CheckResult::new(SUBJECT, Verdict::Warning, format!("not measured: {why}")),
     };
     let Some((p50, p99)) = percentiles(times) else {
-        return Finding::new(SUBJECT, Verdict::Failed, "no write was synced in time").expected(threshold, Source::FAQ);
+        return CheckResult::new(SUBJECT, Verdict::Failed, "no write was synced in time")
+            .expected(threshold, Source::FAQ);
     };
     #[allow(clippy::cast_precision_loss)]
     let heartbeat = heartbeat as f64 / 1000.0;
@@ -37,7 +38,7 @@ pub fn judge(times: &Result<Vec<f64>, String>, heartbeat: u64) -> Finding {
     };
     let writes = count(times.len(), "write");
     let measured = format!("p50 {} ms, p99 {} ms of {writes}", milliseconds(p50), milliseconds(p99));
-    Finding::new(SUBJECT, verdict, measured)
+    CheckResult::new(SUBJECT, verdict, measured)
         .expected(threshold, Source::FAQ)
         .number("p50_ms", p50 * 1000.0)
         .number("p99_ms", p99 * 1000.0)

@@ -1,6 +1,6 @@
 //! Judges the file systems of the inventory's paths.
 
-use super::finding::{Finding, Source, Verdict};
+use super::finding::{CheckResult, Source, Verdict};
 use model::host::facts::IN_MEMORY;
 use model::host::{Mount, Resources};
 use model::inventory::Host;
@@ -18,7 +18,7 @@ enum Dir {
     Wal,
 }
 
-pub(super) fn judge(host: &Host, resources: &Resources) -> Vec<Finding> {
+pub(super) fn judge(host: &Host, resources: &Resources) -> Vec<CheckResult> {
     let paths = &host.paths;
     let mut all = vec![
         (Dir::Install, &paths.install),
@@ -31,7 +31,7 @@ pub(super) fn judge(host: &Host, resources: &Resources) -> Vec<Finding> {
     all.into_iter().filter_map(|(dir, path)| Some(judge_path(dir, path, mount(path)?))).collect()
 }
 
-fn judge_path(dir: Dir, path: &str, mount: &Mount) -> Finding {
+fn judge_path(dir: Dir, path: &str, mount: &Mount) -> CheckResult {
     let Mount { point, kind, .. } = mount;
     let subject = match dir {
         Dir::Install => "install dir",
@@ -42,7 +42,7 @@ fn judge_path(dir: Dir, path: &str, mount: &Mount) -> Finding {
     };
     let (is_data, is_install) = (matches!(dir, Dir::Data | Dir::Wal), dir == Dir::Install);
     let measured = format!("{kind} on {point}");
-    let finding = |verdict, problem: &str| Finding::new(subject, verdict, format!("{measured}: {problem}"));
+    let finding = |verdict, problem: &str| CheckResult::new(subject, verdict, format!("{measured}: {problem}"));
     let (threshold, source) = match dir {
         Dir::Install => ("on a disk, and not mounted noexec", Source::ETCD_HA),
         Dir::Data | Dir::Wal => ("a file system on a local disk", Source::BBOLT),
@@ -65,7 +65,7 @@ fn judge_path(dir: Dir, path: &str, mount: &Mount) -> Finding {
         finding(Verdict::Warning, "the data is lost together with the upper layer")
             .hint("use a disk or partition for the data dir, unless the upper layer is on one")
     } else {
-        Finding::new(subject, Verdict::Ok, measured)
+        CheckResult::new(subject, Verdict::Ok, measured)
     };
     found.expected(threshold, source)
 }

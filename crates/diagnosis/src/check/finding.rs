@@ -52,7 +52,7 @@ impl Source {
 
 /// The result of checking one property of a host.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Finding {
+pub struct CheckResult {
     pub host: String,
     /// The property.
     pub subject: &'static str,
@@ -68,7 +68,7 @@ pub struct Finding {
     pub numbers: Vec<(&'static str, f64)>,
 }
 
-impl Finding {
+impl CheckResult {
     pub fn new(subject: &'static str, verdict: Verdict, measured: impl Into<String>) -> Self {
         Self {
             host: String::new(),
@@ -107,7 +107,7 @@ impl Finding {
 /// The results for all checked hosts, in the inventory's order.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Report {
-    pub findings: Vec<Finding>,
+    pub findings: Vec<CheckResult>,
     pub paths: Vec<PeerPath>,
     pub timing: Option<Timing>,
 }

@@ -1,6 +1,6 @@
 //! Judges one host by its facts and measurements.
 
-use super::finding::{Finding, Source, Verdict};
+use super::finding::{CheckResult, Source, Verdict};
 use super::{disk, file_systems, log_space};
 use crate::fitness::{DATA_SPACE, MAX_SKEW, NOTED_SKEW, OLDEST_SYSTEMD, Objection, RELEASE_SPACE, Subject, Weight};
 use common::release::Arch;
@@ -33,11 +33,11 @@ pub struct HostCheck<'a> {
 }
 
 impl HostCheck<'_> {
-    pub fn judge(&self) -> Vec<Finding> {
+    pub fn judge(&self) -> Vec<CheckResult> {
         let HostFacts { system: System { kernel, machine, .. }, .. } = self.facts;
         let mut all = vec![
             self.or_objection(
-                Finding::new("system", Verdict::Ok, format!("{kernel} {machine}"))
+                CheckResult::new("system", Verdict::Ok, format!("{kernel} {machine}"))
                     .expected(format!("Linux on {}", Arch::ALL.map(Arch::as_str).join(" or ")), Source::PLATFORMS),
                 &[Subject::System, Subject::Architecture],
             ),
@@ -48,16 +48,16 @@ impl HostCheck<'_> {
         all.extend(self.system());
         match &self.resources {
             Ok(resources) => all.extend(self.capacity(resources)),
-            Err(why) => all.push(Finding::new("resources", Verdict::Warning, format!("not measured: {why}"))),
+            Err(why) => all.push(CheckResult::new("resources", Verdict::Warning, format!("not measured: {why}"))),
         }
         let heartbeat = self.host.settings.get("heartbeat-interval").and_then(|value| value.parse().ok());
         all.extend(self.disk.as_ref().map(|times| disk::judge(times, heartbeat.unwrap_or(DEFAULT_HEARTBEAT_MS))));
         all
     }
 
-    fn system(&self) -> Vec<Finding> {
+    fn system(&self) -> Vec<CheckResult> {
         let (host, facts) = (self.host, self.facts);
-        let ok = |subject, measured: &str| Finding::new(subject, Verdict::Ok, measured);
+        let ok = |subject, measured: &str| CheckResult::new(subject, Verdict::Ok, measured);
         let systemd = facts.system.systemd.map_or_else(|| "systemd".to_owned(), |version| version.to_string());
         let user = if self.objects(Subject::Privilege) { "" } else { "root" };
         let ports = format!("{} and {}", host.peer_port, host.client_port);
@@ -77,7 +77,7 @@ impl HostCheck<'_> {
             ("ports", &ports, "not used by other programs", &[Subject::ClientPort, Subject::PeerPort]),
             ("data", data, "empty, or of this cluster", &[Subject::Data]),
         ];
-        let mut all: Vec<Finding> = rows
+        let mut all: Vec<CheckResult> = rows
             .into_iter()
             .map(|(name, measured, threshold, subjects)| {
                 self.or_objection(ok(name, measured).expected(threshold, Source::ETCD_HA), subjects)
@@ -98,12 +98,12 @@ impl HostCheck<'_> {
         all
     }
 
-    fn clock(&self) -> Vec<Finding> {
+    fn clock(&self) -> Vec<CheckResult> {
         let mut all = Vec::new();
         let zone = self.resources.as_ref().ok().and_then(|resources| resources.zone.as_deref());
         if let Some(skew) = self.facts.system.clock_skew {
             let way = if skew > 0.0 { "ahead" } else { "behind" };
-            let clock = Finding::new("clock", Verdict::Ok, format!("{:.2} s {way}", skew.abs())).expected(
+            let clock = CheckResult::new("clock", Verdict::Ok, format!("{:.2} s {way}", skew.abs())).expected(
                 format!("{NOTED_SKEW:.0} s off the controller's; fails beyond {MAX_SKEW:.0} s"),
                 Source::ETCD_HA,
             );
@@ -115,16 +115,16 @@ impl HostCheck<'_> {
         if let (Some(from), Some(clock)) = (self.valid_from, self.facts.system.clock) {
             let certificates = if clock < from {
                 let measured = format!("not valid there for another {:.0} s", from - clock);
-                Finding::new("certificates", Verdict::Failed, measured).hint("set the clocks by NTP")
+                CheckResult::new("certificates", Verdict::Failed, measured).hint("set the clocks by NTP")
             } else {
-                Finding::new("certificates", Verdict::Ok, "valid")
+                CheckResult::new("certificates", Verdict::Ok, "valid")
             };
             all.push(certificates.expected("valid by the host's clock", Source::ETCD_HA));
         }
         all
     }
 
-    fn capacity(&self, resources: &Resources) -> Vec<Finding> {
+    fn capacity(&self, resources: &Resources) -> Vec<CheckResult> {
         let (host, facts) = (self.host, self.facts);
         let quota = quota_in_settings(&host.settings);
         let mut all = Vec::new();
@@ -135,7 +135,7 @@ impl HostCheck<'_> {
                 _ => (Verdict::Ok, ""),
             };
             let threshold = format!("2 GB and the quota of {}; 8 GB is typical", human_bytes(quota));
-            let memory = Finding::new("memory", verdict, format!("{}{than}", human_bytes(bytes)));
+            let memory = CheckResult::new("memory", verdict, format!("{}{than}", human_bytes(bytes)));
             all.push(memory.expected(threshold, Source::HARDWARE).whole("bytes", bytes));
         }
         if let Some(bytes) = resources.swap {
@@ -144,24 +144,24 @@ impl HostCheck<'_> {
                 _ => (Verdict::Warning, format!("on, {}", human_bytes(bytes))),
             };
             let hint = "swapping delays heartbeats: run `swapoff -a`, and remove the swap space from /etc/fstab";
-            let swap = Finding::new("swap", verdict, measured).hint(hint);
+            let swap = CheckResult::new("swap", verdict, measured).hint(hint);
             all.push(swap.expected("off", Source::ETCD_HA).whole("bytes", bytes));
         }
         let verdict = if quota > ADVISED_QUOTA_BYTES { Verdict::Warning } else { Verdict::Ok };
-        let quota = Finding::new("quota", verdict, human_bytes(quota));
+        let quota = CheckResult::new("quota", verdict, human_bytes(quota));
         all.push(quota.expected(format!("{} at most", human_bytes(ADVISED_QUOTA_BYTES)), Source::LIMITS));
         all.extend(self.space(host));
         let writing = if resources.no_temporary {
-            Finding::new("writing", Verdict::Failed, "cannot create a temporary file (`mktemp`)")
+            CheckResult::new("writing", Verdict::Failed, "cannot create a temporary file (`mktemp`)")
                 .hint("free space in /tmp, or make it writable")
         } else {
-            Finding::new("writing", Verdict::Ok, "all paths and /tmp")
+            CheckResult::new("writing", Verdict::Ok, "all paths and /tmp")
         };
         let writing = writing.expected("the inventory's paths and temporary files", Source::ETCD_HA);
         all.push(self.or_objection(writing, &[Subject::Writing]));
         all.extend(file_systems::judge(host, resources));
         if resources.volatile_journal {
-            let journal = Finding::new("journal", Verdict::Warning, "lost at each boot")
+            let journal = CheckResult::new("journal", Verdict::Warning, "lost at each boot")
                 .expected("kept, so that `explain --since` finds the cause of a reboot", Source::ETCD_HA);
             all.push(journal.hint("set `Storage=persistent` in /etc/systemd/journald.conf"));
         }
@@ -171,7 +171,7 @@ impl HostCheck<'_> {
         all
     }
 
-    fn space(&self, host: &Host) -> Vec<Finding> {
+    fn space(&self, host: &Host) -> Vec<CheckResult> {
         let quota = quota_in_settings(&host.settings);
         // Existing data is part of the quota already.
         let for_data = if self.facts.data.is_none() { quota } else { 0 };
@@ -184,7 +184,7 @@ impl HostCheck<'_> {
         let finding = |(name, path, needed, threshold, source, subject)| {
             let Space { free, mount, .. } = self.facts.mounts.space.get::<String>(path)?;
             let verdict = if *free < needed { Verdict::Warning } else { Verdict::Ok };
-            let found = Finding::new(name, verdict, format!("{} free on {mount}", human_bytes(*free)));
+            let found = CheckResult::new(name, verdict, format!("{} free on {mount}", human_bytes(*free)));
             Some(self.or_objection(found.expected(threshold, source).whole("free_bytes", *free), &[subject]))
         };
         rows.into_iter().filter_map(finding).chain(log_space::judge(host, self.facts, for_data)).collect()
@@ -195,7 +195,7 @@ impl HostCheck<'_> {
     }
 
     /// Replaces the finding with a deploy's objections to these subjects, if there are any.
-    fn or_objection(&self, finding: Finding, subjects: &[Subject]) -> Finding {
+    fn or_objection(&self, finding: CheckResult, subjects: &[Subject]) -> CheckResult {
         let own: Vec<_> = self.objections.iter().filter(|objection| subjects.contains(&objection.subject)).collect();
         let weight = |objection: &&Objection| match objection.weight {
             Weight::Warning => Verdict::Warning,
@@ -206,26 +206,26 @@ impl HostCheck<'_> {
         let worst = own.iter().filter(|objection| weight(objection) == verdict);
         let measured = worst.map(|objection| objection.message.as_str()).collect::<Vec<_>>().join("; ");
         let hint = own.iter().find_map(|objection| objection.hint.clone());
-        Finding { verdict, measured, hint, ..finding }
+        CheckResult { verdict, measured, hint, ..finding }
     }
 }
 
 /// Any time zone works, since certificates use UTC. But a clock that is wrong by whole hours was probably set to local
 /// time.
-fn time_zone(zone: &str, skew: f64) -> Finding {
+fn time_zone(zone: &str, skew: f64) -> CheckResult {
     let hours = (skew / 3600.0).round();
     let whole = hours != 0.0 && (skew - hours * 3600.0).abs() < 60.0;
     let finding = if whole {
         let way = if skew > 0.0 { "ahead" } else { "behind" };
         let measured = format!("{zone}, and its clock is {} h {way}: is local time set as UTC?", hours.abs());
-        Finding::new("time zone", Verdict::Warning, measured).hint("`timedatectl` shows and sets both")
+        CheckResult::new("time zone", Verdict::Warning, measured).hint("`timedatectl` shows and sets both")
     } else {
-        Finding::new("time zone", Verdict::Ok, zone)
+        CheckResult::new("time zone", Verdict::Ok, zone)
     };
     finding.expected("any: certificates carry UTC", Source::ETCD_HA)
 }
 
-fn open_files(files: u64) -> Finding {
+fn open_files(files: u64) -> CheckResult {
     let measured = if files == u64::MAX { "unlimited".to_owned() } else { files.to_string() };
     let threshold = format!("{OPEN_FILES}, as the unit asks; etcd does not start with {RESERVED_FILES} or fewer");
     let verdict = match files {
@@ -233,7 +233,7 @@ fn open_files(files: u64) -> Finding {
         0..=RESERVED_FILES => Verdict::Failed,
         _ => Verdict::Warning,
     };
-    Finding::new("open files", verdict, measured)
+    CheckResult::new("open files", verdict, measured)
         .expected(threshold, Source::ETCD)
         .whole("files", files)
         .hint("systemd cannot set a higher limit: raise `fs.nr_open`, or the container's limit of open files")

@@ -1,6 +1,6 @@
 //! Judges the room for a longer write-ahead log than etcd's default, as with `backup.rewind`.
 
-use super::finding::{Finding, Source, Verdict};
+use super::finding::{CheckResult, Source, Verdict};
 use common::text::human_bytes;
 use model::host::{HostFacts, HostLayout};
 use model::inventory::Host;
@@ -10,7 +10,7 @@ const FILE: u64 = 64_000_000;
 const DEFAULT: u64 = 5;
 
 /// `for_data` is the number of bytes that the database still needs.
-pub(super) fn judge(host: &Host, facts: &HostFacts, for_data: u64) -> Option<Finding> {
+pub(super) fn judge(host: &Host, facts: &HostFacts, for_data: u64) -> Option<CheckResult> {
     let files = host.settings.get("max-wals")?.parse::<u64>().ok().filter(|files| *files > DEFAULT)?;
     let space = facts.mounts.space.get(HostLayout::of(host).wal.rsplit_once('/')?.0)?;
     let is_shared = facts.mounts.space.get(&host.paths.data).is_some_and(|data| data.mount == space.mount);
@@ -19,10 +19,10 @@ pub(super) fn judge(host: &Host, facts: &HostFacts, for_data: u64) -> Option<Fin
     let needed = missing.saturating_add(if is_shared { for_data } else { 0 });
     let measured = format!("{} free on {}", human_bytes(space.free), space.mount);
     let finding = if space.free < needed {
-        Finding::new("log space", Verdict::Warning, measured)
+        CheckResult::new("log space", Verdict::Warning, measured)
             .hint("make room there, or set a lower `max-wals` in `etcd.settings`")
     } else {
-        Finding::new("log space", Verdict::Ok, measured)
+        CheckResult::new("log space", Verdict::Ok, measured)
     };
     let threshold = format!("{}, with {files} WAL files", human_bytes(needed));
     Some(finding.expected(threshold, Source::ETCD_HA).whole("free_bytes", space.free))

@@ -9,5 +9,5 @@ pub mod network;
 pub mod paths;
 pub mod peer_certificates;
 
-pub use finding::{Finding, Report, Source, Verdict};
+pub use finding::{CheckResult, Report, Source, Verdict};
 pub use paths::{PeerPath, Timing};

@@ -1,6 +1,6 @@
 //! Judges which ports a host can listen on, and which ports of the others it reaches.
 
-use super::finding::{Finding, Source, Verdict};
+use super::finding::{CheckResult, Source, Verdict};
 use crate::probes::{
     LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands, peer_port_hint,
 };
@@ -15,10 +15,10 @@ pub struct FirewallPlan {
 }
 
 /// Judges the probes of one host. `hosts` are all probed hosts.
-pub fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall: FirewallPlan) -> Vec<Finding> {
+pub fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall: FirewallPlan) -> Vec<CheckResult> {
     let own = probes.iter().filter(|probe| hosts[probe.from].name == host.name);
     let (listens, reaches): (Vec<_>, Vec<_>) = own.partition(|probe| probe.from == probe.to);
-    let mut findings: Vec<Finding> = listens.into_iter().filter_map(can_listen).collect();
+    let mut findings: Vec<CheckResult> = listens.into_iter().filter_map(can_listen).collect();
     if hosts.len() > 1 {
         findings.extend([Port::Peer, Port::Client].map(|port| {
             let probes: Vec<&PortProbe> = reaches.iter().copied().filter(|probe| probe.port == port).collect();
@@ -29,26 +29,26 @@ pub fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall: Firew
 }
 
 /// The finding for a name that a host resolves to the wrong machine.
-pub fn wrong_name(problem: &str) -> Finding {
-    Finding::new("names", Verdict::Failed, problem)
+pub fn wrong_name(problem: &str) -> CheckResult {
+    CheckResult::new("names", Verdict::Failed, problem)
         .expected("each leads to its member's host", Source::ETCD_HA)
         .hint(MISRESOLVED_HINT)
 }
 
 /// The finding if the member cannot listen on its port, or if that could not be probed.
-fn can_listen(probe: &PortProbe) -> Option<Finding> {
+fn can_listen(probe: &PortProbe) -> Option<CheckResult> {
     let subject = match probe.port {
         Port::Peer => "peer port",
         Port::Client => "client port",
     };
     let untested = |why: &str| {
-        Finding::new(subject, Verdict::Warning, format!("not tested from other hosts: {why}"))
+        CheckResult::new(subject, Verdict::Warning, format!("not tested from other hosts: {why}"))
             .expected("every other host reaches it", Source::ETCD_HA)
     };
     match &probe.state {
         PortState::Open => None,
         PortState::Closed(why) => Some(
-            Finding::new(subject, Verdict::Failed, why.clone())
+            CheckResult::new(subject, Verdict::Failed, why.clone())
                 .expected("the member can listen on it", Source::ETCD_HA)
                 .hint("set `address` to an address of this host"),
         ),
@@ -59,7 +59,7 @@ fn can_listen(probe: &PortProbe) -> Option<Finding> {
     }
 }
 
-fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe], firewall: FirewallPlan) -> Finding {
+fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe], firewall: FirewallPlan) -> CheckResult {
     let (subject, name) = match port {
         Port::Peer => ("peer ports", "peer"),
         Port::Client => ("client ports", "client"),
@@ -111,9 +111,10 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe], firewall: 
             )
         }
     };
-    Finding {
+    CheckResult {
         hint: needs_hint.then_some(hint),
-        ..Finding::new(subject, verdict, measured.join(", ")).expected("all other hosts, within 3 s", Source::ETCD_HA)
+        ..CheckResult::new(subject, verdict, measured.join(", "))
+            .expected("all other hosts, within 3 s", Source::ETCD_HA)
     }
 }
 

@@ -3,7 +3,7 @@
 //! A peer also checks the names of a member that calls it: the certificate needs the caller's IP address, a name that resolves to that
 //! address, or a name that the address resolves to. Only that reverse lookup can match a wildcard.
 
-use super::finding::{Finding, Source, Verdict};
+use super::finding::{CheckResult, Source, Verdict};
 use crate::refusal::ConflictKind;
 use model::host::HostFacts;
 use model::inventory::{Host, PeerScheme};
@@ -48,8 +48,8 @@ impl Rejection {
     }
 
     #[must_use]
-    pub fn finding(&self) -> Finding {
-        Finding::new("peer certificate", Verdict::Failed, self.to_string())
+    pub fn finding(&self) -> CheckResult {
+        CheckResult::new("peer certificate", Verdict::Failed, self.to_string())
             .expected("accepted by all other members", Source::ETCD)
             .hint(self.hint())
     }
@@ -57,9 +57,9 @@ impl Rejection {
 
 /// The finding if a file of the host's `certificates` is missing, or clients would reject the member.
 #[must_use]
-pub fn unusable_files(host: &Host, facts: &HostFacts) -> Option<Finding> {
+pub fn unusable_files(host: &Host, facts: &HostFacts) -> Option<CheckResult> {
     let failed =
-        |problem: String, hint: &str| Some(Finding::new("certificate files", Verdict::Failed, problem).hint(hint));
+        |problem: String, hint: &str| Some(CheckResult::new("certificate files", Verdict::Failed, problem).hint(hint));
     let files = host.tls.files.as_ref()?.by_name();
     if let Some((_, path)) = files.iter().find(|(name, _)| !facts.tls.sources.contains_key(*name)) {
         return failed(format!("`{path}` is missing"), "put the file on the host");

@@ -9,7 +9,7 @@ use crate::cause::Cause;
 use crate::command::{Command, Source};
 use crate::fitness::Objection;
 use common::error::ExitStatus;
-use common::words::Finding;
+use common::words::ValueProblem;
 use model::cluster::gate::{Closed, FirstStep};
 use model::cluster::left_out::{KEEP_RIVAL, retirement};
 use model::cluster::replacement::Refused;
@@ -185,8 +185,8 @@ impl From<Refused> for Refusal {
     }
 }
 
-impl From<Finding> for Refusal {
-    fn from(Finding { message, help }: Finding) -> Self {
+impl From<ValueProblem> for Refusal {
+    fn from(ValueProblem { message, help }: ValueProblem) -> Self {
         let refusal = Self::of(Cause::Unsupported(message));
         match help {
             Some(help) => refusal.text(Also, help),

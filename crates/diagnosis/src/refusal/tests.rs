@@ -126,7 +126,7 @@ fn closed_gates() {
     let examples = [
         (Closed::Problem(Problem::FilesGone(host())), Some(FirstStep::Explain)),
         (Closed::Problem(Problem::Rival(rival.clone(), ClusterId(2))), Some(FirstStep::RemoveRival(rival))),
-        (Closed::Denied(health::Refusal::Password), Some(FirstStep::LogIn(health::Refusal::Password))),
+        (Closed::Denied(health::AccessDenial::Password), Some(FirstStep::LogIn(health::AccessDenial::Password))),
         (Closed::Full(full), Some(FirstStep::RaiseQuota(full))),
         (Closed::OldDataNeeded, None),
         (Closed::Unhealthy(host(), HealthIssue::Learner, margin), None),

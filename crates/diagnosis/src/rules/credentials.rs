@@ -7,26 +7,26 @@ use crate::observation::{Observation, Quorum};
 use crate::refusal;
 use crate::remedy::{Fix, NEW_CA, Remedy};
 use common::error::Explain as _;
-use model::cluster::health::Refusal;
+use model::cluster::health::AccessDenial;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let refusals = observation.cluster.members.iter().flat_map(|members| members.refusals());
     refusals.map(|refusal| finding(observation, &refusal)).collect()
 }
 
-fn finding(observation: &Observation<'_>, refusal: &Refusal) -> Finding {
+fn finding(observation: &Observation<'_>, refusal: &AccessDenial) -> Finding {
     let cluster = observation.cluster;
     let has_quorum = observation.quorum() == Quorum::Present;
     let finding = Finding::fault(Cause::Credentials { refusal: refusal.clone(), has_quorum });
     match (refusal, cluster.unfit_folder()) {
-        (Refusal::Admin { .. } | Refusal::Rights, Some(pki)) if !pki.new_ca => finding.outside(format!(
+        (AccessDenial::Admin { .. } | AccessDenial::Rights, Some(pki)) if !pki.new_ca => finding.outside(format!(
             "the PKI folder does not fit the members' CA{}. Get the current PKI folder; if that is lost, move this one away",
             pki.since()
         )),
-        (Refusal::Rights, Some(pki)) => {
+        (AccessDenial::Rights, Some(pki)) => {
             finding.outside(refusal.remedy()).choose(Command::NewCa { supersedes: cluster.has_other_rotation(pki) }, NEW_CA)
         }
-        (Refusal::Admin { has_ca_key: true, .. }, unfit) => {
+        (AccessDenial::Admin { has_ca_key: true, .. }, unfit) => {
             finding.run(unfit.is_none().then_some(Fix::RenewCertificates)).if_fix_fails("get the current PKI folder")
         }
         _ => finding.outside(refusal.remedy()),

@@ -7,7 +7,7 @@ use etcd::symptom::Work;
 
 /// Hosts are given by their indexes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Cause {
+pub(super) enum SlownessCause {
     /// The names of the members that were down, and of those that are only known not to have answered.
     NoLeader {
         down: Vec<String>,
@@ -35,7 +35,7 @@ pub(super) enum Cause {
     Undecided(Option<usize>),
 }
 
-impl Cause {
+impl SlownessCause {
     /// The links as one cause if they share a host, and otherwise as one each.
     pub fn of_links(mut links: Vec<[usize; 2]>) -> Vec<Self> {
         links.iter_mut().for_each(|link| link.sort_unstable());

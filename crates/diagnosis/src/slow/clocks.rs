@@ -1,6 +1,6 @@
 //! Clocks that were wrong. They slow nothing down, but certificates and the times in the logs depend on them.
 
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::evidence::{Evidence, Logged};
 use super::outages::PROBE_INTERVAL;
 use super::suspects::Suspect;
@@ -14,7 +14,7 @@ pub(super) fn suspects(evidence: &Evidence) -> Vec<Suspect> {
     let suspect = |host: usize, span: Span, reason: String| Suspect {
         reason: Some(reason),
         weight: 1.0,
-        ..Suspect::new(Cause::Clock(host), span)
+        ..Suspect::new(SlownessCause::Clock(host), span)
     };
     for (host, burst) in evidence.bursts() {
         match &burst.symptom {

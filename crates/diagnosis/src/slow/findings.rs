@@ -1,7 +1,7 @@
 //! One finding for each cause, with all its incidents. They are notices, so they do not change the exit code.
 
 use super::bursts::Burst;
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
 use super::incidents::{GAP, Incident, incidents};
@@ -21,8 +21,9 @@ const MIN_PRESENT_HARM: f64 = 3.0;
 /// The causes in the whole period, the worst first. `file` is the inventory's path, quoted for a shell.
 #[must_use]
 pub fn findings(evidence: &Evidence, file: &str) -> Vec<Finding> {
-    let matters = |(cause, all): &(Cause, Vec<Incident<'_>>)| {
-        let is_clear = !matches!(cause, Cause::Undecided(_)) && all.iter().any(|incident| incident.suspect.is_certain);
+    let matters = |(cause, all): &(SlownessCause, Vec<Incident<'_>>)| {
+        let is_clear =
+            !matches!(cause, SlownessCause::Undecided(_)) && all.iter().any(|incident| incident.suspect.is_certain);
         // Any cluster has a slow request now and then.
         all.iter().any(|incident| incident.harm() >= MIN_HARM || incident.suspect.cause.is_of_clients())
             && harm(all) >= if is_clear { MIN_HARM } else { MIN_UNCLEAR_HARM }
@@ -33,16 +34,16 @@ pub fn findings(evidence: &Evidence, file: &str) -> Vec<Finding> {
 /// The causes of a slowness that is going on. A cluster with faults is slow without a further cause.
 #[must_use]
 pub fn ongoing(evidence: &Evidence, file: &str, has_faults: bool) -> Vec<Finding> {
-    let matters = |(cause, all): &(Cause, Vec<Incident<'_>>)| {
+    let matters = |(cause, all): &(SlownessCause, Vec<Incident<'_>>)| {
         let is_news = match cause {
-            Cause::Memory(_)
-            | Cause::Disk(_)
-            | Cause::Cpu(_)
-            | Cause::Requests(_)
-            | Cause::Writes
-            | Cause::Work(..)
-            | Cause::Link(..) => true,
-            Cause::Frozen(_) | Cause::Undecided(_) => !has_faults,
+            SlownessCause::Memory(_)
+            | SlownessCause::Disk(_)
+            | SlownessCause::Cpu(_)
+            | SlownessCause::Requests(_)
+            | SlownessCause::Writes
+            | SlownessCause::Work(..)
+            | SlownessCause::Link(..) => true,
+            SlownessCause::Frozen(_) | SlownessCause::Undecided(_) => !has_faults,
             _ => false,
         };
         is_news
@@ -57,19 +58,21 @@ fn harm(incidents: &[Incident<'_>]) -> f64 {
 }
 
 /// Times without a leader come first, then the worst cause. Each cause begins with its worst incident.
-fn by_cause(evidence: &Evidence) -> Vec<(Cause, Vec<Incident<'_>>)> {
+fn by_cause(evidence: &Evidence) -> Vec<(SlownessCause, Vec<Incident<'_>>)> {
     let worst_first = |harm: f64| (harm * -1e3) as i64;
-    let (mut all, mut causes) = (incidents(evidence), BTreeMap::<Cause, Vec<Incident<'_>>>::new());
+    let (mut all, mut causes) = (incidents(evidence), BTreeMap::<SlownessCause, Vec<Incident<'_>>>::new());
     all.sort_by_cached_key(|incident| worst_first(incident.harm()));
     all.into_iter().for_each(|incident| causes.entry(incident.suspect.cause.clone()).or_default().push(incident));
     let mut causes = Vec::from_iter(causes);
-    causes.sort_by_cached_key(|(cause, all)| (!matches!(cause, Cause::NoLeader { .. }), worst_first(harm(all))));
+    causes
+        .sort_by_cached_key(|(cause, all)| (!matches!(cause, SlownessCause::NoLeader { .. }), worst_first(harm(all))));
     causes
 }
 
-fn finding(evidence: &Evidence, cause: &Cause, incidents: &[Incident<'_>], file: &str) -> Finding {
+fn finding(evidence: &Evidence, cause: &SlownessCause, incidents: &[Incident<'_>], file: &str) -> Finding {
     let (kind, words) = cause.names(evidence);
-    let is_certain = matches!(cause, Cause::Run(_)) || incidents.iter().any(|incident| incident.suspect.is_certain);
+    let is_certain =
+        matches!(cause, SlownessCause::Run(_)) || incidents.iter().any(|incident| incident.suspect.is_certain);
     let times = chains(incidents, GAP, |incident| incident.suspect.span);
     let begin = incidents.first().map_or(0.0, |worst| worst.suspect.span.0);
     let worst = times.iter().map(|(span, _)| *span).find(|span| span.has(begin)).unwrap_or_default();
@@ -77,7 +80,7 @@ fn finding(evidence: &Evidence, cause: &Cause, incidents: &[Incident<'_>], file:
     let repeated = if times.len() > 1 { format!("{} times, worst ", times.len()) } else { String::new() };
     let doubt = if is_certain { "" } else { "probably " };
     let from = evidence.clock(worst.0);
-    let headline = if matches!(cause, Cause::NoLeader { .. }) {
+    let headline = if matches!(cause, SlownessCause::NoLeader { .. }) {
         format!("{doubt}no leader {repeated}from {from} to {} UTC: {words}", evidence.clock(worst.1))
     } else {
         format!("{doubt}{words} ({repeated}at {from} UTC{length})")
@@ -102,7 +105,7 @@ fn sum<'a>(mut bursts: impl Iterator<Item = &'a Burst>) -> Option<Burst> {
 }
 
 /// The prefixes that took the most time, and their clients.
-fn requests(evidence: &Evidence, cause: &Cause, symptoms: &[Logged<'_>]) -> Vec<String> {
+fn requests(evidence: &Evidence, cause: &SlownessCause, symptoms: &[Logged<'_>]) -> Vec<String> {
     let mut prefixes: BTreeMap<&str, BTreeMap<Option<&str>, Burst>> = BTreeMap::new();
     // All members log that they apply a write.
     let mut counted = None;

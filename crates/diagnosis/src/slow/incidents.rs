@@ -1,6 +1,6 @@
 //! Gives each slow request and each election its cause.
 
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
 use super::membership::absences;
@@ -78,8 +78,8 @@ fn main_host(evidence: &Evidence, symptoms: &[Logged<'_>]) -> Option<usize> {
 
 /// Whether the cause is a busy host on which etcd's own work went on while requests waited for seconds. They waited for another member,
 /// whose pause of a few seconds is in no log.
-fn is_merely_busy(evidence: &Evidence, cause: &Cause, symptoms: &[Logged<'_>]) -> bool {
-    let Cause::Cpu(host) = *cause else { return false };
+fn is_merely_busy(evidence: &Evidence, cause: &SlownessCause, symptoms: &[Logged<'_>]) -> bool {
+    let SlownessCause::Cpu(host) = *cause else { return false };
     let longest = symptoms.iter().map(|(_, burst)| burst.longest).fold(0.0, f64::max);
     let has_stalled =
         symptoms.iter().any(|(own, burst)| *own == host && burst.is_local() && burst.longest >= longest / 8.0);
@@ -117,7 +117,7 @@ fn by_counters(evidence: &Evidence, span: Span, symptoms: &[Logged<'_>]) -> Vec<
     }
     let is_during = |run: Span| run.has(span.0) && run.has(span.1);
     if let Some(run) = evidence.runs.iter().rfind(|run| is_during(run.span.wider(5.0, 5.0))) {
-        return vec![Suspect::new(Cause::Run(run.command.clone()), span)];
+        return vec![Suspect::new(SlownessCause::Run(run.command.clone()), span)];
     }
     let named = |Strain { cause, .. }: &Strain| {
         format!("{} ({})", cause.names(evidence).1, cause.host().map_or("", |host| evidence.name(host)))
@@ -127,5 +127,5 @@ fn by_counters(evidence: &Evidence, span: Span, symptoms: &[Logged<'_>]) -> Vec<
         _ if is_local => "the disk, the CPU or the memory was short, but no counter stands out".to_owned(),
         _ => "no counter of disks, CPUs, memory or links explains it; a member may have paused".to_owned(),
     };
-    vec![Suspect { reason: Some(reason), ..Suspect::new(Cause::Undecided(host), span) }]
+    vec![Suspect { reason: Some(reason), ..Suspect::new(SlownessCause::Undecided(host), span) }]
 }

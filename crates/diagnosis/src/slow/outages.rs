@@ -1,7 +1,7 @@
 //! When members did not run, and why.
 
 use super::campaigns::{Campaign, campaigns};
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged, REPORT_DELAY};
 use super::membership::absences;
@@ -18,7 +18,7 @@ pub(super) struct Outage {
     pub host: usize,
     /// Until the member is ready again, or the period ends.
     pub span: Span,
-    pub cause: Cause,
+    pub cause: SlownessCause,
     pub reason: &'static str,
     pub is_certain: bool,
 }
@@ -49,7 +49,7 @@ pub(super) fn outages(evidence: &Evidence) -> Vec<Outage> {
 fn began_with_campaign(evidence: &Evidence, outage: &Outage, campaign: &Campaign) -> bool {
     let own = &evidence.hosts[outage.host];
     let unreported = Span(campaign.span.0, outage.span.0);
-    matches!(outage.cause, Cause::HostDown(_))
+    matches!(outage.cause, SlownessCause::HostDown(_))
         && campaign.ends_with_leader
         && campaign.span.has(outage.span.0)
         && own.has(&Symptom::Starting, outage.span)
@@ -64,18 +64,18 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
     let mut last_message = evidence.period.0;
     for burst in &own.bursts {
         let (time, near) = (burst.first, burst.span().wider(5.0, 5.0));
-        let outage = |cause: Cause, reason: &'static str, is_certain: bool| Outage {
+        let outage = |cause: SlownessCause, reason: &'static str, is_certain: bool| Outage {
             host,
             span: Span(time, evidence.period.1),
             cause,
             reason,
             is_certain,
         };
-        let killed = || outage(Cause::OomKill(host), "the kernel or systemd reports the kill", true);
+        let killed = || outage(SlownessCause::OomKill(host), "the kernel or systemd reports the kill", true);
         // A start that fails is an outage of its own, unlike a stop that takes too long.
         if matches!(burst.symptom, Symptom::Killed | Symptom::OomKilled | Symptom::Crashed) {
             let is_over = |outage: &mut Outage| {
-                matches!(outage.cause, Cause::Stop(_) | Cause::HostDown(_))
+                matches!(outage.cause, SlownessCause::Stop(_) | SlownessCause::HostDown(_))
                     && own.has(&Symptom::Starting, Span(outage.span.0, time))
             };
             outages.extend(open.take_if(is_over).map(|outage| Outage { span: Span(outage.span.0, time), ..outage }));
@@ -85,23 +85,23 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
                 outages.extend(open.take().map(|outage| Outage { span: Span(outage.span.0, time), ..outage }))
             }
             _ if open.is_some() => {}
-            Symptom::Stopping => open = Some(outage(Cause::Stop(host), "etcd was told to shut down", true)),
+            Symptom::Stopping => open = Some(outage(SlownessCause::Stop(host), "etcd was told to shut down", true)),
             Symptom::Killed if own.has(&Symptom::OomKilled, near) => open = Some(killed()),
             // A pod has no message of systemd. The kernel may also mean the etcd of another cluster.
             Symptom::OomKilled if own.has(&Symptom::Starting, near.wider(0.0, 300.0)) => open = Some(killed()),
             // A container does not see the kernel's messages.
             Symptom::Killed if own.samples[1].get(Counter::OomKills) > 0.0 => {
                 open = Some(outage(
-                    Cause::OomKill(host),
+                    SlownessCause::OomKill(host),
                     "etcd got SIGKILL, and its control group counts an OOM kill",
                     false,
                 ));
             }
             Symptom::Killed => {
-                open = Some(outage(Cause::Crash(host), "etcd got SIGKILL; the logs do not say from whom", true))
+                open = Some(outage(SlownessCause::Crash(host), "etcd got SIGKILL; the logs do not say from whom", true))
             }
             Symptom::Crashed => {
-                open = Some(outage(Cause::Crash(host), "systemd reports that the process failed", true))
+                open = Some(outage(SlownessCause::Crash(host), "systemd reports that the process failed", true))
             }
             // A unit that does not wait for etcd has started before etcd says so.
             Symptom::Starting if outages.last().is_some_and(|last| time - last.span.1 < 5.0) => {
@@ -113,15 +113,17 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
                 // A volatile journal begins anew at each boot, so only the peers have a record of the outage.
                 let is_log_new = own.log_begins.is_some_and(|begins| begins > evidence.period.0);
                 let down = match own.log_begins.is_some_and(|begins| begins.max(evidence.period.0) < begin) {
-                    true => {
-                        outage(Cause::HostDown(host), "the log has a start, and no stop before that", silence.is_some())
-                    }
+                    true => outage(
+                        SlownessCause::HostDown(host),
+                        "the log has a start, and no stop before that",
+                        silence.is_some(),
+                    ),
                     false if is_log_new && silence.is_some() => outage(
-                        Cause::HostDown(host),
+                        SlownessCause::HostDown(host),
                         "its peers got no answer until it started; its own log of that time is missing",
                         true,
                     ),
-                    false => outage(Cause::HostDown(host), "the log from before the start is missing", false),
+                    false => outage(SlownessCause::HostDown(host), "the log from before the start is missing", false),
                 };
                 open = Some(Outage { span: Span(begin, down.span.1), ..down });
             }
@@ -142,7 +144,7 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
             outages.push(Outage {
                 host,
                 span,
-                cause: Cause::HostDown(host),
+                cause: SlownessCause::HostDown(host),
                 reason: "its peer port refused connections",
                 is_certain: false,
             });
@@ -151,9 +153,9 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
     for outage in &mut outages {
         // A run stops a member, or starts a new one.
         let time = match outage.cause {
-            Cause::Stop(_) => outage.span.0,
-            Cause::HostDown(_) if !outage.is_certain => outage.span.1,
-            Cause::HostDown(_) => outage.span.0 + PEER_TIMEOUT,
+            SlownessCause::Stop(_) => outage.span.0,
+            SlownessCause::HostDown(_) if !outage.is_certain => outage.span.1,
+            SlownessCause::HostDown(_) => outage.span.0 + PEER_TIMEOUT,
             _ => continue,
         };
         let restarts = |command: &str| !["backup", "maintain"].iter().any(|harmless| command.starts_with(harmless));
@@ -161,7 +163,7 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
             evidence.runs.iter().rfind(|run| run.span.wider(2.0, 2.0).has(time) && restarts(&run.command))
         {
             (outage.cause, outage.reason, outage.is_certain) =
-                (Cause::Run(run.command.clone()), "the run stopped or started members", true);
+                (SlownessCause::Run(run.command.clone()), "the run stopped or started members", true);
         }
     }
     for absence in absences(evidence, host) {

@@ -4,7 +4,7 @@
 //! must have lacked a leader.
 
 use super::campaigns::{Campaign, MIN_LEADERLESS, campaigns};
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, HostEvidence, REPORT_DELAY};
 use super::membership::absences;
@@ -75,7 +75,7 @@ fn members_during(
         let state = if campaigns.iter().any(|campaign| campaign.host == host && campaign.span.has(time)) {
             State::Campaigning
         } else if let Some(outage) = outages.iter().find(|outage| outage.host == host && outage.span.has(time)) {
-            if matches!(outage.cause, Cause::Run(_)) { State::DownByRun } else { State::Down }
+            if matches!(outage.cause, SlownessCause::Run(_)) { State::DownByRun } else { State::Down }
         } else if was_running(own, time) {
             State::Running
         } else if missed.contains(id) {
@@ -125,7 +125,7 @@ fn suspect(span: Span, parts: &[(Span, Members)]) -> Option<Suspect> {
     if is_planned || span.seconds() < MIN_LEADERLESS {
         return None;
     }
-    let cause = Cause::NoLeader {
+    let cause = SlownessCause::NoLeader {
         down: names_in(members, &[State::Down, State::DownByRun]),
         silent: names_in(members, &[State::Silent]),
     };

@@ -1,6 +1,6 @@
 //! What the counters show: between the two samples, and since each process or connection began.
 
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::{Counter, Link, Sample};
 use super::evidence::Evidence;
 use crate::slow::evidence::Span;
@@ -15,7 +15,7 @@ const THREADS: f64 = 4.0;
 /// A resource that is or was short, and the numbers that show it.
 #[derive(Debug, Clone)]
 pub(super) struct Strain {
-    pub cause: Cause,
+    pub cause: SlownessCause,
     pub reason: String,
     /// Whether it has marked the whole life of the process. Over months, any counter collects some seconds.
     pub is_dominant: bool,
@@ -38,15 +38,18 @@ pub(super) fn present(evidence: &Evidence, has_symptoms: bool) -> Vec<Strain> {
             (grown.ratio(Counter::SyncTime, Counter::Syncs), grown.ratio(Counter::DiskWriteTime, Counter::DiskWrites));
         let waits = share(Counter::Waiting) >= 1.0 && grown.get(Counter::Waiting) >= 10.0 * grown.get(Counter::Running);
         let (cause, reason) = if memory >= 0.2 {
-            (Cause::Memory(host), format!("processes wait for memory {} of the time", percent(memory)))
+            (SlownessCause::Memory(host), format!("processes wait for memory {} of the time", percent(memory)))
         } else if share(Counter::Throttled) >= 0.5 {
-            (Cause::Cpu(host), format!("the CPU limit stops etcd {} of the time", percent(share(Counter::Throttled))))
+            (
+                SlownessCause::Cpu(host),
+                format!("the CPU limit stops etcd {} of the time", percent(share(Counter::Throttled))),
+            )
         } else if has_symptoms && stolen >= 0.3 {
-            (Cause::Cpu(host), format!("the hypervisor takes away {} of the CPU time", percent(stolen)))
+            (SlownessCause::Cpu(host), format!("the hypervisor takes away {} of the CPU time", percent(stolen)))
         } else if has_symptoms && waits {
             let pressure = percent(share(Counter::HostCpuPressure));
             (
-                Cause::Cpu(host),
+                SlownessCause::Cpu(host),
                 format!(
                     "{:.1} threads of etcd wait for a CPU; the host's CPU pressure is {pressure}",
                     share(Counter::Waiting)
@@ -55,14 +58,14 @@ pub(super) fn present(evidence: &Evidence, has_symptoms: bool) -> Vec<Strain> {
         } else if sync >= SLOW_SYNC && (has_symptoms || grown.get(Counter::Syncs) >= 3.0) && !waits {
             let pressure = percent(share(Counter::HostIoPressure));
             (
-                Cause::Disk(host),
+                SlownessCause::Disk(host),
                 format!(
                     "a sync takes {}, and should take under 10 ms; the host's I/O pressure is {pressure}",
                     human_span(sync)
                 ),
             )
         } else if has_symptoms && write >= 2.0 * SLOW_SYNC && grown.get(Counter::Syncs) == 0.0 {
-            (Cause::Disk(host), format!("a write to the disk takes {}", human_span(write)))
+            (SlownessCause::Disk(host), format!("a write to the disk takes {}", human_span(write)))
         } else {
             return None;
         };
@@ -90,24 +93,28 @@ pub(super) fn past(evidence: &Evidence, span: Span, slow: f64) -> Vec<Strain> {
             (excess, 2.0 * excess >= own.get(part))
         };
         let time = |counter: Counter| human_seconds(own.get(counter));
-        let mut add = |cause: Cause, seconds: f64, reason: String| {
+        let mut add = |cause: SlownessCause, seconds: f64, reason: String| {
             let is_dominant = 2.0 * seconds >= own.get(Counter::Running);
             strains.push(Strain { cause, reason: format!("since etcd started, {reason}"), is_dominant });
         };
         let (memory, stands_out) = excess(Counter::MemoryPressure, Counter::Running, 0.1);
         if stands_out && memory >= needed {
-            add(Cause::Memory(host), memory, format!("it has waited {} for memory", time(Counter::MemoryPressure)));
+            add(
+                SlownessCause::Memory(host),
+                memory,
+                format!("it has waited {} for memory", time(Counter::MemoryPressure)),
+            );
         }
         let (waited, stands_out) = excess(Counter::Waiting, Counter::Running, 1.0);
         if own.get(Counter::Throttled) >= needed.max(own.get(Counter::Running) / 10.0) {
             add(
-                Cause::Cpu(host),
+                SlownessCause::Cpu(host),
                 own.get(Counter::Throttled),
                 format!("the CPU limit has stopped it for {}", time(Counter::Throttled)),
             );
         } else if stands_out && waited / THREADS >= needed {
             add(
-                Cause::Cpu(host),
+                SlownessCause::Cpu(host),
                 waited / THREADS,
                 format!(
                     "its threads have waited {} for a CPU, and run for {}",
@@ -121,7 +128,7 @@ pub(super) fn past(evidence: &Evidence, span: Span, slow: f64) -> Vec<Strain> {
             || own.ratio(Counter::SyncTime, Counter::Syncs) >= SLOW_SYNC / 2.0;
         if stands_out && own.get(Counter::SlowSyncTime) - waited / THREADS - memory >= needed {
             add(
-                Cause::Disk(host),
+                SlownessCause::Disk(host),
                 own.get(Counter::SlowSyncTime),
                 format!("syncs of over {} have taken {}", human_span(SLOW_SYNC), time(Counter::SlowSyncTime)),
             );
@@ -163,7 +170,7 @@ fn links(samples: &[Sample]) -> Vec<([usize; 2], Link)> {
 }
 
 fn of_links(bad: Vec<([usize; 2], Link)>) -> Vec<Strain> {
-    let strain = |cause: Cause| {
+    let strain = |cause: SlownessCause| {
         let (_, link) = bad.iter().find(|(ends, _)| ends.iter().all(|end| cause.concerns(*end)))?;
         let reason = format!(
             "TCP has resent {} of {} segments; a round trip takes {:.1} ms",
@@ -173,5 +180,5 @@ fn of_links(bad: Vec<([usize; 2], Link)>) -> Vec<Strain> {
         );
         Some(Strain { cause, reason, is_dominant: true })
     };
-    Cause::of_links(bad.iter().map(|(ends, _)| *ends).collect()).into_iter().filter_map(strain).collect()
+    SlownessCause::of_links(bad.iter().map(|(ends, _)| *ends).collect()).into_iter().filter_map(strain).collect()
 }

@@ -1,7 +1,7 @@
 //! The causes that the logs show directly, each with its time.
 
 use super::bursts::Burst;
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
 use super::outages::{Outage, PEER_TIMEOUT, PROBE_INTERVAL, complaints};
@@ -23,7 +23,7 @@ const HUGE: f64 = 8e6;
 
 #[derive(Debug, Clone)]
 pub(super) struct Suspect {
-    pub cause: Cause,
+    pub cause: SlownessCause,
     pub span: Span,
     pub is_certain: bool,
     /// What the symptoms that it covers do not say.
@@ -35,7 +35,7 @@ pub(super) struct Suspect {
 }
 
 impl Suspect {
-    pub fn new(cause: Cause, span: Span) -> Self {
+    pub fn new(cause: SlownessCause, span: Span) -> Self {
         Self { cause, span, is_certain: true, reason: None, weight: 0.0, is_outage: false }
     }
 
@@ -45,23 +45,27 @@ impl Suspect {
             return false;
         }
         match self.cause {
-            Cause::Clock(_) => false,
+            SlownessCause::Clock(_) => false,
             // Most messages of this burst are from another time.
             _ if burst.last - burst.first > 4.0 * (self.span.seconds() + 1.0) => false,
             _ if self.is_outage => {
-                let early = if matches!(self.cause, Cause::HostDown(_) | Cause::OomKill(_)) { 4.0 } else { 0.0 };
-                let is_planned = matches!(self.cause, Cause::Run(_) | Cause::Stop(_));
+                let early = if matches!(self.cause, SlownessCause::HostDown(_) | SlownessCause::OomKill(_)) {
+                    4.0
+                } else {
+                    0.0
+                };
+                let is_planned = matches!(self.cause, SlownessCause::Run(_) | SlownessCause::Stop(_));
                 let (settling, is_stall) = (
                     if is_planned { 3.0 } else { SETTLING },
                     is_planned && burst.is_local() && burst.longest >= FREEZE,
                 );
                 [begin, end].iter().any(|edge| Span(edge - early, edge + settling).meets(own)) && !is_stall
             }
-            Cause::Requests(asked) if matches!(burst.symptom, Symptom::Expensive { .. }) => {
+            SlownessCause::Requests(asked) if matches!(burst.symptom, Symptom::Expensive { .. }) => {
                 asked == host && self.span.meets(own) && is_large_read(&burst.symptom)
             }
             // Short work does not explain a long wait.
-            Cause::Requests(_) | Cause::Writes | Cause::Work(..) | Cause::Run(_) => {
+            SlownessCause::Requests(_) | SlownessCause::Writes | SlownessCause::Work(..) | SlownessCause::Run(_) => {
                 self.span.wider(0.0, 0.5).meets(own) && 2.0 * self.span.seconds() >= burst.longest
             }
             _ => self.span.wider(4.0, 4.0).meets(own),
@@ -72,19 +76,20 @@ impl Suspect {
 /// Those that make others appear come first: on a frozen host a sync is slow, and on a slow disk a large request is.
 pub(super) fn suspects(evidence: &Evidence, outages: &[Outage]) -> Vec<Suspect> {
     let (mut all, works): (Vec<Suspect>, Vec<Suspect>) = (outages.iter().map(of_outage).collect(), works(evidence));
-    all.extend(of_symptom(evidence, |symptom| *symptom == Symptom::OutOfMemory, Cause::Memory).map(|suspect| {
-        Suspect {
+    all.extend(of_symptom(evidence, |symptom| *symptom == Symptom::OutOfMemory, SlownessCause::Memory).map(
+        |suspect| Suspect {
             span: suspect.span.wider(30.0, 0.0),
             reason: Some("the host ran out of memory, and the kernel killed another process".to_owned()),
             ..suspect
-        }
-    }));
+        },
+    ));
     let (blocking, others): (Vec<Suspect>, Vec<Suspect>) = works.into_iter().partition(|work| work.is_certain);
     all.extend(blocking);
-    all.extend(of_symptom(evidence, |symptom| *symptom == Symptom::Lockup, Cause::Frozen));
+    all.extend(of_symptom(evidence, |symptom| *symptom == Symptom::Lockup, SlownessCause::Frozen));
     all.extend(frozen_leaders(evidence, &all));
     all.extend(silent_peers(evidence, outages, &all));
-    let syncs = of_symptom(evidence, |symptom| matches!(symptom, Symptom::SlowSync | Symptom::Blocked), Cause::Disk);
+    let syncs =
+        of_symptom(evidence, |symptom| matches!(symptom, Symptom::SlowSync | Symptom::Blocked), SlownessCause::Disk);
     all.extend(syncs.filter(|suspect| !is_starved(evidence, suspect)));
     all.extend(requests(evidence));
     all.extend(others);
@@ -93,8 +98,8 @@ pub(super) fn suspects(evidence: &Evidence, outages: &[Outage]) -> Vec<Suspect> 
 
 fn of_outage(outage: &Outage) -> Suspect {
     let weight = match outage.cause {
-        Cause::Run(_) | Cause::Stop(_) => 0.0,
-        Cause::HostDown(_) if !outage.is_certain => 0.0,
+        SlownessCause::Run(_) | SlownessCause::Stop(_) => 0.0,
+        SlownessCause::HostDown(_) if !outage.is_certain => 0.0,
         _ => outage.span.seconds().clamp(10.0, 60.0),
     };
     let Outage { cause, span, is_certain, reason, .. } = outage.clone();
@@ -105,7 +110,7 @@ fn of_outage(outage: &Outage) -> Suspect {
 fn of_symptom(
     evidence: &Evidence,
     is: fn(&Symptom) -> bool,
-    cause: fn(usize) -> Cause,
+    cause: fn(usize) -> SlownessCause,
 ) -> impl Iterator<Item = Suspect> {
     evidence.hosts.iter().enumerate().flat_map(move |(host, own)| {
         let series = chains(own.bursts.iter().filter(|burst| is(&burst.symptom)), 2.0, |burst| burst.span());
@@ -124,7 +129,7 @@ fn requests(evidence: &Evidence) -> Vec<Suspect> {
     for (host, own) in evidence.hosts.iter().enumerate() {
         let large = own.bursts.iter().filter(|burst| matches!(burst.symptom, Symptom::Expensive { .. }));
         let (reads, writes): (Vec<&Burst>, Vec<&Burst>) = large.partition(|burst| is_large_read(&burst.symptom));
-        for (cause, bursts) in [(Cause::Requests(host), reads), (Cause::Writes, writes)] {
+        for (cause, bursts) in [(SlownessCause::Requests(host), reads), (SlownessCause::Writes, writes)] {
             for (span, series) in chains(bursts, 2.0, |burst| burst.span()) {
                 let time = span.seconds().min(series.iter().map(|burst| burst.total).sum());
                 let is_busy = series.iter().map(|burst| work(burst) * burst.count as f64).sum::<f64>() >= BUSY * time;
@@ -142,12 +147,12 @@ fn requests(evidence: &Evidence) -> Vec<Suspect> {
 fn works(evidence: &Evidence) -> Vec<Suspect> {
     let suspect = |(host, burst): Logged<'_>| {
         let Symptom::Finished(work) = burst.symptom else { return None };
-        let (cause, is_certain) = (Cause::Work(host, work), work == Work::Defragmentation);
+        let (cause, is_certain) = (SlownessCause::Work(host, work), work == Work::Defragmentation);
         let reason =
             format!("{} took {} on {}", cause.names(evidence).1, human_seconds(burst.longest), evidence.name(host));
         let weight = if is_certain { burst.total } else { 0.0 };
         let run = evidence.runs.iter().rfind(|run| run.span.wider(2.0, 2.0).has(burst.last));
-        let cause = run.map_or(cause, |run| Cause::Run(run.command.clone()));
+        let cause = run.map_or(cause, |run| SlownessCause::Run(run.command.clone()));
         (burst.longest >= 0.1).then(|| Suspect {
             is_certain,
             reason: Some(reason),
@@ -161,8 +166,7 @@ fn works(evidence: &Evidence) -> Vec<Suspect> {
 /// Whether the counters speak for a lack of CPU or memory on a host of the suspect, and not for the suspect.
 fn is_starved(evidence: &Evidence, suspect: &Suspect) -> bool {
     let strains = past(evidence, suspect.span, suspect.span.seconds());
-    let starves =
-        |cause: &Cause| matches!(cause, Cause::Cpu(host) | Cause::Memory(host) if suspect.cause.concerns(*host));
+    let starves = |cause: &SlownessCause| matches!(cause, SlownessCause::Cpu(host) | SlownessCause::Memory(host) if suspect.cause.concerns(*host));
     strains.iter().any(|strain| strain.is_dominant && starves(&strain.cause))
         && strains.iter().all(|strain| strain.cause != suspect.cause)
 }
@@ -179,7 +183,7 @@ fn frozen_leaders(evidence: &Evidence, known: &[Suspect]) -> Vec<Suspect> {
         evidence.bursts().filter(|(_, burst)| burst.symptom == Symptom::LateHeartbeat && burst.longest >= FREEZE);
     let suspects = late.filter(is_frozen).map(|(host, burst)| Suspect {
         reason: Some(format!("etcd logged nothing for {}, and no slow sync afterwards", human_seconds(burst.longest))),
-        ..Suspect::new(Cause::Frozen(host), burst.span())
+        ..Suspect::new(SlownessCause::Frozen(host), burst.span())
     });
     suspects.filter(|suspect| !is_starved(evidence, suspect)).collect()
 }
@@ -217,7 +221,7 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         // The timers of a frozen member expire when it wakes up.
         let was_frozen = |host: usize, time: f64| {
             known.iter().chain(&found).any(|suspect| {
-                suspect.cause == Cause::Frozen(host) && suspect.span.wider(0.0, 2.0 * SETTLING).has(time)
+                suspect.cause == SlownessCause::Frozen(host) && suspect.span.wider(0.0, 2.0 * SETTLING).has(time)
             })
         };
         let reporters: BTreeSet<usize> =
@@ -229,7 +233,7 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         let names: Vec<&str> = reporters.iter().map(|other| evidence.name(*other)).collect();
         let unanswered = format!("{} got no answer from {}", names.join(" and "), own.name);
         let is_lossy = past(evidence, span, 0.0).iter().any(|strain| {
-            matches!(strain.cause, Cause::Link(..))
+            matches!(strain.cause, SlownessCause::Link(..))
                 && reporters.iter().chain([&host]).all(|end| strain.cause.concerns(*end))
         });
         let complains = own
@@ -241,7 +245,7 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         let was_sampled = counters.get(Counter::Uptime) > 0.0;
         let has_ended = counters.get(Counter::Started) - own.skew > span.0
             || (was_sampled && counters.get(Counter::Running) + counters.get(Counter::Syncs) == 0.0);
-        let suspect = |cause: Cause, reason: String| Suspect {
+        let suspect = |cause: SlownessCause, reason: String| Suspect {
             reason: Some(reason),
             weight: span.seconds().min(60.0),
             ..Suspect::new(cause, span)
@@ -249,37 +253,43 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         if own.log_begins.is_none_or(|begins| begins > span.0) {
             found.push(Suspect {
                 is_outage: true,
-                ..suspect(Cause::Undecided(Some(host)), format!("{unanswered}, whose log of that time is missing"))
+                ..suspect(
+                    SlownessCause::Undecided(Some(host)),
+                    format!("{unanswered}, whose log of that time is missing"),
+                )
             });
         } else if is_silent && has_ended && evidence.period.1 - reported.1 < PROBE_INTERVAL {
             found.push(Suspect {
                 is_outage: true,
                 is_certain: false,
-                ..suspect(Cause::HostDown(host), format!("{unanswered}, whose process of that time is gone"))
+                ..suspect(SlownessCause::HostDown(host), format!("{unanswered}, whose process of that time is gone"))
             });
         } else if is_silent && (reporters.len() > 1 || !(complains || is_lossy)) {
             found.push(Suspect {
                 is_certain: reporters.len() > 1,
-                ..suspect(Cause::Frozen(host), format!("{unanswered}, which logged nothing meanwhile"))
+                ..suspect(SlownessCause::Frozen(host), format!("{unanswered}, which logged nothing meanwhile"))
             });
         } else if is_silent && let Some(election) = silently_replaced(evidence, host, reported.0) {
             found.push(Suspect {
                 is_certain: false,
                 span: Span(span.0.min(election), span.1),
-                ..suspect(Cause::Frozen(host), format!("{unanswered}, which logged nothing after a new election"))
+                ..suspect(
+                    SlownessCause::Frozen(host),
+                    format!("{unanswered}, which logged nothing after a new election"),
+                )
             });
         } else if complains || is_lossy {
             links.extend(reporters.into_iter().map(|other| (span, [host, other])));
         }
     }
     for (span, links) in chains(links, PROBE_INTERVAL, |(span, _)| *span) {
-        found.extend(Cause::of_links(links.into_iter().map(|(_, ends)| ends).collect()).into_iter().map(|cause| {
-            Suspect {
+        found.extend(SlownessCause::of_links(links.into_iter().map(|(_, ends)| ends).collect()).into_iter().map(
+            |cause| Suspect {
                 reason: Some("requests between these members timed out, although the members ran".to_owned()),
                 weight: span.seconds().min(60.0),
                 ..Suspect::new(cause, span)
-            }
-        }));
+            },
+        ));
     }
     found.retain(|suspect| !is_starved(evidence, suspect));
     found

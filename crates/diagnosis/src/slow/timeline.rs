@@ -1,6 +1,6 @@
 //! Elections, restarts and slow periods of each member, and the runs of etcd-ha.
 
-use super::cause::Cause;
+use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, moment};
 use super::membership::absences;
@@ -71,7 +71,7 @@ impl<'a> Timeline<'a> {
             }
             let frozen = suspects
                 .iter()
-                .filter(|suspect| suspect.cause == Cause::Frozen(host))
+                .filter(|suspect| suspect.cause == SlownessCause::Frozen(host))
                 .map(|suspect| (suspect.span, 1.0));
             let slow = own
                 .bursts

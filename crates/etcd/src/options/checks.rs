@@ -1,7 +1,7 @@
 //! Checks of options that depend on each other.
 
 use super::table::{EtcdOption, FEATURE_GATES, Successor, find, has_feature_gates, options};
-use common::words::Finding;
+use common::words::ValueProblem;
 use semver::Version;
 use std::collections::BTreeMap;
 
@@ -16,7 +16,10 @@ pub const ADVISED_QUOTA_BYTES: u64 = 8 << 30;
 
 /// The options that conflict, and the problem. With any of these conflicts etcd does not start
 /// (`embed.Config.Validate`), or misinterprets the options.
-pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) -> Vec<(Vec<&'static str>, Finding)> {
+pub(super) fn conflicts(
+    version: &Version,
+    settings: &BTreeMap<String, String>,
+) -> Vec<(Vec<&'static str>, ValueProblem)> {
     let get = |name: &str| settings.get(name).map(String::as_str);
     let is_true = |name: &str| get(name) == Some("true");
     let gate = |name: &str| {
@@ -24,7 +27,7 @@ pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) 
         gates.find_map(|(gate, state)| (gate == name).then_some(state))
     };
     let mut found = Vec::new();
-    let mut add = |options: &[&'static str], finding: Finding| found.push((options.to_vec(), finding));
+    let mut add = |options: &[&'static str], finding: ValueProblem| found.push((options.to_vec(), finding));
 
     let milliseconds = |name: &str, default| get(name).and_then(|value| value.parse::<u64>().ok()).unwrap_or(default);
     let heartbeat = milliseconds("heartbeat-interval", DEFAULT_HEARTBEAT_MS);
@@ -36,15 +39,15 @@ pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) 
             "etcd refuses to start then; {} or more, and at least 10 x the round trip between members",
             heartbeat.saturating_mul(5)
         );
-        add(&["election-timeout", "heartbeat-interval"], Finding::new(message).help(help));
+        add(&["election-timeout", "heartbeat-interval"], ValueProblem::new(message).help(help));
     }
     if get("tls-min-version") == Some("TLS1.3") {
         if get("tls-max-version") == Some("TLS1.2") {
-            let finding = Finding::new("tls-min-version is above tls-max-version");
+            let finding = ValueProblem::new("tls-min-version is above tls-max-version");
             add(&["tls-min-version", "tls-max-version"], finding);
         }
         if get("cipher-suites").is_some_and(|suites| !suites.is_empty()) {
-            let finding = Finding::new("cipher-suites cannot be chosen when only TLS 1.3 is allowed");
+            let finding = ValueProblem::new("cipher-suites cannot be chosen when only TLS 1.3 is allowed");
             add(&["cipher-suites", "tls-min-version"], finding.help("leave cipher-suites out"));
         }
     }
@@ -52,7 +55,7 @@ pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) 
         && get("auto-compaction-retention").is_some_and(|value| value.parse::<u64>().is_err())
     {
         let finding =
-            Finding::new("auto-compaction-retention is a length of time, but auto-compaction-mode is revision");
+            ValueProblem::new("auto-compaction-retention is a length of time, but auto-compaction-mode is revision");
         let help = "etcd would read it as nanoseconds, and use them as revisions: write a number of revisions, or choose periodic";
         add(&["auto-compaction-retention", "auto-compaction-mode"], finding.help(help));
     }
@@ -60,7 +63,7 @@ pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) 
         let outputs: Vec<&str> = get("log-outputs").unwrap_or("default").split(',').collect();
         let files = outputs.iter().filter(|output| !["default", "stderr", "stdout"].contains(output)).count();
         if files > 1 || (files == 0 && outputs.len() == 1) {
-            let finding = Finding::new("enable-log-rotation needs exactly one file in log-outputs");
+            let finding = ValueProblem::new("enable-log-rotation needs exactly one file in log-outputs");
             let finding = finding.help("for example `log-outputs: /var/log/etcd/etcd.log`");
             add(&["enable-log-rotation", "log-outputs"], finding);
         }
@@ -68,7 +71,7 @@ pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) 
     let checkpoint = is_true("experimental-enable-lease-checkpoint") || gate("LeaseCheckpoint") == Some("true");
     let persist = "experimental-enable-lease-checkpoint-persist";
     if !checkpoint && (is_true(persist) || gate("LeaseCheckpointPersist") == Some("true")) {
-        let finding = Finding::new("lease checkpoints can only be persisted if they are enabled");
+        let finding = ValueProblem::new("lease checkpoints can only be persisted if they are enabled");
         let help = if has_feature_gates(version) {
             "add LeaseCheckpoint=true"
         } else {
@@ -82,7 +85,7 @@ pub(super) fn conflicts(version: &Version, settings: &BTreeMap<String, String>) 
             Some(Successor::Gate(name)) if gate(name).is_some() => FEATURE_GATES,
             _ => continue,
         };
-        let finding = Finding::new(format!("`{}` and `{twin}` set the same option", option.name));
+        let finding = ValueProblem::new(format!("`{}` and `{twin}` set the same option", option.name));
         add(&[option.name, twin], finding.help(format!("etcd rejects the combination: leave `{}` out", option.name)));
     }
     found

@@ -6,7 +6,7 @@
 use super::checks::{coming_renames, conflicts, warnings};
 use super::table::{EtcdOption, FEATURE_GATES, Successor, find, has_feature_gates, managed, options};
 use super::values::canonical;
-use common::words::{Finding, nearest, quoted};
+use common::words::{ValueProblem, nearest, quoted};
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Conflict {
     /// The options, the most important one first. Those that are not set have their defaults.
     pub options: Vec<String>,
-    pub finding: Finding,
+    pub finding: ValueProblem,
 }
 
 /// The options of a member for one version of etcd.
@@ -25,7 +25,7 @@ pub struct Resolved {
     pub settings: BTreeMap<String, String>,
     /// Options that cannot be used as written, by the written name: the version has no such option, etcd-ha sets it, or
     /// the value is invalid.
-    pub refused: Vec<(String, Finding)>,
+    pub refused: Vec<(String, ValueProblem)>,
     /// Conflicts between the other options, by the written names.
     pub conflicts: Vec<Conflict>,
     /// Warnings, one sentence each.
@@ -92,7 +92,7 @@ pub fn resolve(version: &Version, written: &BTreeMap<String, String>) -> Resolve
 pub fn for_stopover(
     version: &Version,
     settings: &BTreeMap<String, String>,
-) -> Result<(BTreeMap<String, String>, Vec<String>), Finding> {
+) -> Result<(BTreeMap<String, String>, Vec<String>), ValueProblem> {
     let resolved = resolve(version, settings);
     if let Some(conflict) = resolved.conflicts.into_iter().next() {
         return Err(conflict.finding);
@@ -116,30 +116,30 @@ struct Translated {
 ///
 /// # Errors
 /// The name is not that of a flag, etcd-ha sets the option, or the value is not one line.
-pub fn require_passable(name: &str, value: &str) -> Result<(), Finding> {
+pub fn require_passable(name: &str, value: &str) -> Result<(), ValueProblem> {
     let is_word = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
     if !name.split('-').all(is_word) {
-        return Err(Finding::new(format!("{} is not the name of an option", quoted(name)))
+        return Err(ValueProblem::new(format!("{} is not the name of an option", quoted(name)))
             .help("write it as `etcd --help` does, without dashes in front"));
     }
     require_unmanaged(name)?;
     require_one_line(name, value)
 }
 
-fn require_unmanaged(name: &str) -> Result<(), Finding> {
+fn require_unmanaged(name: &str) -> Result<(), ValueProblem> {
     match managed(name) {
-        Some(reason) => Err(Finding::new(format!("option `{name}` cannot be set here")).help(reason)),
+        Some(reason) => Err(ValueProblem::new(format!("option `{name}` cannot be set here")).help(reason)),
         None => Ok(()),
     }
 }
 
-fn require_one_line(name: &str, value: &str) -> Result<(), Finding> {
+fn require_one_line(name: &str, value: &str) -> Result<(), ValueProblem> {
     let Some(control) = value.chars().find(|c| c.is_control()) else { return Ok(()) };
-    Err(Finding::new(format!("the value of `{name}` contains {}", quoted(&control.to_string())))
+    Err(ValueProblem::new(format!("the value of `{name}` contains {}", quoted(&control.to_string())))
         .help("a value is one line of text"))
 }
 
-fn translate(version: &Version, name: &str, value: &str) -> Result<Translated, Finding> {
+fn translate(version: &Version, name: &str, value: &str) -> Result<Translated, ValueProblem> {
     require_unmanaged(name)?;
     let option = find(name).ok_or_else(|| unknown_option(version, name))?;
     require_one_line(name, value)?;
@@ -172,11 +172,14 @@ fn other_name(version: &Version, option: &EtcdOption) -> Option<&'static EtcdOpt
 }
 
 /// The option that a version without feature gates has for a gate.
-fn gate_as_option(version: &Version, gates: &EtcdOption, gate: &str) -> Result<Translated, Finding> {
+fn gate_as_option(version: &Version, gates: &EtcdOption, gate: &str) -> Result<Translated, ValueProblem> {
     let (name, state) = gate.split_once('=').ok_or_else(|| unavailable_option(version, gates))?;
     let is_replaced = |option: &EtcdOption| matches!(option.successor, Some(Successor::Gate(gate)) if gate == name);
     let option = options().find(|option| is_replaced(option) && option.known.includes(version)).ok_or_else(|| {
-        Finding::new(format!("etcd {version} has no feature gates, and no option in the place of {}", quoted(name)))
+        ValueProblem::new(format!(
+            "etcd {version} has no feature gates, and no option in the place of {}",
+            quoted(name)
+        ))
     })?;
     let value = canonical(version, option, state)?;
     let note = format!("feature gate `{name}={value}` is written as `{}: {value}` for etcd {version}", option.name);
@@ -191,16 +194,16 @@ fn contains_gate(gates: &str, gate: &str) -> bool {
 
 fn duplicate(one: &str, other: &str) -> Conflict {
     if one == other {
-        let finding = Finding::new(format!("`{one}` is set twice"));
+        let finding = ValueProblem::new(format!("`{one}` is set twice"));
         return Conflict { options: vec![one.to_owned()], finding };
     }
-    let finding = Finding::new(format!("`{one}` and `{other}` set the same option")).help("leave one of them out");
+    let finding = ValueProblem::new(format!("`{one}` and `{other}` set the same option")).help("leave one of them out");
     Conflict { options: vec![one.to_owned(), other.to_owned()], finding }
 }
 
 /// The error for an option that no version has.
-fn unknown_option(version: &Version, option: &str) -> Finding {
-    let finding = Finding::new(format!("etcd has no option {}", quoted(option)));
+fn unknown_option(version: &Version, option: &str) -> ValueProblem {
+    let finding = ValueProblem::new(format!("etcd has no option {}", quoted(option)));
     // Users copy options from command lines and environment files.
     let lower = option.to_ascii_lowercase();
     let name = lower.trim_start_matches('-').trim_start_matches("etcd_").replace('_', "-");
@@ -213,8 +216,9 @@ fn unknown_option(version: &Version, option: &str) -> Finding {
 }
 
 /// The error for an option that only other versions have, and this one not under another name.
-fn unavailable_option(version: &Version, option: &EtcdOption) -> Finding {
-    let finding = Finding::new(format!("etcd {version} has no option `{}`; it exists {}", option.name, option.known));
+fn unavailable_option(version: &Version, option: &EtcdOption) -> ValueProblem {
+    let finding =
+        ValueProblem::new(format!("etcd {version} has no option `{}`; it exists {}", option.name, option.known));
     match option.successor {
         Some(Successor::Instead(name)) => finding.help(format!("use `{name}`")),
         Some(Successor::Option(_) | Successor::Gate(_)) | None => finding,

@@ -1,7 +1,7 @@
 use super::table::{EtcdOption, FEATURE_GATES, Kind, MANAGED, Successor, find, options};
 use super::values::go_duration;
 use super::{environment_name, option_name, resolve};
-use common::words::Finding;
+use common::words::ValueProblem;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ pub(super) fn version(text: &str) -> Version {
 /// Resolves a single option. Returns its value, also the name and a note if the name is another one, or the error.
 pub(super) fn resolved(at: &str, option: &str, value: &str) -> String {
     let resolved = resolve(&version(at), &settings(&[(option, value)]));
-    if let Some((name, Finding { message, help })) = resolved.refused.into_iter().next() {
+    if let Some((name, ValueProblem { message, help })) = resolved.refused.into_iter().next() {
         assert_eq!(name, option);
         return [Some(message), help].into_iter().flatten().collect::<Vec<_>>().join("; ");
     }

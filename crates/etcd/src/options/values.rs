@@ -2,14 +2,14 @@
 
 use super::table::{Availability, EtcdOption, Kind};
 use common::units::{boolean, bytes, duration, show_duration, whole};
-use common::words::{Finding, nearest, quoted};
+use common::words::{ValueProblem, nearest, quoted};
 use semver::Version;
 
 /// The value in its canonical form, so that another spelling does not count as a change.
-pub(super) fn canonical(version: &Version, option: &EtcdOption, value: &str) -> Result<String, Finding> {
+pub(super) fn canonical(version: &Version, option: &EtcdOption, value: &str) -> Result<String, ValueProblem> {
     let name = option.name;
     let refuse = |what: &str, help: String| {
-        Err(Finding::new(format!("`{name}` expects {what}, found {}", quoted(value))).help(help))
+        Err(ValueProblem::new(format!("`{name}` expects {what}, found {}", quoted(value))).help(help))
     };
     // Go's spelling stays as it is written, so that the members' files do not change.
     let time = || go_duration(value).map(|_| value.to_owned()).or_else(|| duration(value).map(show_duration));
@@ -68,7 +68,7 @@ pub(super) fn canonical(version: &Version, option: &EtcdOption, value: &str) -> 
                 }
                 if !known.contains(&gate) {
                     let message = format!("etcd {version} has no feature gate {}", quoted(gate));
-                    return Err(Finding::new(message).help(suggestion(gate, &known)));
+                    return Err(ValueProblem::new(message).help(suggestion(gate, &known)));
                 }
             }
             Ok(value.to_owned())

@@ -9,7 +9,7 @@ use common::boxed;
 use common::error::{Explain as _, line};
 use futures::future::select_ok;
 use model::cluster::bootstrap::Found;
-use model::cluster::health::Refusal;
+use model::cluster::health::AccessDenial;
 use model::desired::sha256;
 use model::host::{ENTER, HostLayout, LAYOUT1_MARK, with_parameters};
 use model::inventory::Host;
@@ -91,10 +91,10 @@ impl Fleet {
     }
 
     /// Why the members refuse the admin certificate in the PKI folder, if it has expired or is revoked.
-    pub(super) async fn refused_admin(&self) -> Option<Refusal> {
+    pub(super) async fn refused_admin(&self) -> Option<AccessDenial> {
         let pki = self.controller.pki().await.ok().filter(|_| self.inventory.serves_https())?;
         let problem = pki.stored_admin(OffsetDateTime::now_utc()).err().filter(is_refused)?.to_string();
-        Some(Refusal::Admin { problem, has_ca_key: !self.inventory.pki.is_without_ca_key() })
+        Some(AccessDenial::Admin { problem, has_ca_key: !self.inventory.pki.is_without_ca_key() })
     }
 
     async fn with_login(&self, access: Access) -> Result<Access, TaskError> {

@@ -2,7 +2,7 @@
 
 use crate::host::{HostError, access_after};
 use common::error::{ExitStatus, Explain};
-use common::words::Finding;
+use common::words::ValueProblem;
 use diagnosis::cause::{Cause, Obstacle};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::why::Why;
@@ -291,8 +291,8 @@ impl From<Vec<BootstrapError>> for TaskError {
     }
 }
 
-impl From<Finding> for TaskError {
-    fn from(finding: Finding) -> Self {
+impl From<ValueProblem> for TaskError {
+    fn from(finding: ValueProblem) -> Self {
         Self::refused(finding)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::error::HostError;
 use super::lock_script::{self, FOLDER};
-use super::privilege::{Access, Password, Refusal};
+use super::privilege::{Access, ElevationFailure, Password};
 use common::boxed;
 use model::inventory::{Become, Host};
 use ssh::{Connector, ErrorKind, Peer, Session, SshError};
@@ -176,8 +176,8 @@ impl Connection {
     }
 
     /// The error of sudo or doas.
-    pub(super) fn refused(&self, refusal: Refusal, message: String) -> HostError {
-        if refusal == Refusal::PasswordRequired
+    pub(super) fn refused(&self, refusal: ElevationFailure, message: String) -> HostError {
+        if refusal == ElevationFailure::PasswordRequired
             && let Err(error) = self.check_trust()
         {
             return error;

@@ -3,7 +3,7 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::framing::{Framed, Request, frame, frame_next};
-use super::privilege::{Password, PasswordState, Refusal};
+use super::privilege::{ElevationFailure, Password, PasswordState};
 use super::shared::Shared;
 use bytes::Bytes;
 use ssh::{Dialogue, Running, Said, Turn, timing};
@@ -191,14 +191,15 @@ impl Elevation<'_> {
         let refusal = if self.progress.ready {
             None
         } else if self.framed.prompts(output.as_bytes()) > 1 {
-            Some((Refusal::PasswordRefused, String::new()))
+            Some((ElevationFailure::PasswordRefused, String::new()))
         } else {
             let output = self.framed.without_prompts(output);
-            let last = || (Refusal::Other, output.lines().next_back().unwrap_or_default().to_owned());
-            Refusal::read(&output, access.by, self.progress.answered).or_else(|| self.progress.answered.then(last))
+            let last = || (ElevationFailure::Other, output.lines().next_back().unwrap_or_default().to_owned());
+            ElevationFailure::read(&output, access.by, self.progress.answered)
+                .or_else(|| self.progress.answered.then(last))
         };
         match refusal {
-            Some((Refusal::TerminalRequired, _)) if !access.terminal && !self.progress.answered => {
+            Some((ElevationFailure::TerminalRequired, _)) if !access.terminal && !self.progress.answered => {
                 connection.require_terminal();
                 self.framed = frame(self.request, connection.access());
                 Ok(())
@@ -236,7 +237,7 @@ impl Drop for Elevation<'_> {
     fn drop(&mut self) {
         // The host has the password and did not react: do not send it again.
         if let Some(state) = self.state.as_mut().filter(|_| self.progress.answered) {
-            **state = PasswordState::Refused(Refusal::Other, "there was no answer to the password".to_owned());
+            **state = PasswordState::Refused(ElevationFailure::Other, "there was no answer to the password".to_owned());
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What can go wrong on a host.
 
 use super::lock_script::SILENCE;
-use super::privilege::Refusal;
+use super::privilege::ElevationFailure;
 use common::error::{ExitStatus, Explain, NewerFormat};
 use model::host::{BECOME_ROOT, HostAccess, LockHolder};
 use ssh::{ErrorKind, SshError};
@@ -23,7 +23,7 @@ pub enum HostError {
     NoShell { host: String, user: String, status: String, output: String },
     /// sudo or doas refused.
     #[error("host `{host}`: {}", denial(command, user, *refusal, message))]
-    Privilege { host: String, user: String, command: &'static str, refusal: Refusal, message: String },
+    Privilege { host: String, user: String, command: &'static str, refusal: ElevationFailure, message: String },
     /// Private keys would be in that log.
     #[error("host `{host}`: sudo logs the input of commands (`log_input`), and would log private keys")]
     InputLogged { host: String, user: String },
@@ -78,41 +78,41 @@ fn last_lines(stderr: &str) -> String {
     if tail.is_empty() { String::new() } else { format!(": {}", tail.join("\n    ")) }
 }
 
-fn denial(command: &str, user: &str, refusal: Refusal, message: &str) -> String {
+fn denial(command: &str, user: &str, refusal: ElevationFailure, message: &str) -> String {
     match refusal {
-        Refusal::PasswordRequired => format!("`{command}` wants a password for `{user}`"),
-        Refusal::PasswordRefused => format!("`{command}` refused the password for `{user}`"),
-        Refusal::Missing => format!("`{command}` cannot be run for `{user}`: {message}"),
-        Refusal::NotAllowed | Refusal::TerminalRequired | Refusal::Other => {
+        ElevationFailure::PasswordRequired => format!("`{command}` wants a password for `{user}`"),
+        ElevationFailure::PasswordRefused => format!("`{command}` refused the password for `{user}`"),
+        ElevationFailure::Missing => format!("`{command}` cannot be run for `{user}`: {message}"),
+        ElevationFailure::NotAllowed | ElevationFailure::TerminalRequired | ElevationFailure::Other => {
             format!("`{command}` was refused for `{user}`: {message}")
         }
     }
 }
 
 /// The hint after a refusal.
-fn next_step(command: &str, user: &str, refusal: Refusal) -> String {
+fn next_step(command: &str, user: &str, refusal: ElevationFailure) -> String {
     let (program, rule) = if command.starts_with("doas") {
         ("doas", "a `permit nopass` rule in /etc/doas.conf")
     } else {
         ("sudo", "a NOPASSWD rule in /etc/sudoers.d")
     };
     match refusal {
-        Refusal::PasswordRequired => format!(
+        ElevationFailure::PasswordRequired => format!(
             "use `--ask-become-pass` (without a terminal `--become-pass-fd` or `--become-pass-command`), or give \
              `{user}` {rule}"
         ),
-        Refusal::PasswordRefused => format!(
+        ElevationFailure::PasswordRefused => format!(
             "this run does not try it again, since the account could be locked; if the hosts have different passwords, \
              select them one by one with `--limit`, or give `{user}` {rule}"
         ),
-        Refusal::Missing => format!(
+        ElevationFailure::Missing => format!(
             "install {program}, set `become` to the installed program (`sudo` or `doas`), or log in as root \
              (`ssh.user: root`)"
         ),
-        Refusal::NotAllowed => {
+        ElevationFailure::NotAllowed => {
             format!("let `{user}` run `sh` as root by {rule}, or log in as root (`ssh.user: root`)")
         }
-        Refusal::TerminalRequired | Refusal::Other => {
+        ElevationFailure::TerminalRequired | ElevationFailure::Other => {
             format!("check {program}'s settings on the host, or log in as root (`ssh.user: root`)")
         }
     }

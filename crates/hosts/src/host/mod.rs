@@ -33,7 +33,7 @@ pub use journal::{Begin, Journal, Lines, PATIENCE, Part};
 pub use lock::HostLock;
 pub use lock_script::apart;
 pub use observe::{FORMER_ROUTES, Observer};
-pub use privilege::{Password, Refusal};
+pub use privilege::{ElevationFailure, Password};
 pub use resources::read_resources;
 pub use run::Script;
 pub use script::{

@@ -25,7 +25,7 @@ pub(super) enum PasswordState {
     /// The host accepted it, or did not ask for it.
     Accepted,
     /// The host refused it. Another attempt could lock the account.
-    Refused(Refusal, String),
+    Refused(ElevationFailure, String),
 }
 
 impl fmt::Debug for Password {
@@ -98,7 +98,7 @@ impl Access {
 
 /// Why a script cannot become root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ElevationFailure {
     /// A password is needed, and there is none.
     PasswordRequired,
     /// The password is wrong.
@@ -113,25 +113,25 @@ pub enum Refusal {
     Other,
 }
 
-impl Refusal {
+impl ElevationFailure {
     /// Parses the output of sudo or doas: the reason and the line with it. `None` if the output is from another
     /// program.
     pub fn read(output: &str, by: Become, answered: bool) -> Option<(Self, String)> {
-        const SIGNS: &[(&str, Refusal)] = &[
-            ("must have a tty", Refusal::TerminalRequired),
-            ("not in the sudoers file", Refusal::NotAllowed),
-            ("is not allowed to", Refusal::NotAllowed),
-            ("may not run", Refusal::NotAllowed),
-            ("doas: Operation not permitted", Refusal::NotAllowed),
-            ("incorrect password attempt", Refusal::PasswordRefused),
-            ("Sorry, try again", Refusal::PasswordRefused),
-            ("doas: Authentication failed", Refusal::PasswordRefused),
-            ("a password is required", Refusal::PasswordRequired),
+        const SIGNS: &[(&str, ElevationFailure)] = &[
+            ("must have a tty", ElevationFailure::TerminalRequired),
+            ("not in the sudoers file", ElevationFailure::NotAllowed),
+            ("is not allowed to", ElevationFailure::NotAllowed),
+            ("may not run", ElevationFailure::NotAllowed),
+            ("doas: Operation not permitted", ElevationFailure::NotAllowed),
+            ("incorrect password attempt", ElevationFailure::PasswordRefused),
+            ("Sorry, try again", ElevationFailure::PasswordRefused),
+            ("doas: Authentication failed", ElevationFailure::PasswordRefused),
+            ("a password is required", ElevationFailure::PasswordRequired),
             // sudo-rs, Ubuntu's default since 25.10.
-            ("I'm afraid I can't do that", Refusal::NotAllowed),
-            ("Authentication failed, try again", Refusal::PasswordRefused),
-            ("interactive authentication is required", Refusal::PasswordRequired),
-            ("doas: Authentication required", Refusal::PasswordRequired),
+            ("I'm afraid I can't do that", ElevationFailure::NotAllowed),
+            ("Authentication failed, try again", ElevationFailure::PasswordRefused),
+            ("interactive authentication is required", ElevationFailure::PasswordRequired),
+            ("doas: Authentication required", ElevationFailure::PasswordRequired),
         ];
         let name = match by {
             Become::No => return None,
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn refusals() {
-        use Refusal::{Missing, NotAllowed, Other, PasswordRefused, PasswordRequired, TerminalRequired};
+        use ElevationFailure::{Missing, NotAllowed, Other, PasswordRefused, PasswordRequired, TerminalRequired};
         for (by, answered, output, expected) in [
             (Become::Sudo, false, "noise\nsudo: a password is required\n", Some(PasswordRequired)),
             (Become::Sudo, true, "Sorry, try again.\n", Some(PasswordRefused)),
@@ -210,7 +210,7 @@ mod tests {
             (Become::Doas, false, "doas: doas is not enabled, /etc/doas.conf: No such file or directory", Some(Other)),
             (Become::Doas, false, "env: \u{2018}doas\u{2019}: No such file or directory", Some(Missing)),
         ] {
-            let read = Refusal::read(output, by, answered);
+            let read = ElevationFailure::read(output, by, answered);
             assert_eq!(read.as_ref().map(|(refusal, _)| *refusal), expected, "{output}");
             assert!(read.is_none_or(|(_, line)| output.contains(&line) && !line.contains('\n')), "{output}");
         }

@@ -2,7 +2,7 @@
 
 use super::upgrade::{self, Choice, Route, Runs};
 use crate::inventory::Inventory;
-use common::words::Finding;
+use common::words::ValueProblem;
 use etcd::options;
 use semver::Version;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ pub type Stopover = (Arc<Inventory>, Vec<String>);
 #[derive(Debug)]
 pub enum NoStopovers {
     /// etcd has no such upgrade path, or a version on the path rejects the settings.
-    Unsupported(Finding),
+    Unsupported(ValueProblem),
     /// `--limit` excludes these hosts from the first stopover.
     Limited { version: Version, stopover: Version, hosts: Vec<String> },
 }
 
-impl From<Finding> for NoStopovers {
-    fn from(finding: Finding) -> Self {
+impl From<ValueProblem> for NoStopovers {
+    fn from(finding: ValueProblem) -> Self {
         Self::Unsupported(finding)
     }
 }
@@ -62,7 +62,7 @@ fn check_limit(passes: &[Version], inventory: &Inventory, limit: &[String]) -> R
 ///
 /// # Errors
 /// The settings conflict in that version.
-pub fn at_version(desired: &Arc<Inventory>, version: &Version) -> Result<Stopover, Finding> {
+pub fn at_version(desired: &Arc<Inventory>, version: &Version) -> Result<Stopover, ValueProblem> {
     if desired.version == *version {
         return Ok((desired.clone(), Vec::new()));
     }

@@ -8,7 +8,7 @@ mod candidates;
 mod targets;
 
 pub use candidates::{Candidates, stopover_candidates};
-use common::words::Finding;
+use common::words::ValueProblem;
 use etcd::version::{BeforeNext, series};
 use semver::Version;
 pub use targets::{Target, targets};
@@ -74,7 +74,7 @@ pub struct Route {
 ///
 /// # Errors
 /// There is no path. Says what to do instead.
-pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Route, Finding> {
+pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Route, ValueProblem> {
     let mut route = Route::default();
     let versions = || members.iter().map(|member| &member.version);
     let (Some(lowest), Some(highest)) = (versions().min(), versions().max()) else {
@@ -85,7 +85,7 @@ pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Rou
         members.iter().filter(|member| member.answers).map(|member| member.version.clone()).collect();
     if minors_up(lowest, highest).is_none_or(|minors| minors > 1) {
         let message = format!("the members run etcd {lowest} and {highest}, which do not form one cluster");
-        return Err(Finding::new(message).help("bring them to one version by hand first"));
+        return Err(ValueProblem::new(message).help("bring them to one version by hand first"));
     }
     if let Some(finding) = down(highest, desired, &answering, choice.downgrade, "the members run") {
         return Err(finding);
@@ -112,7 +112,7 @@ pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Rou
                 before.least
             );
             let help = format!("deploy {stop} first: while one member runs 3.{}, all can go back to it", lowest.minor);
-            return Err(Finding::new(message).help(help));
+            return Err(ValueProblem::new(message).help(help));
         }
         let must = *lowest < before.least;
         if !under_way && stop > *lowest && (must || choice.one_pass.is_none()) {
@@ -134,7 +134,7 @@ pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Rou
 }
 
 /// The stopover in a minor version.
-fn stopover(minor: u64, highest: &Version, choice: &Choice) -> Result<Version, Finding> {
+fn stopover(minor: u64, highest: &Version, choice: &Choice) -> Result<Version, ValueProblem> {
     let Some(via) = choice.via.iter().find(|via| via.minor == minor) else {
         // Keep a later patch that the members already run.
         return Ok(if highest.minor == minor { newest(minor).max(highest.clone()) } else { newest(minor) });
@@ -143,7 +143,7 @@ fn stopover(minor: u64, highest: &Version, choice: &Choice) -> Result<Version, F
         Some(BeforeNext { least, advised }) if via < least => {
             let message = format!("etcd {via} is no intermediate version on the way to 3.{}", minor + 1);
             let help = format!("choose {least} or later; etcd advises {advised} or later");
-            Err(Finding::new(message).help(help))
+            Err(ValueProblem::new(message).help(help))
         }
         _ => Ok(via.clone()),
     }
@@ -155,10 +155,10 @@ fn departure(from: &Version, to: &Version) -> Option<String> {
     Some(format!("etcd advises {advised} or later before 3.{}; the members go there from {from}", to.minor))
 }
 
-fn more_than_one_pass(lowest: &Version, desired: &Version, stop: &Version, why: &OnePass) -> Finding {
+fn more_than_one_pass(lowest: &Version, desired: &Version, stop: &Version, why: &OnePass) -> ValueProblem {
     let message =
         format!("the upgrade from etcd {lowest} to {desired} takes more than one pass, with {stop} in between");
-    Finding::new(message).help(match why {
+    ValueProblem::new(message).help(match why {
         OnePass::Asked => format!("deploy {stop} first, or leave `--one-pass` out"),
         OnePass::FixedRelease(key) => {
             format!(
@@ -172,15 +172,17 @@ fn more_than_one_pass(lowest: &Version, desired: &Version, stop: &Version, why: 
 ///
 /// # Errors
 /// A stopover is not on the path to `desired`.
-pub fn check_stopovers(via: &[Version], desired: &Version) -> Result<(), Finding> {
+pub fn check_stopovers(via: &[Version], desired: &Version) -> Result<(), ValueProblem> {
     for (index, stop) in via.iter().enumerate() {
         if stop.minor >= desired.minor {
             let message = format!("etcd {stop} is no intermediate version on the way to {desired}");
-            return Err(Finding::new(message).help("an intermediate version is a release of an earlier minor version"));
+            return Err(
+                ValueProblem::new(message).help("an intermediate version is a release of an earlier minor version")
+            );
         }
         if let Some(other) = via[..index].iter().find(|other| other.minor == stop.minor) {
             let message = format!("etcd {other} and {stop} are intermediate releases of the same minor version");
-            return Err(Finding::new(message).help("one patch release of each minor version is enough"));
+            return Err(ValueProblem::new(message).help("one patch release of each minor version is enough"));
         }
     }
     Ok(())
@@ -190,7 +192,7 @@ pub fn check_stopovers(via: &[Version], desired: &Version) -> Result<(), Finding
 /// answer, and `downgrade` says whether etcd's downgrade procedure may be used. This is the last check before a
 /// restart.
 #[must_use]
-pub fn unreachable(from: &Version, to: &Version, answering: &[Version], downgrade: bool) -> Option<Finding> {
+pub fn unreachable(from: &Version, to: &Version, answering: &[Version], downgrade: bool) -> Option<ValueProblem> {
     if let Some(finding) = down(from, to, answering, downgrade, "its member runs") {
         return Some(finding);
     }
@@ -198,11 +200,11 @@ pub fn unreachable(from: &Version, to: &Version, answering: &[Version], downgrad
     if too_far || from.major != to.major {
         let message = format!("its member runs etcd {from}; {to} is more than one minor version away");
         let help = format!("deploy {} first: etcd upgrades one minor version at a time", newest(from.minor + 1));
-        return Some(Finding::new(message).help(help));
+        return Some(ValueProblem::new(message).help(help));
     }
     let least = &before(from.minor).filter(|before| to.minor > from.minor && *from < before.least)?.least;
     let message = format!("its member runs etcd {from}; before {to} it has to run {least} or later");
-    Some(Finding::new(message).help(format!("deploy {} first", newest(from.minor))))
+    Some(ValueProblem::new(message).help(format!("deploy {} first", newest(from.minor))))
 }
 
 /// The number of minor versions from `from` up to `to`. `None` if `to` is lower, or has another major version.
@@ -214,7 +216,7 @@ fn minors_up(from: &Version, to: &Version) -> Option<u64> {
 ///
 /// While one member runs the lower minor version, the cluster version stays there, and all members can go back. This
 /// makes it possible to undo an interrupted upgrade.
-fn down(from: &Version, to: &Version, answering: &[Version], downgrade: bool, who: &str) -> Option<Finding> {
+fn down(from: &Version, to: &Version, answering: &[Version], downgrade: bool, who: &str) -> Option<ValueProblem> {
     if (to.major, to.minor) >= (from.major, from.minor) {
         return None;
     }
@@ -243,20 +245,20 @@ fn down(from: &Version, to: &Version, answering: &[Version], downgrade: bool, wh
                 .to_owned(),
         )
     };
-    Some(Finding::new(message).help(format!("{stay}; {back}")))
+    Some(ValueProblem::new(message).help(format!("{stay}; {back}")))
 }
 
 /// Why members of `highest` should not go down to an earlier patch without consent. etcd allows it, but the likely
 /// reason is an older copy of the inventory. If a member already runs the earlier patch, an upgrade was interrupted,
 /// and all may go back.
-fn older_patch(highest: &Version, desired: &Version, answering: &[Version]) -> Option<Finding> {
+fn older_patch(highest: &Version, desired: &Version, answering: &[Version]) -> Option<ValueProblem> {
     let number = |version: &Version| (version.major, version.minor, version.patch);
     let lower = number(desired) < number(highest) && desired.minor == highest.minor;
     if !lower || answering.iter().any(|version| number(version) <= number(desired)) {
         return None;
     }
     let message = format!("the members run etcd {highest}, and the inventory has the earlier {desired}");
-    Some(Finding::new(message).help(format!(
+    Some(ValueProblem::new(message).help(format!(
         "if this is an older copy of the inventory, get the current one; else set `etcd.version` to {highest}, or go down \
          with `--allow-downgrade`"
     )))

@@ -2,7 +2,7 @@
 
 use super::rules;
 use common::storage::{BucketSettings, Login, SecretSource};
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use std::fmt;
 use std::path::PathBuf;
 
@@ -81,7 +81,7 @@ impl Place {
     ///
     /// # Errors
     /// The text is another URL, or a part of it is invalid.
-    pub fn parse(text: &str) -> Result<Self, Finding> {
+    pub fn parse(text: &str) -> Result<Self, ValueProblem> {
         // `host:/folder`, as for scp, must not become a local folder.
         if !text.split('/').next().is_some_and(|first| first.contains(':')) {
             return Ok(Self::Folder(text.into()));
@@ -107,7 +107,7 @@ impl Place {
                 });
                 Ok(Self::Ssh { target, folder: folder.to_owned() })
             }
-            _ => Err(Finding::new(format!("{} is no place for backups", quoted(text)))
+            _ => Err(ValueProblem::new(format!("{} is no place for backups", quoted(text)))
                 .help("write a folder, `s3://BUCKET/PREFIX` or `ssh://USER@HOST/FOLDER`")),
         }
     }

@@ -2,15 +2,15 @@
 //!
 //! The rules are strict because file names, URLs, unit files and remote scripts contain these values.
 
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use std::net::IpAddr;
 
-type Verdict = Result<(), Finding>;
+type Verdict = Result<(), ValueProblem>;
 
 /// Reports the first fault that applies. A fault is a condition, what is wrong, and the help. `noun` precedes the value.
 fn judge(noun: &str, value: &str, faults: &[(bool, &str, &str)]) -> Verdict {
     match faults.iter().find(|(applies, ..)| *applies) {
-        Some((_, fault, help)) => Err(Finding::new(format!("{noun}{} {fault}", quoted(value))).help(*help)),
+        Some((_, fault, help)) => Err(ValueProblem::new(format!("{noun}{} {fault}", quoted(value))).help(*help)),
         None => Ok(()),
     }
 }
@@ -176,7 +176,7 @@ pub(super) fn remote_path(path: &str) -> Verdict {
 pub(super) fn folders(
     folders: &[(&'static str, &str)],
     is_adopted: bool,
-) -> Vec<(&'static str, Option<&'static str>, Finding)> {
+) -> Vec<(&'static str, Option<&'static str>, ValueProblem)> {
     let reserved = folders.iter().filter_map(|(key, path)| match *key {
         // Others put the data and the log side by side.
         "wal" if is_adopted => None,
@@ -195,7 +195,7 @@ pub(super) fn folders(
     let mut findings = Vec::new();
     for (index, (key, path)) in folders.iter().enumerate() {
         let mut add =
-            |other, message: String, help: &str| findings.push((*key, other, Finding::new(message).help(help)));
+            |other, message: String, help: &str| findings.push((*key, other, ValueProblem::new(message).help(help)));
         if *key != "bin" && SYSTEM.split_whitespace().any(|folder| folder == *path) {
             let help = format!("use a separate folder, for example `{path}/etcd`");
             add(None, format!("`paths.{key}` is the system's folder `{path}`"), &help);

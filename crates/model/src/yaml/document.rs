@@ -4,7 +4,7 @@ use super::problem::{MAX_SHOWN, Problem};
 use super::tree::{At, Node};
 use super::{invisible, reader, tree};
 use common::error::{ExitStatus, Explain};
-use common::words::Finding;
+use common::words::ValueProblem;
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use serde::de::DeserializeOwned;
 use std::collections::HashSet;
@@ -46,7 +46,7 @@ pub enum DocumentError {
     #[error("cannot read {file}")]
     Unreadable { file: File, source: io::Error },
     #[error("cannot use {file}: {}", finding.message)]
-    Unusable { file: File, finding: Finding },
+    Unusable { file: File, finding: ValueProblem },
     /// The problems are in the order of the text.
     #[error("{}: {}", heading(file, problems), in_one_line(text, problems))]
     Invalid { file: File, text: String, problems: Vec<Problem> },
@@ -68,7 +68,7 @@ impl Format {
     }
 
     /// The error for a file of which no line is shown.
-    pub fn unusable(self, path: &Path, finding: Finding) -> DocumentError {
+    pub fn unusable(self, path: &Path, finding: ValueProblem) -> DocumentError {
         DocumentError::Unusable { file: self.file(path), finding }
     }
 

@@ -1,6 +1,6 @@
 //! A problem in a text, and its place.
 
-use common::words::Finding;
+use common::words::ValueProblem;
 use std::ops::Range;
 
 /// The maximum number of problems that are shown.
@@ -25,7 +25,7 @@ impl Problem {
 
     /// A finding at a place.
     #[must_use]
-    pub fn from_finding(finding: Finding, span: Range<usize>) -> Self {
+    pub fn from_finding(finding: ValueProblem, span: Range<usize>) -> Self {
         Self { help: finding.help, ..Self::new(finding.message, span) }
     }
 

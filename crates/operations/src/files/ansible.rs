@@ -6,7 +6,7 @@ mod ini;
 mod yaml;
 
 use crate::files::read_document;
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use groups::{Groups, Variables};
 use model::inventory::starter::NewHost;
 use model::yaml::{DocumentError, Format, Problem};
@@ -34,7 +34,7 @@ pub struct Imported {
 pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, DocumentError> {
     if path.is_dir() {
         let finding =
-            Finding::new("it is a folder").help("name the file in it that has the hosts, such as `inventory.ini`");
+            ValueProblem::new("it is a folder").help("name the file in it that has the hosts, such as `inventory.ini`");
         return Err(FORMAT.unusable(path, finding));
     }
     let text = read_document(FORMAT, path)?;
@@ -42,7 +42,7 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     // Its lines may have passwords, so only the number of one is shown.
     let invalid = |problem: Problem| {
         let line = (problem.labels[0].0.end > 0).then(|| format!("line {}: ", problem.position(text).0));
-        FORMAT.unusable(path, Finding { message: line.unwrap_or_default() + &problem.message, help: problem.help })
+        FORMAT.unusable(path, ValueProblem { message: line.unwrap_or_default() + &problem.message, help: problem.help })
     };
     let mut groups = parse(path, text).map_err(invalid)?;
     let group = choose(&groups, group).map_err(invalid)?;
@@ -86,7 +86,7 @@ fn defaults(folder: &Path) -> Variables {
 }
 
 /// What to say instead of all problems if a text that is no inventory of etcd-ha is one of Ansible.
-pub fn mistaken(path: &Path, text: &str) -> Option<Finding> {
+pub fn mistaken(path: &Path, text: &str) -> Option<ValueProblem> {
     let has_sign = text.lines().map(str::trim).any(|line| ini::header(line).is_some() || line.contains("ansible_"));
     let is_ours = text.lines().any(|line| line.starts_with("cluster:") || line.starts_with("hosts:"));
     let groups = match yaml::parse(text) {
@@ -98,7 +98,7 @@ pub fn mistaken(path: &Path, text: &str) -> Option<Finding> {
     };
     let file = common::shell::quote(&path.display().to_string());
     let help = format!("`etcd-ha init --from-ansible {file}` writes one for etcd-ha with its hosts");
-    (!groups.hosts_of(groups::ALL).is_empty()).then(|| Finding::new("it is an inventory of Ansible").help(help))
+    (!groups.hosts_of(groups::ALL).is_empty()).then(|| ValueProblem::new("it is an inventory of Ansible").help(help))
 }
 
 fn parse(path: &Path, text: &str) -> Result<Groups, Problem> {

@@ -6,7 +6,7 @@ use super::next_pass::Decision;
 use super::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use crate::request::NamedHost;
-use common::words::Finding;
+use common::words::ValueProblem;
 use hosts::fleet::TaskError;
 use model::cluster::health::UnknownHost;
 use model::desired::stopovers::{Stopover, stopovers};
@@ -67,7 +67,7 @@ impl Decision<'_> {
             }
             let step = if *version == desired.version { Step::Deploy } else { Step::Stopover(version.clone()) };
             if self.evidence.done.contains(&step) {
-                return Err(Finding::new(format!("not all members run etcd {version} yet")).into());
+                return Err(ValueProblem::new(format!("not all members run etcd {version} yet")).into());
             }
             let decides_again = prune || step != Step::Deploy;
             Ok(Pass { decides_again, warnings, ..Pass::new(step, playbook.clone(), &inventory).within(limit) })

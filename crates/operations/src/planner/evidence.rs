@@ -58,7 +58,7 @@ fn in_words(error: impl Explain) -> TaskError {
 }
 
 halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused);
-halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost, health::Refusal);
+halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost, health::AccessDenial);
 
 /// The question behind each field of [`Evidence`].
 #[derive(Debug, Clone, PartialEq)]

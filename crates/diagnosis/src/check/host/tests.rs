@@ -57,7 +57,7 @@ fn found(settings: &str, change: impl FnOnce(&mut HostFacts, &mut Resources)) ->
     let (mut facts, mut resources) = (facts(&host), resources(&host));
     change(&mut facts, &mut resources);
     let check = HostCheck { resources: Ok(resources), valid_from: Some(1.7e9), ..check(&host, &facts) };
-    let bad = |finding: Finding| {
+    let bad = |finding: CheckResult| {
         (finding.verdict != Verdict::Ok).then_some((finding.subject, finding.verdict, finding.measured))
     };
     check.judge().into_iter().filter_map(bad).collect()

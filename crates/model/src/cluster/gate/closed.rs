@@ -1,6 +1,6 @@
 //! Why the gate is closed, and what has to happen first.
 
-use crate::cluster::health::{ClusterHealth, HealthIssue, Refusal, quorum};
+use crate::cluster::health::{AccessDenial, ClusterHealth, HealthIssue, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::space::NoRoom;
 use crate::host::OtherHost;
@@ -11,7 +11,7 @@ pub enum Closed {
     #[error("{0}")]
     Problem(Problem),
     #[error("{0}")]
-    Denied(Refusal),
+    Denied(AccessDenial),
     #[error("{0}")]
     Full(NoRoom),
     #[error("the member does not serve, so the old data may be the only good one")]
@@ -74,7 +74,7 @@ pub enum FirstStep {
     /// Remove a member that does not serve, and that the inventory lacks.
     Prune,
     StopBoth,
-    LogIn(Refusal),
+    LogIn(AccessDenial),
     RaiseQuota(NoRoom),
     Explain,
     RemoveRival(OtherHost),

@@ -1,7 +1,7 @@
 //! The health of members and of the cluster.
 
 use super::issue::HealthIssue;
-use super::refusal::{Refusal, complete_public};
+use super::refusal::{AccessDenial, complete_public};
 use crate::cluster::problem::Problem;
 use crate::desired::config::{client_url, has_place_of, peer_url};
 use crate::inventory::Host;
@@ -65,7 +65,7 @@ pub struct ClusterHealth {
     /// Why the data of members that serve could not be compared, one sentence each.
     pub not_compared: Vec<String>,
     /// Why the admin certificate was not used to ask them.
-    pub refused_admin: Option<Refusal>,
+    pub refused_admin: Option<AccessDenial>,
     pub verdict: Verdict,
 }
 

@@ -12,6 +12,6 @@ mod tests;
 
 pub use issue::HealthIssue;
 pub use members::{ClusterHealth, MemberHealth, MemberProbe, Verdict, quorum};
-pub use refusal::Refusal;
+pub use refusal::AccessDenial;
 pub use unknown::UnknownHost;
 pub use verdict::Findings;

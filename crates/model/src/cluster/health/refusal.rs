@@ -6,7 +6,7 @@ use etcd::api::UNNAMED;
 use etcd::identity::ClusterId;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum AccessDenial {
     /// The admin certificate has expired or is revoked, so another one was used.
     #[error("{problem}")]
     Admin { problem: String, has_ca_key: bool },
@@ -16,7 +16,7 @@ pub enum Refusal {
     Rights,
 }
 
-impl Refusal {
+impl AccessDenial {
     /// What to do.
     #[must_use]
     pub fn remedy(&self) -> &'static str {
@@ -31,7 +31,7 @@ impl Refusal {
     }
 }
 
-impl Explain for Refusal {
+impl Explain for AccessDenial {
     fn hint(&self) -> Option<String> {
         Some(self.remedy().to_owned())
     }
@@ -44,14 +44,14 @@ impl Explain for Refusal {
 impl ClusterHealth {
     /// All refused credentials.
     #[must_use]
-    pub fn refusals(&self) -> Vec<Refusal> {
+    pub fn refusals(&self) -> Vec<AccessDenial> {
         self.refused_admin.iter().cloned().chain(self.refused_login()).collect()
     }
 
     /// The refusal by etcd's authentication. With a wrong password, the certificate may still be that of a user.
     #[must_use]
-    pub fn refused_login(&self) -> Option<Refusal> {
-        self.refuses_password().then_some(Refusal::Password).or_else(|| self.denial())
+    pub fn refused_login(&self) -> Option<AccessDenial> {
+        self.refuses_password().then_some(AccessDenial::Password).or_else(|| self.denial())
     }
 
     /// The same as sentences, each with what to do.
@@ -67,8 +67,8 @@ impl ClusterHealth {
 
     /// The refusal because of which this machine can neither read keys nor change the member list.
     #[must_use]
-    pub fn denial(&self) -> Option<Refusal> {
-        let cause = if self.refuses_password() { Refusal::Password } else { Refusal::Rights };
+    pub fn denial(&self) -> Option<AccessDenial> {
+        let cause = if self.refuses_password() { AccessDenial::Password } else { AccessDenial::Rights };
         self.reports().any(|(_, report)| report.denied).then_some(cause)
     }
 }
@@ -111,9 +111,9 @@ mod tests {
     fn a_refused_login_changes_neither_leader_nor_quorum() {
         let health = without_login(&[Follows, Leads, Follows], true);
         assert_eq!((health.verdict, health.leader()), (Verdict::Healthy, Some(id(2))));
-        assert_eq!((health.refusals(), health.denial()), (vec![Refusal::Password], Some(Refusal::Password)));
+        assert_eq!((health.refusals(), health.denial()), (vec![AccessDenial::Password], Some(AccessDenial::Password)));
         let health = without_login(&[Leads, Down, Follows], false);
-        assert_eq!((health.verdict, health.refusals()), (Verdict::Degraded, vec![Refusal::Rights]));
+        assert_eq!((health.verdict, health.refusals()), (Verdict::Degraded, vec![AccessDenial::Rights]));
         assert_eq!(ClusterHealth::assess(probes(&[Leads, Follows, Down])).refusals(), []);
     }
 }

@@ -1,7 +1,7 @@
 //! The versions to which a cluster can go, with reasons.
 
 use super::{Choice, Runs, route};
-use common::words::Finding;
+use common::words::ValueProblem;
 use etcd::version::{all_series, defects, series};
 use semver::Version;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 pub struct Target {
     pub version: Version,
     /// The stopovers, or why the members cannot go there.
-    pub stopovers: Result<Vec<Version>, Finding>,
+    pub stopovers: Result<Vec<Version>, ValueProblem>,
     /// The reasons to go there, a clause each.
     pub reasons: Vec<String>,
 }

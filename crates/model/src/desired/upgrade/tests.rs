@@ -22,7 +22,7 @@ fn words(from: &str, to: &str, choice: &Choice) -> String {
             let passes: Vec<String> = passes.iter().map(ToString::to_string).collect();
             [vec![passes.join(" ")], warnings].concat().join("; ")
         }
-        Err(Finding { message, help }) => format!("refused: {message}; {}", help.unwrap()),
+        Err(ValueProblem { message, help }) => format!("refused: {message}; {}", help.unwrap()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Collects problems and warnings, and resolves local paths.
 
 use crate::yaml::{At, Field, Problem, Texts};
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl Checker<'_> {
     }
 
     /// Applies a rule to a text. An empty text has a problem already.
-    pub(super) fn check(&mut self, text: &At<String>, rule: impl Fn(&str) -> Result<(), Finding>) {
+    pub(super) fn check(&mut self, text: &At<String>, rule: impl Fn(&str) -> Result<(), ValueProblem>) {
         if !text.value.is_empty()
             && let Err(finding) = rule(&text.value)
         {

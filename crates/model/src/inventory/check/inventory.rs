@@ -6,7 +6,7 @@ use super::members::member_count;
 use crate::inventory::model::{Host, Inventory};
 use crate::inventory::{Source, rules, schema};
 use crate::yaml::{At, Problem};
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use etcd::options::require_passable;
 use etcd::version;
 use semver::Version;
@@ -138,11 +138,11 @@ impl Checker<'_> {
                 Err(finding) => finding,
             },
             Err(_) => match Version::parse(&format!("{text}.0")).ok().and_then(|minor| version::series(&minor)) {
-                Some(series) => Finding::new(format!("{} has many releases", quoted(text))).help(format!(
+                Some(series) => ValueProblem::new(format!("{} has many releases", quoted(text))).help(format!(
                     "name one, so that all runs install the same; the newest known is `{}`",
                     series.newest
                 )),
-                None => Finding::new(format!("{} is not a version", quoted(text)))
+                None => ValueProblem::new(format!("{} is not a version", quoted(text)))
                     .help(format!("write three numbers, for example `{}`", version::for_starter())),
             },
         };

@@ -3,22 +3,22 @@
 use super::checker::Checker;
 use crate::inventory::{ClientNetworks, Firewall};
 use crate::yaml::{At, Problem, Texts};
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 const HELP: &str = "write a list of networks and addresses, such as `[10.0.0.0/24, 10.0.1.5]`, or only `all`";
 
 /// An address or a network as `ADDRESS/LENGTH`, in the spelling that the firewalls print.
-fn network(text: &str) -> Result<String, Finding> {
-    let invalid = || Finding::new(format!("{} is not a network", quoted(text))).help(HELP);
+fn network(text: &str) -> Result<String, ValueProblem> {
+    let invalid = || ValueProblem::new(format!("{} is not a network", quoted(text))).help(HELP);
     let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
     let address: IpAddr = address.parse().map_err(|_| invalid())?;
     let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
     let length = length.map_or(Ok(bits), str::parse).map_err(|_| invalid())?;
     let host_bits = bits.checked_sub(length).ok_or_else(invalid)?;
     if length == 0 || (host_bits == 0 && address.is_unspecified()) {
-        let finding = Finding::new(format!("{} names no particular network", quoted(text)));
+        let finding = ValueProblem::new(format!("{} names no particular network", quoted(text)));
         return Err(finding.help("`client_networks: all` admits everyone"));
     }
     let first = match address {
@@ -26,7 +26,7 @@ fn network(text: &str) -> Result<String, Finding> {
         IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> host_bits << host_bits).into()),
     };
     if first != address {
-        let finding = Finding::new(format!("{} is an address within a network", quoted(text)));
+        let finding = ValueProblem::new(format!("{} is an address within a network", quoted(text)));
         return Err(finding.help(format!("write `{first}/{length}` for the network, or `{address}` for one client")));
     }
     Ok(format!("{first}/{length}"))

@@ -2,7 +2,7 @@
 
 use super::groups::Variables;
 use common::units::boolean;
-use common::words::{Finding, quoted};
+use common::words::{ValueProblem, quoted};
 use model::inventory::spellings::name_for;
 use model::inventory::starter::NewHost;
 use std::net::IpAddr;
@@ -37,10 +37,10 @@ fn value<'a>(host: &str, variables: &Variables, names: &[&'a str]) -> Result<Opt
     if needs_ansible { Err(name) } else { Ok(Some(text).filter(|text| !text.is_empty())) }
 }
 
-pub fn convert(host: &str, variables: &Variables, notes: &mut Vec<String>) -> Result<NewHost, Finding> {
+pub fn convert(host: &str, variables: &Variables, notes: &mut Vec<String>) -> Result<NewHost, ValueProblem> {
     let required = |names: &[&str]| {
         value(host, variables, names).map_err(|name| {
-            let finding = Finding::new(format!("only Ansible can compute `{name}` of this host"));
+            let finding = ValueProblem::new(format!("only Ansible can compute `{name}` of this host"));
             finding.help("write its value, or name the hosts with `etcd-ha init --host`")
         })
     };
