@@ -4,7 +4,7 @@
 //! restart by systemd or a reboot would use the new files.
 
 use super::keep_found;
-use super::rollback::{GRACE, parameters, script};
+use super::rollback::{GRACE, parameters, timer_rollback_script};
 use crate::tasks::check::preflight::refuse;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use common::error::ExitStatus;
@@ -212,7 +212,7 @@ fn after(
     let rollback = node.turn.filter(|_| other);
     let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
     let yes = |is: bool| if is { "yes" } else { "" };
-    let rollback = rollback.map(|turn| script(node.host, turn.patience)).unwrap_or_default();
+    let rollback = rollback.map(|turn| timer_rollback_script(node.host, turn.patience)).unwrap_or_default();
     let own: [(&str, &dyn Display); 10] = [
         ("REWRITTEN", &if node.facts.installation() == Installation::Rewritten { REWRITTEN } else { "" }),
         ("GENERATION", &generation),

@@ -28,8 +28,8 @@ pub(crate) fn parameters(host: &Host, own: &[(&str, &dyn Display)], text: &str) 
     member_script(host, &own_address(host).url(), own, text)
 }
 
-/// The script that the timer runs.
-pub(crate) fn script(host: &Host, patience: Duration) -> String {
+/// Returns the script that the host's rollback timer runs. `patience` is how long the controller waits for a healthy member.
+pub fn timer_rollback_script(host: &Host, patience: Duration) -> String {
     rollback_script(host, &own_address(host).url(), (patience * LONGEST).as_secs(), 2 * BUSY)
 }
 
@@ -40,11 +40,16 @@ pub(crate) fn renewed(node: &HostNode<'_>) -> String {
     turn.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default()
 }
 
+/// Returns the script with which the controller has the host roll back at once, without waiting for the timer.
+pub fn roll_back_now_script(host: &Host) -> String {
+    parameters(host, &[], include_str!("rollback.sh"))
+}
+
 /// Has the host roll back its last change now.
 ///
 /// # Errors
 /// The host failed to do it, or cannot be reached.
 pub async fn roll_back(context: &TaskContext<'_>, host: &Host) -> Result<(), TaskError> {
-    let text = parameters(host, &[], include_str!("rollback.sh"));
+    let text = roll_back_now_script(host);
     context.run(Script::new("roll back the last change", &text).extend_limit(LIMIT)).await
 }

@@ -1,7 +1,7 @@
 //! `check_logs`: checks that no member has taken a write since a recovery copied the survivor. The logs need no credentials.
 
 use super::readmit_left_out::ReadmitLeftOut;
-use super::restoring::{LIMIT, request, script};
+use super::restoring::{LIMIT, request, restoring_script};
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
 use diagnosis::cause::Obstacle;
@@ -24,7 +24,7 @@ async fn resume_service(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), Task
         let node = HostNode { cluster, host, facts, turn: None, probe: None };
         let calls =
             if node.restore_stage() == Some(Stage::Stopped) { "take_down undoing\nswap_back" } else { "unstage" };
-        let text = script(&node, calls);
+        let text = restoring_script(&node, calls);
         let connection = fleet.connection(host).await?;
         fleet.count_write();
         connection.run(Script::new("undo the recovery", &text).extend_limit(LIMIT)).await?;

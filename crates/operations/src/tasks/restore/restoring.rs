@@ -21,7 +21,7 @@ pub(crate) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskErro
 }
 
 /// A script that calls functions of `restoring.sh`.
-pub(super) fn script(node: &HostNode<'_>, calls: &str) -> String {
+pub fn restoring_script(node: &HostNode<'_>, calls: &str) -> String {
     let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
     let leads = status.is_some_and(|status| status.leader == Some(status.member));
     let entries = format!("member wal {RESTORE_DATA}*");
@@ -47,5 +47,5 @@ pub(super) fn script(node: &HostNode<'_>, calls: &str) -> String {
 
 /// Runs such a script.
 pub async fn run(node: &HostNode<'_>, context: &TaskContext<'_>, what: &str, calls: &str) -> Result<(), TaskError> {
-    context.run(Script::new(what, &script(node, calls)).extend_limit(LIMIT)).await
+    context.run(Script::new(what, &restoring_script(node, calls)).extend_limit(LIMIT)).await
 }

@@ -1,6 +1,6 @@
 //! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
 
-use super::restoring::{LIMIT, request, script};
+use super::restoring::{LIMIT, request, restoring_script};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::shell::quote;
 use common::units::disk_time;
@@ -53,7 +53,7 @@ impl HostTask for StageData {
             words.extend([format!("--bump-revision={}", record.bump), "--mark-compacted".to_owned()]);
         }
         let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
-        let text = script(node, &format!("stage_data {}", words.join(" ")));
+        let text = restoring_script(node, &format!("stage_data {}", words.join(" ")));
         let progress = context.upload_progress("uploading the snapshot".to_owned(), record.size);
         let limit = LIMIT + 3 * disk_time(record.size);
         context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(limit)).await

@@ -3,10 +3,11 @@
 //! Behind the fence, etcd listens for clients only on an unusual loopback address. That also keeps out clients on the host itself,
 //! and those that verify no certificates.
 
-use super::restoring::{request, run};
+use super::restoring::{LIMIT, request, restoring_script};
 use crate::tasks::install::activate::activation;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::config::fence_address;
 use model::desired::next_record::Occasion;
@@ -34,11 +35,21 @@ impl HostTask for SwapData {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let desired = node.desired()?;
-        let generation = desired.generation_on(node.host, node.facts);
-        let record = node.next_record(&Occasion::Restore, &generation);
-        let activate = activation(node, &generation, "fallback", None, Some(&record));
-        let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());
-        run(node, context, "swap the data", &calls).await
+        let text = swap_data_script(node)?;
+        context.run(Script::new("swap the data", &text).extend_limit(LIMIT)).await
     }
+}
+
+/// Returns the script that puts the restored data in place, activates the member's new files, and records the stage `swapped`.
+/// Until the restore is verified, the member listens only at its fence address, which clients do not know.
+///
+/// # Errors
+/// The member's desired files are unknown.
+pub fn swap_data_script(node: &HostNode<'_>) -> Result<String, TaskError> {
+    let desired = node.desired()?;
+    let generation = desired.generation_on(node.host, node.facts);
+    let record = node.next_record(&Occasion::Restore, &generation);
+    let activate = activation(node, &generation, "fallback", None, Some(&record));
+    let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());
+    Ok(restoring_script(node, &calls))
 }
