@@ -88,7 +88,7 @@ swap_data() {
   require_stopped
   take_data
   write fence "ETCD_LISTEN_CLIENT_URLS=$1"
-  on_data 'cd "$2"; if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; sync . ..; fi'
+  on_data 'cd "$2"; if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; fi; sync . ..'
   drop_history
   if [ -e "$RETIRED" ]; then write restore/retired yes; unretire; fi
 }
