@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: ARCHIVE PROGRAMS
 # unpack: links the programs of ARCHIVE into the working folder. They lie in `unpacked` below PROGRAMS, which the caller deletes.
 unpacked=
 unpack() {

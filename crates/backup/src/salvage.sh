@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2016
+# inputs: ACCOUNT COPY DATA ETCD LIMIT LOGGER MEMBER QUOTA UNIT WAL
 # Turns a copy of a member's data, in the folder COPY, into a snapshot. The member and its own files are not touched.
 cd /
 private=${UNIT%.service}-salvage.service

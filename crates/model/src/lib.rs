@@ -10,4 +10,5 @@ pub mod desired;
 pub mod host;
 pub mod inventory;
 pub mod kubernetes;
+pub mod scripts;
 pub mod yaml;

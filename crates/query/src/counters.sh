@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: FILTER PID WAL
 # Prints the kernel's counters for the host, for the process PID and its control groups, for the disk with WAL, and for the connections
 # that FILTER selects. Each line begins with its source. A kernel may lack any of them.
 show() { source=$1; shift; cat "$@" 2>/dev/null | sed "s/^/$source /"; }

@@ -2,6 +2,7 @@
 
 use super::handle::Hosts;
 use super::host_clusters::HostClusters;
+use crate::scripts::ForeignEtcdctlScript;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell::quote;
 use etcd::etcdctl::{
@@ -10,10 +11,10 @@ use etcd::etcdctl::{
 use futures::future::{OptionFuture, join_all};
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use hosts::fleet::{Fleet, TaskError, credentials_input, leader_url};
-use hosts::host::{Stream, UNTRUSTED};
+use hosts::host::Stream;
 use model::desired::config::{advertised_url, own_address};
 use model::desired::deployed::as_deployed;
-use model::host::{Generation, HostFacts, OPEN_ETCDCTL, Undo, with_parameters};
+use model::host::{Generation, HostFacts, OPEN_ETCDCTL, Undo};
 use model::inventory::{ClientSchemes, Host};
 use report::one_line;
 use rpc::Access;
@@ -209,7 +210,7 @@ fn script(
         etcdctl = quote(etcdctl)
     );
     if is_foreign {
-        text += &with_parameters(&[("ETCDCTL", &etcdctl)], &[UNTRUSTED, include_str!("foreign_etcdctl.sh")].concat());
+        text += &ForeignEtcdctlScript { etcdctl: &etcdctl }.text();
     } else {
         let _ = writeln!(text, "{OPEN_ETCDCTL}open_etcdctl {}", quote(etcdctl.trim_end_matches("/etcdctl")));
     }

@@ -14,6 +14,7 @@ mod host_keys;
 mod logs;
 pub mod observe;
 mod queries;
+pub mod scripts;
 pub mod served;
 pub mod timeline;
 pub mod tunnel;

@@ -1,5 +1,6 @@
 //! Collects the evidence from all hosts at once. It changes nothing.
 
+use crate::scripts::KernelCountersScript;
 use common::error::line;
 use common::text::without_host;
 use diagnosis::slow::bursts::Bursts;
@@ -11,7 +12,7 @@ use hosts::fleet::{Excerpt, Fleet, Note};
 use hosts::host::Script;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::wal_head;
-use model::host::{HostAccess, HostFacts, HostLayout, with_parameters};
+use model::host::{HostAccess, HostFacts, HostLayout};
 use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -108,10 +109,12 @@ async fn sample(fleet: &Fleet, host: &Host, facts: &HostFacts, answers: bool) ->
     let ports: BTreeSet<u16> = fleet.inventory.hosts.iter().map(|host| host.peer_port).collect();
     let filter: Vec<String> = ports.iter().map(|port| format!("sport = :{port} or dport = :{port}")).collect();
     let process = facts.service.started.as_ref().map_or(facts.unit.main_pid, |started| started.pid);
-    let text = with_parameters(
-        &[("PID", &process), ("WAL", &HostLayout::of(host).wal), ("FILTER", &format!("( {} )", filter.join(" or ")))],
-        include_str!("counters.sh"),
-    );
+    let script = KernelCountersScript {
+        pid: &process,
+        wal: &HostLayout::of(host).wal,
+        filter: &format!("( {} )", filter.join(" or ")),
+    };
+    let text = script.text();
     let of_kernel = async {
         fleet.connection(host).await.ok()?.run(Script::read_only("read the kernel's counters", &text)).await.ok()
     };

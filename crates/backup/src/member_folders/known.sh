@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: CLUSTER FOLDER_LIST JOB SPEC_FILE
 # Functions for the folders in which a member has kept the backups of CLUSTER. Their paths have no spaces, quotes or commas.
 
 # A user who controls a folder above the job could otherwise point to backups of their own.

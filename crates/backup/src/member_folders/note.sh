@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: FOLDER_LIST
 # Adds the folders with backups to FOLDER_LIST. None is dropped: a share may just not be mounted now.
 noted_folders=$({ cat "$FOLDER_LIST" 2>/dev/null || :; known_folders | with_backups; } | sort -u)
 if [ -n "$noted_folders" ]; then

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2016
+# inputs: ACCOUNT MARKS WAL
 # Reads the write-ahead log of a member, with the rights of its user. etcd may purge a file at any time.
 cd /
 

@@ -1,4 +1,6 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: ACTIVE ENDPOINT
+# provided: HAS_LOGIN KEY_SIZE
 # Prints a snapshot of the member at ENDPOINT, compressed with gzip. No part of it is stored on the host.
 #
 # Before 3.6, etcdctl cannot write to stdout. It writes NAME.part, which is a link to the pipe here, and then fails to sync it.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2016
+# inputs: ACCOUNT BIN DATABASE LIMIT
 # Has etcd's own tool walk through all pages of the database, and prints the beginning of its errors. It only reads.
 # A member that is up by now has the lock, and the answer is `in use`.
 tool=$BIN/etcdutl

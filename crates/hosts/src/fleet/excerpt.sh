@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: ACCOUNT FILE MAY_BE_POD SINCE UNIT UNTIL WORDS
 # Prints the lines of a member's log and of the system's that have one of the WORDS, compressed. Each begins with its time, or has it in
 # JSON. Before them comes `begins LINE` with the oldest line that the host has. `# failed` says that the log was not read to its end.
 export LC_ALL=C

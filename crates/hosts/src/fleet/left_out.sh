@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: CONFIG LIST
 # Replaces the list of the hosts that were left out.
 enter_config "$CONFIG"
 require_own

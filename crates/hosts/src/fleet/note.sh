@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: FILE FOLDER NOTE
 # Appends a record to FILE in FOLDER. NOTE is a JSON object without the closing brace. The script adds the controller's address.
 # Needs origin.sh and enter.sh.
 umask 027

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: ADDED CONFIG
 # Adds ADDED to the record of the PKI. Runs without the lock may append at the same time.
 enter_config "$CONFIG"
 require_own

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: ACCOUNT CONFIG CONFIRMED ENDPOINT ETCDCTL
 # Asks the member for a linearizable read with its own certificates, and prints what etcdctl says. It needs no login.
 run() { if [ -z "$(exposed_part "$ETCDCTL")" ]; then "$@"; else as_user "$ACCOUNT" "$@"; fi; }
 ssl=$CONFIG/active/ssl

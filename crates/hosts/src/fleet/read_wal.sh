@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: FOLDER PART SIZE
 # Prints the name of the newest WAL file in FOLDER, and its part number PART of SIZE bytes in Base64.
 cd "$FOLDER"
 wal=

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: DATA MOST WAL
 # Prints what the newest raft snapshot and the log have of etcd's v2 store, in their order: `set PATH` or `delete PATH`. The keys of
 # users are below /1. It works whether or not the member serves the v2 API.
 export LC_ALL=C

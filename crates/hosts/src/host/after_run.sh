@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: LATER LOCK
 # Has systemd run the script LATER as soon as this run gives up its lock. The pause lets the run print its result.
 umask 077
 printf 'sleep 3\n%s' "$LATER" >"$LOCK/after-run.sh"

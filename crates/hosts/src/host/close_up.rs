@@ -4,8 +4,8 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::{OF_DISK, UNTRUSTED};
-use model::host::{CloseUp, HostLayout, with_parameters};
+use super::scripts::CloseUpScript;
+use model::host::{CloseUp, HostLayout};
 
 /// The maximum size of the journal that is read. Current problems are repeated, or were logged last.
 const LINES: u32 = 400;
@@ -22,16 +22,14 @@ pub async fn close_up(connection: &Connection, layout: &HostLayout, ports: &[u16
 
 fn script(layout: &HostLayout, ports: &[u16]) -> String {
     let ports: Vec<String> = ports.iter().map(|port| format!("{port:04X}")).collect();
-    with_parameters(
-        &[
-            ("UNIT", &layout.unit),
-            ("DATA", &layout.paths.data),
-            ("PORTS", &ports.join(" ")),
-            ("LINES_AT_MOST", &LINES),
-            ("BYTES_AT_MOST", &BYTES),
-        ],
-        &[OF_DISK, UNTRUSTED, include_str!("close_up.sh")].concat(),
-    )
+    let script = CloseUpScript {
+        unit: &layout.unit,
+        data: &layout.paths.data,
+        ports: &ports.join(" "),
+        lines_at_most: &LINES,
+        bytes_at_most: &BYTES,
+    };
+    script.text()
 }
 
 #[cfg(test)]

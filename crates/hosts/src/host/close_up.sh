@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: BYTES_AT_MOST DATA LINES_AT_MOST PORTS UNIT
 # Prints the journal of the unit, its state over time, and who listens on the ports.
 systemctl show "$UNIT" -p ActiveState,ActiveEnterTimestampMonotonic,InactiveEnterTimestampMonotonic,ExecMainStartTimestampMonotonic 2>/dev/null |
   while IFS= read -r line; do v unit "$line"; done || :

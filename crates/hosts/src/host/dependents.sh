@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2046,SC2086
+# inputs: TIMER UNIT
 # Functions for the units that systemd stops with the member, but does not start with it. The file `dependents` in the working
 # folder lists those that have to run again. A further line with `#` before the name says that the unit kept crashing before.
 

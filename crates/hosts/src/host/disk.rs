@@ -3,8 +3,7 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::AS_USER;
-use model::host::{ENTER, with_parameters};
+use super::scripts::MeasureDiskScript;
 use std::time::Duration;
 
 /// The maximum number of writes. A fast disk completes them before the time limit.
@@ -26,10 +25,7 @@ pub async fn sync_times(connection: &Connection, data: &str, limit: Duration) ->
 }
 
 fn script(data: &str, limit: Duration) -> String {
-    with_parameters(
-        &[("DATA", &data), ("SECONDS_AT_MOST", &limit.as_secs()), ("WRITES", &WRITES)],
-        &[ENTER, AS_USER, include_str!("disk.sh")].concat(),
-    )
+    MeasureDiskScript { data: &data, seconds_at_most: &limit.as_secs(), writes: &WRITES }.text()
 }
 
 /// Parses the output of `dd`: `8192 bytes (8.2 kB, 8.0 KiB) copied, 0.00473464 s, 1.7 MB/s`.

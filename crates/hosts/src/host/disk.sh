@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2016,SC2164
+# inputs: DATA SECONDS_AT_MOST WRITES
 # Measures how long writes to the disk of DATA take, for SECONDS_AT_MOST. Needs enter.sh and as_user.sh.
 at=$DATA
 while [ ! -d "$at" ]; do at=${at%/*}; at=${at:-/}; done

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: CONFIG UNIT UNIT_FILE
 # Reports what the unit's drop-ins do to etcd's variables. It reads the files, since systemd may not have loaded them yet.
 
 # report_drop_ins: reports each drop-in of the unit. Of two with the same name, the one that systemd uses comes first.

@@ -1,4 +1,6 @@
 # shellcheck shell=sh
+# inputs: HAS_DIALOGUE INPUT MARKER ON_TERMINAL STAYS
+# provided: SCRIPT THEN etcd_ha_exit etcd_ha_reader
 # The root shell of a host. It runs SCRIPT in a subshell, and puts lines with MARKER around the output, to separate it from that of
 # login profiles, sudo and doas. If the script succeeds, the script THEN follows. With STAYS, the shell then waits for the next
 # request: a line with `etcd-ha-request` and a length, and so many bytes that assign these parameters again.

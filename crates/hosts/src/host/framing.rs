@@ -11,11 +11,10 @@
 //! with the script's stderr behind another marker.
 
 use super::privilege::{Access, doas_prompts};
+use super::scripts::FrameScript;
 use super::shared::Shared;
 use bytes::Bytes;
 use common::words::find;
-use model::host::SYNC;
-use model::host::with_parameters;
 use model::inventory::Become;
 use rand::Rng as _;
 use std::time::Duration;
@@ -99,16 +98,14 @@ impl<'a> Request<'a> {
             Feed::Held => "held".to_owned(),
             Feed::Stream => "stream".to_owned(),
         };
-        with_parameters(
-            &[
-                ("MARKER", &marker),
-                ("INPUT", &input),
-                ("ON_TERMINAL", &yes(access.terminal)),
-                ("HAS_DIALOGUE", &yes(access.has_dialogue())),
-                ("STAYS", &yes(matches!(self.feed, Feed::Part(_)))),
-            ],
-            &(shared.assign("SCRIPT", self.script) + &shared.assign("THEN", self.then)),
-        )
+        let script = FrameScript {
+            marker: &marker,
+            input: &input,
+            on_terminal: &yes(access.terminal),
+            has_dialogue: &yes(access.has_dialogue()),
+            stays: &yes(matches!(self.feed, Feed::Part(_))),
+        };
+        script.assignments() + &shared.assign("SCRIPT", self.script) + &shared.assign("THEN", self.then)
     }
 }
 
@@ -129,7 +126,7 @@ pub(super) fn frame_next(request: Request<'_>, access: Access, mut shared: Share
 pub(super) fn frame(request: Request<'_>, access: Access) -> Framed {
     let (secret, mut shared) = (random_text(), Shared::default());
     let (marker, prompt) = (format!("etcd-ha-{secret}"), format!("etcd-ha%{secret}: "));
-    let head = request.parameters(&marker, access, &mut shared) + SYNC + include_str!("frame.sh");
+    let head = request.parameters(&marker, access, &mut shared) + &FrameScript::DEFINITION.code();
     let length = head.len();
     let program = access.program(&prompt);
     let command = if access.has_dialogue() {

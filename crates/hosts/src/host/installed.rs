@@ -3,30 +3,29 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, RETIRE, START_BLOCK};
-use model::host::{HostLayout, InstalledFiles, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, TRASH_DIR, with_parameters};
+use super::scripts::InstalledFilesScript;
+use model::host::{HostLayout, InstalledFiles, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, TRASH_DIR};
 use model::inventory::Paths;
 
 /// The script that prints one line per file.
 pub fn installed_files_script(layout: &HostLayout) -> String {
     let Paths { install, config, data, bin, wal, .. } = &layout.paths;
-    with_parameters(
-        &[
-            ("INSTALL", &install),
-            ("CONFIG", &config),
-            ("DATA", &data),
-            ("WAL", &wal.as_ref().map_or("", |_| &layout.wal)),
-            ("BIN", &bin),
-            ("UNIT_FILE", &layout.unit_file()),
-            ("SPEC_FILE", &layout.spec_record()),
-            ("MARK", &MARK),
-            ("LAYOUT1_MARK", &LAYOUT1_MARK),
-            ("TRASH", &TRASH_DIR),
-            ("OLD_DATA", &OLD_DATA),
-            ("RESTORE_DATA", &RESTORE_DATA),
-        ],
-        &[OF_DISK, LAYOUT1, RETIRE, START_BLOCK, include_str!("installed.sh")].concat(),
-    )
+    let script = InstalledFilesScript {
+        install: &install,
+        config: &config,
+        data: &data,
+        wal: &wal.as_ref().map_or("", |_| &layout.wal),
+        bin: &bin,
+        unit_file: &layout.unit_file(),
+        spec_file: &layout.spec_record(),
+        mark: &MARK,
+        layout1_mark: &LAYOUT1_MARK,
+        trash: &TRASH_DIR,
+        old_data: &OLD_DATA,
+        restore_data: &RESTORE_DATA,
+        unit: &layout.unit,
+    };
+    script.text()
 }
 
 /// Finds the member's files on a host.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: BIN CONFIG DATA INSTALL LAYOUT1_MARK MARK OLD_DATA RESTORE_DATA SPEC_FILE TRASH UNIT_FILE WAL
 # Prints a member's files, one per line: kind, kilobytes, path. `other` is a foreign file in one of our folders.
 t() {
   case $2 in *[[:cntrl:]]*) set -- other "${2%/*}/?";; esac

@@ -2,9 +2,10 @@
 
 use super::connection::Connection;
 use super::error::HostError;
+use super::scripts::{JournalScript, PodLogScript};
 use super::stream::Stream;
 use common::shell::quote;
-use model::host::{Entry, HostLayout, with_parameters};
+use model::host::{Entry, HostLayout};
 use model::inventory::Host;
 use ssh::Said;
 use std::collections::VecDeque;
@@ -61,7 +62,7 @@ fn script(unit: &str, part: &Part) -> String {
         options.extend(part.last.is_none().then(|| "--no-tail".to_owned()));
     }
     let options: Vec<String> = options.iter().map(|option| quote(option)).collect();
-    format!("set -- {}\n{}", options.join(" "), include_str!("journal.sh"))
+    format!("set -- {}\n{}", options.join(" "), JournalScript.text())
 }
 
 /// The script that prints the same of a static pod's log instead, if there is no such unit.
@@ -72,16 +73,14 @@ fn pod_script(unit: &str, part: &Part) -> String {
         Begin::Since(since) => time(since),
         Begin::After(cursor) => cursor.parse::<i64>().unwrap_or_default().saturating_add(1),
     };
-    with_parameters(
-        &[
-            ("UNIT", &unit),
-            ("SINCE", &since),
-            ("UNTIL", &part.until.as_ref().map_or(i64::MAX, time)),
-            ("LAST", &part.last.map_or("+1".to_owned(), |last| last.to_string())),
-            ("FOLLOW", &if part.follow { "-F" } else { "" }),
-        ],
-        include_str!("pod_log.sh"),
-    )
+    let script = PodLogScript {
+        unit: &unit,
+        since: &since,
+        until: &part.until.as_ref().map_or(i64::MAX, time),
+        last: &part.last.map_or("+1".to_owned(), |last| last.to_string()),
+        follow: &if part.follow { "-F" } else { "" },
+    };
+    script.text()
 }
 
 /// Splits a stream of bytes into lines of limited length.

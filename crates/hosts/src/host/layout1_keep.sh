@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154
+# inputs: CONFIG
 # keep_generation LINK GENERATION FOLDER UNIT RELEASE CERTIFICATES: copies found files into a generation, and points a link to it.
 keep_generation() {
   if [ ! -d "generations/$2" ]; then

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: CONFIG
 # report_found LINK GENERATION FOLDER UNIT RELEASE CERTIFICATES: prints the facts about a generation as they are after `keep_found`.
 report_found() {
   report_link "$CONFIG/$1" "generations/$2"

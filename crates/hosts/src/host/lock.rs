@@ -13,8 +13,8 @@ use super::error::HostError;
 use super::held::Held;
 use super::lock_script::{AFTERMATH, FOLDER, SILENCE, release, status, take};
 use super::run::Script;
-use model::host::{LockHolder, RunName};
-use model::host::{SYNC, with_parameters};
+use super::scripts::AfterRunScript;
+use model::host::{LockHolder, RunName, SYNC};
 use std::time::Duration;
 
 /// The time limit for releasing a lock.
@@ -68,8 +68,7 @@ impl Connection {
     /// # Errors
     /// systemd does not accept the script, or the host cannot be reached.
     pub async fn run_after_release(&self, what: &str, script: &str) -> Result<(), HostError> {
-        let text =
-            with_parameters(&[("LOCK", &FOLDER), ("LATER", &[SYNC, script].concat())], include_str!("after_run.sh"));
+        let text = AfterRunScript { lock: &FOLDER, later: &[SYNC, script].concat() }.text();
         self.run(Script::new(what, &text)).await.map(drop)
     }
 

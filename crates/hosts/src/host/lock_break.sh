@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: LOCK RUN
 # Takes the lock away from RUN. Needs lock_functions.sh.
 if ! holder 2>/dev/null || [ "$run" != "$RUN" ]; then echo gone; exit 0; fi
 kill_holder

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2034
+# inputs: LOCK
 # Functions about the holder of the lock in the folder LOCK.
 
 # read_uptime: sets `up` to the host's uptime in seconds.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: LOCK LOST LOST_STATUS RUN WORKS
 # The beginning of each script of a run that holds the lock. It fails if the run has lost the lock.
 #
 # With WORKS, it keeps a file open as descriptor 8, which its programs inherit, and holds a shared lock on it: the next run waits

@@ -1,7 +1,7 @@
 //! The scripts that take, check and release the lock of a host.
 
-use super::script::{ORIGIN, VISIBLE};
-use model::host::{RunName, with_parameters};
+use super::scripts::{BreakLockScript, LockGuardScript, LockStatusScript, TakeLockScript};
+use model::host::RunName;
 use serde_json::json;
 use std::time::Duration;
 
@@ -17,9 +17,6 @@ pub(super) const LOST_STATUS: i64 = 94;
 /// The message of such a script.
 pub(super) const LOST: &str = "etcd-ha: the lock is lost";
 
-/// Functions about the holder.
-const FUNCTIONS: &str = include_str!("lock_functions.sh");
-
 /// Wraps a user's command for a script, so that processes that it leaves behind do not count as steps of the run. The
 /// shell around it keeps the file open that identifies the step.
 #[must_use]
@@ -30,10 +27,8 @@ pub fn apart(command: &str) -> String {
 /// The beginning of each script of a run. The next run waits for the end of scripts that `works` marks.
 pub(super) fn guard(folder: &str, run: &str, works: bool) -> String {
     let works = if works { "yes" } else { "" };
-    with_parameters(
-        &[("LOCK", &folder), ("RUN", &run), ("WORKS", &works), ("LOST", &LOST), ("LOST_STATUS", &LOST_STATUS)],
-        include_str!("lock_guard.sh"),
-    )
+    let script = LockGuardScript { lock: &folder, run: &run, works: &works, lost: &LOST, lost_status: &LOST_STATUS };
+    script.text()
 }
 
 /// Takes the lock, prints `taken` or the reason why it failed, and holds the lock.
@@ -41,27 +36,25 @@ pub(super) fn take(folder: &str, run: &RunName, again: bool, silence: Duration, 
     let RunName { id, by, command } = run;
     // The host adds the address from which the run connected.
     let json = json!({ "run": id, "by": by, "command": command }).to_string();
-    with_parameters(
-        &[
-            ("LOCK", &folder),
-            ("OWN", &id),
-            ("HEAD", &json.trim_end_matches('}')),
-            ("AGAIN", &if again { "yes" } else { "" }),
-            ("SILENCE", &silence.as_secs()),
-            ("AFTERMATH", &aftermath.as_secs()),
-        ],
-        &[FUNCTIONS, ORIGIN, include_str!("lock_take.sh")].concat(),
-    )
+    let script = TakeLockScript {
+        lock: &folder,
+        own: &id,
+        head: &json.trim_end_matches('}'),
+        again: &if again { "yes" } else { "" },
+        silence: &silence.as_secs(),
+        aftermath: &aftermath.as_secs(),
+    };
+    script.text()
 }
 
 /// Prints the holder.
 pub(super) fn status(folder: &str) -> String {
-    with_parameters(&[("LOCK", &folder)], &[FUNCTIONS, VISIBLE, include_str!("lock_status.sh")].concat())
+    LockStatusScript { lock: &folder }.text()
 }
 
 /// Takes the lock away from a run.
 pub(super) fn release(folder: &str, run: &RunName) -> String {
-    with_parameters(&[("LOCK", &folder), ("RUN", &run.id)], &[FUNCTIONS, include_str!("lock_break.sh")].concat())
+    BreakLockScript { lock: &folder, run: &run.id }.text()
 }
 
 #[cfg(test)]

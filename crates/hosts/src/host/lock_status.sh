@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: LOCK
 # Prints who holds the lock, or `free`. Needs lock_functions.sh and visible.sh. It takes a shared lock for a moment, for which a run that
 # wants the lock waits.
 require_visible "$LOCK/lock"

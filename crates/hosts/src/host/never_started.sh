@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2153
+# inputs: UNIT UNIT_FILE
 # never_started: prints the config folder of a member that was set up with other paths, if it has never started.
 never_started() {
   former=$(sed -n 's,^EnvironmentFile=\(/.*\)/active/etcd.conf$,\1,p' "$UNIT_FILE")

@@ -5,11 +5,12 @@ use super::error::HostError;
 use super::framing::random_text;
 use super::run::Script;
 use super::script::OBSERVATION;
+use super::scripts::ObserveScript;
 use common::error::Explain as _;
 use model::host::facts::System;
 use model::host::{
     HostFacts, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, SPEC_RECORD, TRASH_DIR, USER, UnitState,
-    installer, with_parameters,
+    installer,
 };
 use model::inventory::Paths;
 use std::net::IpAddr;
@@ -92,42 +93,40 @@ impl Observer<'_> {
         let files =
             layout.setting_files.iter().filter(|file| file.path.starts_with('/') && !layout.logs.contains(&file.path));
         let files = files.map(|file| format!("{}{}\n", if file.is_written { 'w' } else { 'r' }, file.path));
-        with_parameters(
-            &[
-                ("DELIMITER", &random_text()),
-                ("AGAIN", &yes(earlier.is_some())),
-                ("CHECKED", &yes(earlier.is_some_and(|earlier| earlier.system.systemd.is_some()))),
-                ("ADOPTED", &yes(layout.is_adopted)),
-                ("SOURCES", &sources.collect::<String>()),
-                ("LOGS", &layout.logs.join(" ")),
-                ("SETTING_FILES", &files.collect::<String>()),
-                ("MARK", &MARK),
-                ("LAYOUT1_MARK", &LAYOUT1_MARK),
-                ("UNIT", &layout.unit),
-                ("UNIT_FILE", &layout.unit_file()),
-                ("ACCOUNT", &account),
-                ("INSTALLERS", &installer::programs()),
-                ("INSTALL", &install),
-                ("CONFIG", &config),
-                ("DATA", &data),
-                ("WAL", &layout.wal),
-                ("BIN", &bin),
-                ("TRASH", &TRASH_DIR),
-                ("OLD_DATA", &OLD_DATA),
-                ("RESTORE_DATA", &RESTORE_DATA),
-                ("BACKUP_JOB", &layout.backup_folder()),
-                ("BACKUP_UNIT", &layout.backup_unit()),
-                ("MARKS_UNIT", &layout.marks_unit()),
-                ("FIREWALL", &layout.firewall_record()),
-                ("SPEC_FILE", &layout.spec_record()),
-                ("PORTS", &ports.join(" ")),
-                ("PORT_FILTER", &filter.join(" or ")),
-                ("ROUTES", &routes.join("\n")),
-                ("FORMER_ROUTES", &FORMER_ROUTES),
-                ("PROPERTIES", &UnitState::PROPERTIES),
-            ],
-            &OBSERVATION,
-        )
+        let script = ObserveScript {
+            delimiter: &random_text(),
+            again: &yes(earlier.is_some()),
+            checked: &yes(earlier.is_some_and(|earlier| earlier.system.systemd.is_some())),
+            adopted: &yes(layout.is_adopted),
+            sources: &sources.collect::<String>(),
+            logs: &layout.logs.join(" "),
+            setting_files: &files.collect::<String>(),
+            mark: &MARK,
+            layout1_mark: &LAYOUT1_MARK,
+            unit: &layout.unit,
+            unit_file: &layout.unit_file(),
+            account: &account,
+            installers: &installer::programs(),
+            install: &install,
+            config: &config,
+            data: &data,
+            wal: &layout.wal,
+            bin: &bin,
+            trash: &TRASH_DIR,
+            old_data: &OLD_DATA,
+            restore_data: &RESTORE_DATA,
+            backup_job: &layout.backup_folder(),
+            backup_unit: &layout.backup_unit(),
+            marks_unit: &layout.marks_unit(),
+            firewall: &layout.firewall_record(),
+            spec_file: &layout.spec_record(),
+            ports: &ports.join(" "),
+            port_filter: &filter.join(" or "),
+            routes: &routes.join("\n"),
+            former_routes: &FORMER_ROUTES,
+            properties: &UnitState::PROPERTIES,
+        };
+        script.assignments() + &OBSERVATION
     }
 }
 

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2153
+# inputs: BIN DATA UNIT
 # packages: prints the packages that have a unit by our unit's name, own our paths, or delete the data when they are purged.
 packages() {
   if [ -d /var/lib/dpkg/info ]; then

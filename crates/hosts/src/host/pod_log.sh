@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2086
+# inputs: FOLLOW LAST SINCE UNIT UNTIL
 # Prints the log of etcd's static pod in the format of journalctl, and exits. Does nothing if the member has a unit.
 if [ "$(systemctl show "$UNIT" -p LoadState --value)" != loaded ]; then
   # shellcheck disable=SC2012

@@ -3,8 +3,8 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::UNTRUSTED;
-use model::host::{Inabilities, Resources, with_parameters};
+use super::scripts::ResourcesScript;
+use model::host::{Inabilities, Resources};
 use model::inventory::Paths;
 
 /// Reads the resources, in one round trip. `open_files` is the limit that the service will ask for.
@@ -19,12 +19,8 @@ pub async fn read_resources(connection: &Connection, paths: &Paths, open_files: 
 fn script(paths: &Paths, open_files: u64) -> String {
     let Paths { install, config, data, bin, wal, .. } = paths;
     let paths = [install, config, data, bin].into_iter().chain(wal).map(String::as_str).collect::<Vec<_>>().join("\n");
-    let text = format!(
-        "{}(\n{}) || v abilities $?\n",
-        &[UNTRUSTED, include_str!("resources.sh")].concat(),
-        Inabilities::script()
-    );
-    with_parameters(&[("OPEN_FILES", &open_files), ("PATHS", &paths)], &text)
+    let report_abilities = format!("(\n{}) || v abilities $?\n", Inabilities::script());
+    ResourcesScript { open_files: &open_files, paths: &paths }.text() + &report_abilities
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2002
+# inputs: OPEN_FILES PATHS
 # Prints the host's resources, one `key value` per line. PATHS are the inventory's, one per line.
 if [ -r /proc/meminfo ]; then
   cat /proc/meminfo | while read -r key value _; do

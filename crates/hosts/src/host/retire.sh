@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: CONFIG UNIT_FILE
 # The mark of a member that is out of service for good. As a drop-in, it also holds for units of earlier releases and of packages.
 RETIRED=$UNIT_FILE.d/etcd-ha-retired.conf
 

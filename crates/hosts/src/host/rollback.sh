@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154
+# inputs: BUSY CONFIG DATA LONGEST TIMER UNIT
 # Returns to the generation before the last change, unless the member became healthy with it. The host's timer runs this,
 # and so does the controller, with the argument `now`.
 set -u

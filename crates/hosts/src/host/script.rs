@@ -1,10 +1,12 @@
-//! Shell scripts with parameters, and the functions that they share.
+//! The shell functions that scripts share, and how a script for a member is assembled.
 
-use model::host::SYNC;
-use model::host::{ENTER, HostLayout, LAYOUT1_MARK, LISTENS, OPEN_ETCDCTL, run_own, with_parameters};
+use super::scripts::{CreateConfigScript, EnterConfigScript, MemberScript, ObserveScript, RollbackScript};
+use common::script::ScriptSection;
+use model::desired::config::own_address;
+use model::host::{HostLayout, LAYOUT1_MARK, run_own};
 use model::inventory::Host;
-use std::fmt::Display;
 use std::sync::LazyLock;
+
 /// `require_visible PATH`: for a script that takes a missing file for an answer, and may run without root.
 pub const VISIBLE: &str = include_str!("visible.sh");
 /// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
@@ -31,88 +33,74 @@ pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 pub(super) const WORK: &str = include_str!("work.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
-/// Functions to start, ask and roll back a member.
-pub(super) const MEMBER: &str = concat!(
-    include_str!("spawning.sh"),
-    include_str!("dependents.sh"),
-    include_str!("start_block.sh"),
-    include_str!("member.sh")
-);
 /// The functions of each script that works on a member.
-pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
-    LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());
+pub(super) static MEMBER_FUNCTIONS: LazyLock<String> = LazyLock::new(|| MemberScript::DEFINITION.code());
 
-/// The script that observes a host, without its parameters. Comment lines are left out, because every SSH connection keeps
+/// The script that observes a host, without its inputs. Comment lines are left out, because every SSH connection keeps
 /// a buffer for the largest script that it has sent.
 pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
-    let parts = [
-        WORK,
-        RETIRE,
-        START_BLOCK,
-        OF_DISK,
-        AS_USER,
-        STARTED,
-        SELINUX,
-        include_str!("packages.sh"),
-        include_str!("drop_ins.sh"),
-        include_str!("kept_files.sh"),
-        WAL_HEAD,
-        include_str!("never_started.sh"),
-        include_str!("spawning.sh"),
-        include_str!("started_since.sh"),
-        LAYOUT1,
-        include_str!("layout1_observe.sh"),
-        UNTRUSTED,
-        include_str!("observe.sh"),
-    ];
-    parts.concat().split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
+    let code = ObserveScript::DEFINITION.code();
+    code.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
 });
 
-/// A script that works on a member: in the folder with its generations, and with the functions of `member.sh`. `endpoint`
-/// is the member's client URL. A host with layout 1 gets its generations first.
+/// Shell code that uses the inputs and functions of [`MemberScript`].
+pub type MemberSection = ScriptSection<MemberScript<'static>>;
+
+/// Returns a whole script that runs `steps` in the member's config folder, with the functions that start, ask and stop the member.
 #[must_use]
-pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    // Before its takeover, a member has no folder of ours.
-    let create = if host.adopted.is_some() { "[ -e \"$CONFIG\" ] || enter \"$CONFIG\" 755\n" } else { "" };
-    let text =
-        [&MEMBER_FUNCTIONS, create, "enter_config \"$CONFIG\"\nif is_layout1; then keep_found; fi\n", text].concat();
-    with_member(host, endpoint, &with_parameters(parameters, &text))
+pub fn member_script(host: &Host, steps: MemberSection) -> String {
+    let mut enter_config = EnterConfigScript.section();
+    if host.adopted.is_some() {
+        // A member that another tool has set up has no config folder of ours before its takeover.
+        enter_config = CreateConfigScript.section().followed_by(enter_config);
+    }
+    let layout = HostLayout::of(host);
+    let script = MemberScript {
+        config: &layout.paths.config,
+        bin: &layout.paths.bin,
+        layout1_mark: &LAYOUT1_MARK,
+        unit: &layout.unit,
+        unit_file: &layout.unit_file(),
+        timer: &layout.timer(),
+        run_rollback: &build_rollback_command(&layout),
+        endpoint: &own_address(host).url(),
+        peer_port: &host.peer_port,
+    };
+    script.followed_by(enter_config.followed_by(steps))
 }
 
-/// The script that returns to the generation before the last change, unless the member becomes healthy with it.
+/// Returns the script that brings back the files from before the last change, unless the member at the client URL `endpoint`
+/// becomes healthy with the new ones.
 ///
 /// A start may take `longest` seconds as long as it makes progress: `busy` units of [`WORK`] within two seconds.
 #[must_use]
 pub fn rollback_script(host: &Host, endpoint: &str, longest: u64, busy: u64) -> String {
-    let text = [SYNC, ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
-    with_member(
-        host,
-        endpoint,
-        &with_parameters(&[("LONGEST", &longest), ("BUSY", &busy), ("DATA", &host.paths.data)], &text),
-    )
+    let layout = HostLayout::of(host);
+    let script = RollbackScript {
+        config: &layout.paths.config,
+        unit: &layout.unit,
+        unit_file: &layout.unit_file(),
+        timer: &layout.timer(),
+        run_rollback: &build_rollback_command(&layout),
+        endpoint: &endpoint,
+        peer_port: &host.peer_port,
+        longest: &longest,
+        busy: &busy,
+        data: &host.paths.data,
+    };
+    script.text()
 }
 
-/// Adds the parameters of `member.sh`.
-fn with_member(host: &Host, endpoint: &str, text: &str) -> String {
-    let layout = HostLayout::of(host);
-    let parameters: [(&str, &dyn Display); 9] = [
-        ("CONFIG", &layout.paths.config),
-        ("BIN", &layout.paths.bin),
-        ("LAYOUT1_MARK", &LAYOUT1_MARK),
-        ("UNIT", &layout.unit),
-        ("UNIT_FILE", &layout.unit_file()),
-        ("TIMER", &layout.timer()),
-        ("RUN_ROLLBACK", &run_own(&layout.paths.config, "rollback.sh", "")),
-        ("ENDPOINT", &endpoint),
-        ("PEER_PORT", &host.peer_port),
-    ];
-    with_parameters(&parameters, text)
+/// Returns the shell command with which systemd runs the rollback script that is stored in the config folder.
+fn build_rollback_command(layout: &HostLayout) -> String {
+    run_own(&layout.paths.config, "rollback.sh", "")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use common::testing::shells;
+    use model::host::ENTER;
     use std::fs::{Permissions, create_dir_all, set_permissions};
     use std::os::unix::fs::{PermissionsExt as _, symlink};
 

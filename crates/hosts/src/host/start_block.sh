@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: UNIT UNIT_FILE
 # Keeps a stopped member down. `systemctl disable` is not enough: each restart of a unit with `Wants=etcd.service` starts etcd, too.
 # A block is a drop-in that asserts its own absence, so it holds for any unit, and deleting the file lifts the block.
 # systemd has to reload its units after `block_start` and `unblock_start`. Most callers have a step that does so anyway.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: PORTS UNIT
 # Prints the address and the inode of each socket that listens on one of PORTS. State 0A is LISTEN.
 listeners() {
   grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local _ _ _ _ _ _ _ inode _; do

@@ -9,9 +9,9 @@ use super::error::HostError;
 use super::framing::{Feed, Request};
 use super::framing::{HEARTBEAT, chunk};
 use super::held::Held;
+use super::scripts::{BeginStreamScript, WatchStreamScript};
 use super::sudo_log::REFUSED_LINE;
 use bytes::Bytes;
-use model::host::with_parameters;
 use ssh::{Running, Said, Status};
 use tokio::io::AsyncWrite;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -47,7 +47,7 @@ impl Connection {
     }
 
     async fn start_stream(&self, what: &str, guard: &str, script: &str) -> Result<Stream, HostError> {
-        let script = [guard, include_str!("stream.sh"), script].concat();
+        let script = [guard, &BeginStreamScript.text(), script].concat();
         let mut elevation = self.elevate(what, Request::new(&script, Feed::Stream), Shell::New).await?;
         loop {
             let mut running = elevation.shell().await?;
@@ -76,10 +76,7 @@ impl Connection {
         if process < 2 || group < 2 {
             return None;
         }
-        let script = with_parameters(
-            &[("PROCESS", &process), ("GROUP", &group), ("STARTED", &started)],
-            include_str!("watch.sh"),
-        );
+        let script = WatchStreamScript { process: &process, group: &group, started: &started }.text();
         Some(self.hold("watch over a command", &script).await.ok()?.0)
     }
 }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2086
+# inputs: GROUP PROCESS STARTED
 # Waits for the end of its input. Then it ends the processes of GROUP, if its first one, PROCESS, still runs since STARTED.
 is_there() {
   line=

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: ADDRESS PORT
 # Listens on ADDRESS until stdin ends. Needs listens.sh.
 command -v systemd-socket-activate >/dev/null 2>&1 || { echo none; exit 0; }
 errors=$(mktemp)

@@ -2,8 +2,8 @@
 
 use crate::fleet::Fleet;
 use crate::host::Script;
+use crate::host::scripts::ResolveNameScript;
 use futures::future::join_all;
-use model::host::with_parameters;
 use model::inventory::Host;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,12 +15,7 @@ type Answer = (usize, usize, IpAddr);
 pub async fn misresolved(fleet: &Fleet, hosts: &[&Host]) -> Vec<(usize, String)> {
     let literal = |host: &Host| host.address.parse::<IpAddr>().ok();
     let named = hosts.iter().enumerate().filter(|(_, host)| literal(host).is_none());
-    let lookups = named.map(|(index, host)| {
-        with_parameters(
-            &[("NAME", &host.address)],
-            &format!("timeout 5 getent ahosts \"$NAME\" | sed 's/^/{index} /' &\n"),
-        )
-    });
+    let lookups = named.map(|(index, host)| ResolveNameScript { name: &host.address, index: &index }.text());
     let text: String = lookups.collect();
     if text.is_empty() {
         return Vec::new();

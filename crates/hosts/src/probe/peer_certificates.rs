@@ -2,6 +2,7 @@
 
 use crate::fleet::Fleet;
 use crate::host::Script;
+use crate::host::scripts::LookupsScript;
 use common::shell::quote;
 use diagnosis::check::peer_certificates::{Call, Lookups, Rejection, peer_chain};
 use futures::future::join_all;
@@ -25,7 +26,7 @@ impl Peer<'_> {
     async fn ask(&mut self, fleet: &Fleet, questions: &Questions) {
         let calls: String =
             questions.iter().map(|(function, argument)| format!("{function} {} &\n", quote(argument))).collect();
-        let text = [include_str!("lookups.sh"), &calls, "wait\n"].concat();
+        let text = LookupsScript.text() + &calls + "wait\n";
         let Ok(connection) = fleet.connection(self.host).await else { return };
         let Ok(answer) = connection.run(Script::read_only("look up the names of certificates", &text)).await else {
             return;

@@ -5,13 +5,14 @@
 
 use super::latency;
 use crate::fleet::Fleet;
+use crate::host::scripts::ListenScript;
 use crate::host::{Connection, Held, HostError, Script};
 use diagnosis::probes::{Latency, Port, PortProbe, PortState};
 use etcd::api::{CallError, MemberUrl};
 use futures::future::join_all;
 use model::desired::config::listening_for_peers;
 use model::desired::served::{present_options, urls};
-use model::host::{HostFacts, LISTENS, with_parameters};
+use model::host::HostFacts;
 use model::inventory::Host;
 use rpc::Access;
 use rpc::handshake::probe;
@@ -179,8 +180,7 @@ async fn start_listener(
     port: u16,
 ) -> Result<(Held, String), HostError> {
     let address = socket(address, port);
-    let text =
-        with_parameters(&[("ADDRESS", &address), ("PORT", &port)], &[LISTENS, include_str!("listen.sh")].concat());
+    let text = ListenScript { address: &address, port: &port }.text();
     connection.hold(&format!("listen on port {port} for a moment"), &text).await
 }
 

@@ -4,12 +4,12 @@ use super::names::misresolved;
 use super::ports::probe_ports;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
+use crate::host::scripts::IsNameKnownScript;
 use common::error::ExitStatus;
 use diagnosis::probes::{
     LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands, peer_port_hint,
 };
 use model::desired::config::peer_url;
-use model::host::with_parameters;
 use model::inventory::{Firewall, Host};
 use std::net::IpAddr;
 
@@ -138,7 +138,7 @@ async fn resolves(fleet: &Fleet, host: &Host, name: &str) -> bool {
     }
     let Ok(connection) = fleet.connection(host).await else { return true };
     // 2 means that the name is unknown.
-    let text = with_parameters(&[("NAME", &name)], "getent hosts \"$NAME\" >/dev/null || echo $?");
+    let text = IsNameKnownScript { name: &name }.text();
     let answer = connection.run(Script::read_only("look up a name", &text)).await;
     !answer.is_ok_and(|answer| answer.trim_ascii() == b"2")
 }

@@ -2,26 +2,12 @@
 
 use super::config::own_address;
 use super::sha256;
-use crate::host::SYNC;
-use crate::host::{BackupTimer, ENTER, HostLayout, MARK, OPEN_ETCDCTL, run_own, with_parameters};
+use crate::host::{BackupTimer, HostLayout, MARK, run_own};
 use crate::inventory::{Host, Inventory};
+use crate::scripts::BackupJobScript;
+use common::script::ScriptSection;
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
-
-/// The job's script, without its parameters.
-const SCRIPT: [&str; 11] = [
-    SYNC,
-    OPEN_ETCDCTL,
-    ENTER,
-    include_str!("backup_job/failure.sh"),
-    include_str!("backup_job/folder.sh"),
-    include_str!("backup_job/members.sh"),
-    include_str!("backup_job/turns.sh"),
-    include_str!("backup_job/s3.sh"),
-    include_str!("backup_job/targets.sh"),
-    include_str!("backup_job/metrics.sh"),
-    include_str!("backup_job.sh"),
-];
 
 /// Files by their names.
 pub type JobFiles = BTreeMap<String, Zeroizing<String>>;
@@ -55,32 +41,31 @@ impl BackupJob {
         let tls = format!("--cacert {} --cert {client}.pem --key {client}-key.pem", layout.certificate("ca.pem"));
         let tls = if host.tls.serves_http() { String::new() } else { tls };
         let metrics = settings.metrics_folder.as_ref().map(|folder| format!("{folder}/{}.prom", layout.backup_unit()));
-        let script = with_parameters(
-            &[
-                ("JOB", &job),
-                ("ACTIVE", &layout.active()),
-                ("FENCE", &layout.fence_file()),
-                ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
-                ("REWOUND_LOG", &if settings.rewind { layout.wal.as_str() } else { "" }),
-                ("ENDPOINT", &own_address(host).url()),
-                ("TLS", &tls),
-                ("CLUSTER", cluster),
-                ("MEMBER", &host.name),
-                ("SCHEDULE", &schedule),
-                ("FOLDER", &settings.member_folder),
-                ("METRICS", &metrics.as_deref().unwrap_or_default()),
-                ("KEEP", &settings.keep.unwrap_or_default().last),
-                ("TARGETS", &self.senders.keys().map(|number| format!("{number} ")).collect::<String>()),
-            ],
-            &self.senders.values().map(String::as_str).chain(SCRIPT).collect::<String>(),
-        );
+        let script = BackupJobScript {
+            job: &job,
+            active: &layout.active(),
+            fence: &layout.fence_file(),
+            database: &format!("{}/member/snap/db", host.paths.data),
+            rewound_log: &if settings.rewind { layout.wal.as_str() } else { "" },
+            endpoint: &own_address(host).url(),
+            tls: &tls,
+            cluster,
+            member: &host.name,
+            schedule: &schedule,
+            folder: &settings.member_folder,
+            metrics: &metrics.as_deref().unwrap_or_default(),
+            keep: &settings.keep.unwrap_or_default().last,
+            targets: &self.senders.keys().map(|number| format!("{number} ")).collect::<String>(),
+        };
+        let senders: String = self.senders.values().map(String::as_str).collect();
+        let text = script.preceded_by(ScriptSection::from_code(senders));
         let head = format!("{MARK}\n[Unit]\nDescription=backup of etcd cluster {cluster}\n");
         let run = run_own(&job, "run.sh", "");
         let service =
             format!("{head}\n[Service]\nType=oneshot\nExecStart=/bin/sh -c '{run}'\nTimeoutStartSec=2h\nNice=10\n");
         let timer =
             format!("{head}\n[Timer]\nOnCalendar={schedule}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
-        let own = [("run.sh", format!("{MARK}\n{script}")), ("unit.service", service), ("unit.timer", timer)];
+        let own = [("run.sh", format!("{MARK}\n{text}")), ("unit.service", service), ("unit.timer", timer)];
         // Whoever replaces or removes the job deletes that file.
         let own = own.into_iter().chain(metrics.map(|path| ("metrics", path)));
         self.files.clone().into_iter().chain(own.map(|(name, text)| (name.to_owned(), text.into()))).collect()

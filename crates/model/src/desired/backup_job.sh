@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154,SC2317,SC2034
+# inputs: ACTIVE CLUSTER DATABASE FENCE FOLDER JOB MEMBER SCHEDULE TARGETS
 # Takes a backup if it is this member's turn, and copies it to the targets. A timer runs this on all members at the same time.
 # The functions of the scripts in `backup_job/` come before it. The last line of the output says why a run failed.
 set -eu

@@ -1,14 +1,13 @@
 //! The unit that notes every ten seconds which raft entry a member has applied, for `backup rewind --at`.
 
-use crate::host::{HostLayout, MARK, USER, with_parameters};
-
-const FUNCTIONS: &str = include_str!("time_marks.sh");
+use crate::host::{HostLayout, MARK, USER};
+use crate::scripts::TimeMarksScript;
 
 /// The unit starts and stops with the member, and has only the member's rights. A timer would write to the journal each time.
 #[must_use]
 pub fn marks_unit(layout: &HostLayout) -> String {
     let (member, database) = (&layout.unit, format!("{}/member/snap/db", layout.paths.data));
-    let script = with_parameters(&[("DATABASE", &database), ("MARKS", &layout.marks_file())], FUNCTIONS);
+    let script = TimeMarksScript { database: &database, marks: &layout.marks_file() }.text();
     let lines = script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let escape =
         |line: &str| line.replace('\\', r"\\").replace('"', "\\\"").replace('$', "$$").replace('%', "%%") + r"\n";
@@ -36,7 +35,7 @@ mod tests {
             [(real, Some(&*index)), (format!("{root}/Cargo.lock"), None), ("/none".to_owned(), None)]
         {
             let marks = tempfile::NamedTempFile::new().unwrap();
-            let script = with_parameters(&[("DATABASE", &database), ("MARKS", &marks.path().display())], FUNCTIONS);
+            let script = TimeMarksScript { database: &database, marks: &marks.path().display() }.text();
             assert_eq!(common::testing::sh(&(script + "mark\n"), b"", None).status, 0);
             let text = std::fs::read_to_string(marks.path()).unwrap();
             assert_eq!(text.split_once(' ').map(|(_, index)| index), want, "{database}");

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2046
+# inputs: DATABASE MARKS
 # Notes the time, and the last raft entry in DATABASE. Reading the file needs no certificate, no login and no HTTP client.
 # `crates/etcd/src/snapshot/bolt.rs` describes its format.
 

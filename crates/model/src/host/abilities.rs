@@ -1,6 +1,6 @@
 //! What a host's programs cannot do, found by trying it. Their versions would not tell: distributions replace and patch them.
 
-use crate::host::{LISTENS, with_parameters};
+use crate::scripts::AbilitiesScript;
 
 /// The script's exit status if nothing is lacking. The shell and other probes have other ones.
 const FIRST: i64 = 64;
@@ -19,8 +19,7 @@ impl Inabilities {
     /// The script, which changes nothing.
     #[must_use]
     pub fn script() -> String {
-        let text = [LISTENS, include_str!("abilities.sh")].concat();
-        with_parameters(&[("FIRST", &FIRST), ("LINKS", &LINKS), ("CLOSING", &CLOSING)], &text)
+        AbilitiesScript { first: &FIRST, links: &LINKS, closing: &CLOSING }.text()
     }
 
     /// The meaning of its exit status. Any other status counts as none.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: CLOSING FIRST LINKS
 # Tries what the host's programs can do. Exits with FIRST plus a bit for each thing that they cannot. Needs listens.sh.
 lacks=0
 # Each activation replaces a link to a folder.

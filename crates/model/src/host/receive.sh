@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: FOLDER NAME REPLACE SHA256
 # Stores the input as the file NAME in FOLDER, if it has this SHA256. Without REPLACE, it never changes a file.
 case $NAME in ''|[.-]*|*[!A-Za-z0-9._-]*) echo "invalid file name" >&2; exit 1;; esac
 umask 077

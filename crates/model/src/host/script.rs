@@ -19,7 +19,7 @@ pub const RECEIVE: &str = include_str!("receive.sh");
 #[must_use]
 pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> String {
     let assign = |(name, value): &(&str, &dyn Display)| format!("{name}={}\n", quote(&value.to_string()));
-    parameters.iter().map(assign).collect::<String>() + text
+    parameters.iter().map(assign).collect::<String>() + &common::script::remove_declarations(text)
 }
 
 /// A command for units and timers: changes into `folder`, and fails unless only root can change it and etcd-ha wrote `file` there.

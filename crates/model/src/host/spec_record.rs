@@ -4,8 +4,8 @@
 //! files from an earlier release of etcd-ha are never taken for a recorded spec.
 
 use super::layout::HostLayout;
-use crate::host::with_parameters;
 use crate::inventory::MemberSpec;
+use crate::scripts::StoreSpecsScript;
 use common::error::StoredFormat;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -114,7 +114,7 @@ impl SpecRecord {
     #[must_use]
     pub fn script(&self, layout: &HostLayout) -> String {
         let text = serde_json::to_string(self).unwrap_or_default();
-        with_parameters(&[("SPEC_FILE", &layout.spec_record()), ("SPECS", &text)], include_str!("store_specs.sh"))
+        StoreSpecsScript { spec_file: &layout.spec_record(), specs: &text }.text()
     }
 }
 

@@ -16,6 +16,7 @@ mod install;
 mod membership;
 mod old_names;
 mod restore;
+pub mod scripts;
 mod service;
 mod task;
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Finds the certificates with which a member that others have set up can be called.
 
 use super::member::Member;
+use crate::scripts::ReadFileScript;
 use common::error::ExitStatus;
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::api::{CallError, Login, Report};
 use hosts::fleet::{TaskError, first_that_answers};
 use hosts::host::{Connection, Script};
-use model::host::with_parameters;
 use model::inventory::ClientCertificates;
 use rpc::{Access, MemberClient};
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct Answer {
 
 /// The text of a file on a host; empty if there is none.
 async fn read(connection: &Connection, path: &str) -> Result<Zeroizing<String>, TaskError> {
-    let text = with_parameters(&[("FILE", &path)], "if [ -f \"$FILE\" ]; then head -c 1048576 \"$FILE\"; fi\n");
+    let text = ReadFileScript { file: &path }.text();
     let bytes =
         Zeroizing::new(connection.run(Script::read_only("read a certificate or key", &text).printing_secrets()).await?);
     Ok(String::from_utf8_lossy(&bytes).into_owned().into())

@@ -2,11 +2,12 @@
 
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
+use crate::scripts::SurveyScript;
 use common::error::ExitStatus;
 use diagnosis::refusal::AdoptionObstacle;
 use hosts::fleet::TaskError;
-use hosts::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD};
-use model::host::{log_files, with_parameters};
+use hosts::host::{Connection, Script};
+use model::host::log_files;
 
 /// A host that answers.
 #[derive(Clone)]
@@ -23,8 +24,7 @@ pub struct Visit {
 
 /// Runs functions of `survey.sh`.
 async fn ask(connection: &Connection, calls: &str) -> Result<String, TaskError> {
-    let text =
-        with_parameters(&[], &[AS_USER, STARTED, UNTRUSTED, WAL_HEAD, include_str!("survey.sh"), calls, "\n"].concat());
+    let text = SurveyScript.text() + calls + "\n";
     Ok(String::from_utf8_lossy(&connection.run(Script::read_only("look for etcd", &text)).await?).into_owned())
 }
 

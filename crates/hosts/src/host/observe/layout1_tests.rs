@@ -1,7 +1,7 @@
 //! The scripts for layout 1, in a real shell and a temporary folder.
 
 use super::*;
-use crate::host::member_script;
+use crate::host::{MemberSection, member_script};
 use common::testing::{SHELLS, command, run_in, shells};
 use model::host::Installation;
 use model::inventory::{Host, Inventory};
@@ -64,7 +64,7 @@ impl OldHost {
     fn change(&self, shell: &str, moves: usize) -> bool {
         let programs = self.folder.path().join("programs");
         std::fs::write(programs.join("moves"), format!("{moves}\n")).unwrap();
-        run_in(shell, &self.here(&member_script(&self.host, "", &[], "")), b"", Some(&programs)).status == 0
+        run_in(shell, &self.here(&member_script(&self.host, MemberSection::empty())), b"", Some(&programs)).status == 0
     }
 }
 

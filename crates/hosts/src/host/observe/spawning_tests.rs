@@ -1,7 +1,7 @@
 //! A unit's main process before it becomes etcd.
 
 use super::tests::script_below;
-use crate::host::script::MEMBER;
+use crate::host::script::MEMBER_FUNCTIONS;
 use common::testing::{SHELLS, command, shells};
 use model::host::HostFacts;
 use std::process::{Command, Stdio};
@@ -38,7 +38,7 @@ fn systemd_is_not_taken_for_a_foreign_etcd() {
                 let observe = script_below(top.path().to_str().unwrap()).replace("-d /run/systemd/system", "-d .");
                 let facts = HostFacts::of(&run(&observe));
                 assert_eq!(facts.process.unwrap().generation.as_deref(), generation, "{shell}, {name}");
-                assert_eq!(run(&[MEMBER, "running"].concat()), running.as_bytes(), "{shell}, {name}");
+                assert_eq!(run(&[&MEMBER_FUNCTIONS, "running"].concat()), running.as_bytes(), "{shell}, {name}");
             }
         }
     }

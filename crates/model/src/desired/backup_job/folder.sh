@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: CLUSTER FOLDER KEEP MEMBER TARGETS
 # This member's backups in the working folder, and which of them to delete.
 #
 # On a share, other users may write to that folder. So root writes only into a private folder, and renames the files from there.

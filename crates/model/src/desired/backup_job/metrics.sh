@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: ACTIVE CLUSTER JOB MEMBER METRICS REWOUND_LOG TARGETS
 # Writes the file METRICS for the textfile collector of node_exporter. The target 0 is the member's own folder.
 
 name_0() { printf member; }

@@ -1,4 +1,6 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: CLUSTER JOB MEMBER
+# provided: FOLLOW NUMBER PART REGION ROLE URL
 # Uploads to S3. The script signs the requests itself (AWS Signature Version 4), since many hosts have a curl that cannot, or that
 # signs the wrong body. Secrets only pass through variables, built-in commands and pipes.
 #

@@ -1,4 +1,6 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: FOLDER JOB
+# provided: DESTINATION NUMBER PORT
 # Copies backups to the targets. `target_N ACTION ARGUMENT...` calls `ACTION_s3` or `ACTION_ssh` with the settings of that target.
 
 receiver() {

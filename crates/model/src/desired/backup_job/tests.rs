@@ -1,7 +1,7 @@
 //! Runs the job's functions in the shells that hosts have.
 
-use super::SCRIPT;
 use crate::desired::sha256;
+use crate::scripts::BackupJobScript;
 use common::testing::{Ran, SHELLS, run_in, shells};
 use proptest::prelude::*;
 use serde_json::json;
@@ -60,7 +60,9 @@ impl Folder {
     }
 
     fn run(&self, shell: &str, text: &str) -> Ran {
-        let (folder, functions) = (self.0.path().display(), SCRIPT[..SCRIPT.len() - 1].concat());
+        let folder = self.0.path().display();
+        let (_main_part, function_parts) = BackupJobScript::DEFINITION.parts.split_last().unwrap();
+        let functions = function_parts.concat();
         let fail = "fail() { echo \"$1\" >&2; exit 1; }; sync() { :; }";
         run_in(
             shell,

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: ENDPOINT JOB TLS
 # Decides which member takes the backup of a round. Each waits for the voters before it, and steps in if none of them succeeds.
 #
 # The members tell each other by leases without keys, which change neither the data nor its revision, and expire by themselves.

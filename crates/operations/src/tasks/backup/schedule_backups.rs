@@ -2,16 +2,18 @@
 //! It does the same with the unit that notes time marks.
 
 use super::time_marks::MarksChange;
+use crate::tasks::scripts::{ScheduleBackupsScript, TryBackupJobScript};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use backup::member_folders;
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
+use common::script::ScriptSection;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, Reason};
 use model::desired::next_record::{Occasion, next_record};
 use model::desired::{BackupJob, JobFiles};
-use model::host::{BackupTimer, ENTER, JobFailure, SpecRecord, Undo, run_own, with_parameters};
+use model::host::{BackupTimer, JobFailure, SpecRecord, Undo, run_own};
 use model::inventory::MemberSpec;
 use serde::Deserialize;
 use std::time::Duration;
@@ -119,10 +121,8 @@ impl ScheduleBackups {
         let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
         let store = self.record(node).map(|record| record.script(&layout)).unwrap_or_default();
         let note_folders = member_folders::note_script(&node.cluster.inventory.cluster, node.host);
-        let text = with_parameters(
-            &[("JOB", &layout.backup_folder()), ("NAME", &layout.backup_unit()), ("FILES", &list)],
-            &[ENTER, &note_folders, &store, include_str!("schedule_backups.sh")].concat(),
-        );
+        let script = ScheduleBackupsScript { job: &layout.backup_folder(), name: &layout.backup_unit(), files: &list };
+        let text = script.preceded_by(ScriptSection::from_code(note_folders + &store));
         let script = Script::new("set up the backup timer", &text);
         context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await
     }
@@ -144,10 +144,8 @@ fn is_denied(node: &HostNode<'_>) -> bool {
 async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<JobFailure>, TaskError> {
     context.progress("trying the backup job");
     let job = node.layout().backup_folder();
-    let text = with_parameters(
-        &[("JOB", &job), ("RUN", &run_own(&job, "run.sh", "trial")), ("LIMIT", &LIMIT.as_secs())],
-        include_str!("try_backup_job.sh"),
-    );
+    let script = TryBackupJobScript { job: &job, run: &run_own(&job, "run.sh", "trial"), limit: &LIMIT.as_secs() };
+    let text = script.text();
     let answer = context.output(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
     let mut lines = answer.lines();
     let Some(message) = lines.next() else { return Ok(None) };

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: FILES JOB NAME
 # Installs the backup job from stdin. FILES has `size:name` for each file. Without files, it removes the job.
 units=/etc/systemd/system/$NAME
 # Deletes the metrics of the job in the working folder. Old ones would raise alerts.

@@ -1,11 +1,11 @@
 //! The part of `schedule_backups` that installs or removes the unit with which a member notes time marks.
 
+use crate::tasks::scripts::InstallTimeMarksScript;
 use crate::tasks::{Summary, TaskContext};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::HostNode;
 use model::desired::marks_unit;
-use model::host::with_parameters;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MarksChange {
@@ -33,10 +33,8 @@ impl MarksChange {
     pub async fn apply(self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let layout = node.layout();
         let unit = if self == Self::Install { marks_unit(&layout) } else { String::new() };
-        let text = with_parameters(
-            &[("NAME", &layout.marks_unit()), ("MEMBER", &layout.unit), ("TEXT", &unit)],
-            include_str!("time_marks.sh"),
-        );
+        let script = InstallTimeMarksScript { name: &layout.marks_unit(), member: &layout.unit, text: &unit };
+        let text = script.text();
         context.run(Script::new("set up the time marks", &text)).await
     }
 }

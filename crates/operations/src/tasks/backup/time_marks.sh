@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: MEMBER NAME TEXT
 # Installs the unit NAME with this TEXT. Without a text, it removes the unit. The marks stay with the member's data.
 file=/etc/systemd/system/$NAME
 if [ -z "$TEXT" ]; then

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: JOB LIMIT RUN
 # Tries the backup job in the environment that systemd gives it. Prints why it fails and, on a second line, the kind
 # of the failure. Prints nothing if it works.
 if said=$(systemd-run --quiet --wait --collect -p Nice=10 -p RuntimeMaxSec="$LIMIT" "$(command -v flock)" "$JOB" /bin/sh -c "$RUN" 2>&1 </dev/null); then

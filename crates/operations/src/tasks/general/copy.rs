@@ -1,14 +1,13 @@
 //! `copy`: copies a file from the controller to the host.
 
 use super::template::Template;
+use crate::tasks::scripts::{CopyFileScript, IsCopiedScript};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
-use model::host::{ENTER, with_parameters};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
-use std::fmt::Display;
 use std::io::{self, Read as _};
 use std::path::Path;
 use std::sync::Arc;
@@ -80,13 +79,13 @@ impl Copy {
 
     /// The script that writes the file from its stdin.
     pub(crate) fn script(&self, node: &HostNode<'_>) -> Result<String, TaskError> {
-        let parameters: [(&str, &dyn Display); 4] = [
-            ("DEST", &self.dest.expand(node)),
-            ("DIGEST", &self.digest(node)?),
-            ("MODE", &self.mode),
-            ("OWNER", &self.owner),
-        ];
-        Ok(with_parameters(&parameters, &[ENTER, include_str!("copy.sh")].concat()))
+        let script = CopyFileScript {
+            dest: &self.dest.expand(node),
+            digest: &self.digest(node)?,
+            mode: &self.mode,
+            owner: &self.owner,
+        };
+        Ok(script.text())
     }
 }
 
@@ -96,14 +95,14 @@ impl HostTask for Copy {
         let digest = self.digest(node).ok()?;
         // The user and the group may each be a name or a number.
         let owners = if self.owner.contains(':') { "%U:%G %u:%g %U:%g %u:%G" } else { "%U %u" };
-        let parameters: [(&str, &dyn Display); 5] = [
-            ("DEST", &self.dest.expand(node)),
-            ("DIGEST", &digest),
-            ("MODE", &self.mode),
-            ("OWNER", &self.owner),
-            ("OWNERS", &owners),
-        ];
-        Some(with_parameters(&parameters, include_str!("is_copied.sh").trim_end()))
+        let script = IsCopiedScript {
+            dest: &self.dest.expand(node),
+            digest: &digest,
+            mode: &self.mode,
+            owner: &self.owner,
+            owners: &owners,
+        };
+        Some(script.text())
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {

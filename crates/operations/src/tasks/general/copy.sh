@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: DEST DIGEST MODE OWNER
 # Writes stdin to the file DEST. Needs enter.sh.
 #
 # It writes the new file beside the old one, checks it, and renames it, so that a broken connection does not change the old file.

@@ -4,13 +4,14 @@
 //! restart by systemd or a reboot would use the new files.
 
 use super::keep_found;
-use super::rollback::{GRACE, parameters, timer_rollback_script};
+use super::rollback::{GRACE, timer_rollback_script};
 use crate::tasks::check::preflight::refuse;
+use crate::tasks::scripts::ActivateScript;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use common::error::ExitStatus;
 use diagnosis::fitness::{overrides, quota_below_database};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{MemberSection, Script, member_script};
 use model::cluster::bootstrap::has_member;
 use model::cluster::health::HealthIssue;
 use model::cluster::{Change, HostNode, MemberState, Needs};
@@ -18,7 +19,6 @@ use model::desired::next_record::{Occasion, next_spec, present_state};
 use model::desired::{Desired, Founding, Membership, sha256};
 use model::host::{BINARIES, Generation, Installation, LAYOUT, SpecRecord};
 use serde::Deserialize;
-use std::fmt::Display;
 
 /// The folder for a unit that has taken the place of ours, and for its drop-ins.
 const REWRITTEN: &str = "rewritten";
@@ -181,8 +181,8 @@ impl HostTask for Activate {
             return context.run(Script::new("store the spec", &record.script(&node.layout()))).await;
         }
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
-        let found = if node.facts.installation().is_foreign() { keep_found::script(node)? } else { String::new() };
-        let text = after(&found, node, &generation, "fallback", join, Some(&record));
+        let keep_found = if node.facts.installation().is_foreign() { Some(keep_found::script(node)?) } else { None };
+        let text = build_activation_script(keep_found, node, &generation, "fallback", join, Some(&record));
         context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await
     }
 }
@@ -196,35 +196,48 @@ pub(crate) fn activation(
     join: Option<&str>,
     record: Option<&SpecRecord>,
 ) -> String {
-    after("", node, generation, fallback, join, record)
+    build_activation_script(None, node, generation, fallback, join, record)
 }
 
-/// The same after another script, which may activate a generation, too.
-fn after(
-    first: &str,
+/// Returns the script that stores `record` on the host, and activates `generation`, a staged set of the member's files.
+///
+/// In a takeover, `keep_found` runs first, and makes the files of the other tool the active generation. `fallback` names the link
+/// that keeps the replaced generation for a rollback. `join` has the options for the first start of a new member.
+fn build_activation_script(
+    keep_found: Option<MemberSection>,
     node: &HostNode<'_>,
     generation: &str,
     fallback: &str,
     join: Option<&str>,
     record: Option<&SpecRecord>,
 ) -> String {
-    let other = !first.is_empty() || node.facts.config.active.as_deref().is_some_and(|active| active != generation);
-    let rollback = node.turn.filter(|_| other);
-    let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
+    let is_other_active = node.facts.config.active.as_deref().is_some_and(|active| active != generation);
+    let replaces_generation = is_other_active || keep_found.is_some();
+    // Only a member's turn in a rolling change gets a rollback timer. Empty values start none.
+    let mut rollback_timeout = String::new();
+    let mut rollback_script = String::new();
+    if replaces_generation && let Some(turn) = node.turn {
+        rollback_timeout = (turn.patience + GRACE).as_secs().to_string();
+        rollback_script = timer_rollback_script(node.host, turn.patience);
+    }
+
+    let mut steps = keep_found.unwrap_or_else(MemberSection::empty);
+    if let Some(record) = record {
+        let store_record = MemberSection::from_code(record.script(&node.layout()));
+        steps = steps.followed_by(store_record);
+    }
     let yes = |is: bool| if is { "yes" } else { "" };
-    let rollback = rollback.map(|turn| timer_rollback_script(node.host, turn.patience)).unwrap_or_default();
-    let own: [(&str, &dyn Display); 10] = [
-        ("REWRITTEN", &if node.facts.installation() == Installation::Rewritten { REWRITTEN } else { "" }),
-        ("GENERATION", &generation),
-        ("FALLBACK", &fallback),
-        ("JOIN", &join.unwrap_or_default()),
-        ("TIMEOUT", &timeout),
-        ("ROLLBACK", &rollback),
-        ("UNCONFIRMED", &yes(node.facts.kept().is_some())),
-        ("ENABLED", &yes(node.facts.unit.is_enabled())),
-        ("LAYOUT", &LAYOUT.version),
-        ("BINARIES", &BINARIES.join(" ")),
-    ];
-    let store = record.map(|record| record.script(&node.layout())).unwrap_or_default();
-    parameters(node.host, &own, &[first, &store, include_str!("activate.sh")].concat())
+    let script = ActivateScript {
+        rewritten: &if node.facts.installation() == Installation::Rewritten { REWRITTEN } else { "" },
+        generation: &generation,
+        fallback: &fallback,
+        join: &join.unwrap_or_default(),
+        timeout: &rollback_timeout,
+        rollback: &rollback_script,
+        unconfirmed: &yes(node.facts.kept().is_some()),
+        enabled: &yes(node.facts.unit.is_enabled()),
+        layout: &LAYOUT.version,
+        binaries: &BINARIES.join(" "),
+    };
+    member_script(node.host, steps.followed_by(script.section()))
 }

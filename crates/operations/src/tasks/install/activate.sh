@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154
+# inputs: BIN BINARIES CONFIG ENABLED FALLBACK GENERATION JOIN LAYOUT REWRITTEN ROLLBACK TIMEOUT UNCONFIRMED UNIT_FILE
 # Activates a staged generation. In a member's turn, the host rolls back to the previous one, unless the member becomes healthy.
 require_own
 if [ ! -e "generations/$GENERATION/etcd.conf" ]; then echo "generation $GENERATION is not staged" >&2; exit 1; fi

@@ -1,9 +1,9 @@
 //! `confirm`: the member is healthy with its last change, so its rollback timer is stopped.
 
-use super::rollback::parameters;
+use crate::tasks::scripts::ConfirmScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 
 /// Stop the rollback timer of a healthy member.
@@ -27,7 +27,7 @@ impl HostTask for Confirm {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let text = parameters(node.host, &[], "stop_timer\nconfirm\n");
+        let text = member_script(node.host, ConfirmScript.section());
         context.run(Script::new("confirm the change", &text)).await
     }
 }

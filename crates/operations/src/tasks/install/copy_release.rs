@@ -5,12 +5,12 @@
 
 use crate::tasks::TaskContext;
 use crate::tasks::install::stage_release::{binaries, with_source};
+use crate::tasks::scripts::{ReceiveReleaseScript, SendReleaseScript};
 use common::error::line;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use hosts::probe::{listen_address, socket};
 use model::cluster::HostNode;
-use model::host::with_parameters;
 use model::inventory::Host;
 use release::Archive;
 
@@ -61,33 +61,28 @@ async fn transfer(
 }
 
 fn send_script(folder: &str, to: &Host, archive: &Archive) -> String {
-    with_parameters(
-        &[
-            ("FOLDER", &folder),
-            ("BINARIES", &binaries(archive)),
-            ("SHA256", &archive.sha256),
-            ("TO", &to.peer_address()),
-            ("PORT", &to.peer_port),
-            ("FIRST_BYTE", &FIRST_BYTE),
-            ("LONGEST", &LONGEST),
-        ],
-        include_str!("send_release.sh"),
-    )
+    let script = SendReleaseScript {
+        folder: &folder,
+        binaries: &binaries(archive),
+        sha256: &archive.sha256,
+        to: &to.peer_address(),
+        port: &to.peer_port,
+        first_byte: &FIRST_BYTE,
+        longest: &LONGEST,
+    };
+    script.text()
 }
 
 fn receive_script(node: &HostNode<'_>, archive: &Archive, name: &str) -> String {
     let sizes: Vec<String> = archive.binaries.iter().map(|one| format!("{}:{}", one.name, one.size)).collect();
     let digests: Vec<String> = archive.binaries.iter().map(|one| format!("{}  {}", one.sha256, one.name)).collect();
-    let source = with_parameters(
-        &[
-            ("ADDRESS", &socket(listen_address(node.host, node.facts), node.host.peer_port)),
-            ("SIZES", &sizes.join(" ")),
-            ("TOTAL", &archive.binaries.iter().map(|one| one.size).sum::<u64>()),
-            ("DIGESTS", &digests.join("\n")),
-            ("FIRST_BYTE", &FIRST_BYTE),
-            ("LONGEST", &LONGEST),
-        ],
-        include_str!("receive_release.sh"),
-    );
-    with_source(node.host, archive, name, &source)
+    let script = ReceiveReleaseScript {
+        address: &socket(listen_address(node.host, node.facts), node.host.peer_port),
+        sizes: &sizes.join(" "),
+        total: &archive.binaries.iter().map(|one| one.size).sum::<u64>(),
+        digests: &digests.join("\n"),
+        first_byte: &FIRST_BYTE,
+        longest: &LONGEST,
+    };
+    with_source(node.host, archive, name, script.section())
 }

@@ -1,9 +1,9 @@
 //! `delete_staged`: deletes the generations that a deploy has uploaded, but never activated.
 
-use super::rollback::parameters;
+use crate::tasks::scripts::DeleteStagedScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::host::Installation;
 use serde::Deserialize;
@@ -26,7 +26,7 @@ impl HostTask for DeleteStaged {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let text = parameters(node.host, &[], "require_own\nprune\n");
+        let text = member_script(node.host, DeleteStagedScript.section());
         context.run(Script::new("delete the staged files", &text)).await
     }
 }

@@ -6,15 +6,17 @@ mod inspection;
 pub use clients::Inspections;
 pub use inspection::Inspection;
 
+use crate::tasks::scripts::{FirewallScript, InspectFirewallScript, SetFirewallScript};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::line;
+use common::script::ScriptSection;
 use etcd::api::Listed;
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use hosts::host::Script;
 use model::cluster::firewall::{active_urls, has_rules, is_managed, other_addresses, urls};
 use model::cluster::{Change, Cluster};
-use model::host::{HostFacts, HostLayout, OpenPort, with_parameters};
+use model::host::{HostFacts, HostLayout, OpenPort};
 use model::inventory;
 use model::inventory::{Host, is_loopback};
 use serde::Deserialize;
@@ -254,30 +256,34 @@ impl ControllerTask for Firewall {
     }
 }
 
-fn script(host: &Host, facts: &HostFacts, rules: &Rules, frozen: &Rules, body: &str) -> String {
+fn script(
+    host: &Host,
+    facts: &HostFacts,
+    rules: &Rules,
+    frozen: &Rules,
+    body: ScriptSection<FirewallScript<'static>>,
+) -> String {
     let words = |rules: &Rules| rules.iter().map(|rule| format!("{rule} ")).collect::<String>();
     let layout = HostLayout::of(host);
-    with_parameters(
-        &[
-            ("PROGRAM", &facts.firewall.program.unwrap_or_default()),
-            ("UNIT", &layout.unit),
-            ("RECORD", &layout.firewall_record()),
-            ("ADDRESSES", &Vec::from_iter(addresses(host, facts)).join(" ")),
-            ("RULES", &words(rules)),
-            ("FROZEN", &words(frozen)),
-        ],
-        &[include_str!("firewall.sh"), body].concat(),
-    )
+    let script = FirewallScript {
+        program: &facts.firewall.program.unwrap_or_default(),
+        unit: &layout.unit,
+        record: &layout.firewall_record(),
+        addresses: &Vec::from_iter(addresses(host, facts)).join(" "),
+        rules: &words(rules),
+        frozen: &words(frozen),
+    };
+    script.followed_by(body)
 }
 
 async fn inspect(fleet: &Fleet, host: &Host, facts: &HostFacts) -> Result<(String, Inspection), TaskError> {
-    let text = script(host, facts, &facts.firewall.open, &Rules::new(), include_str!("firewall/inspect.sh"));
+    let text = script(host, facts, &facts.firewall.open, &Rules::new(), InspectFirewallScript.section());
     let answer = fleet.connection(host).await?.run(Script::read_only("read the firewall's rules", &text)).await?;
     Ok((host.name.clone(), Inspection(String::from_utf8_lossy(&answer).into_owned())))
 }
 
 async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules, frozen: Rules) -> Result<(), TaskError> {
-    let text = script(host, facts, rules, &frozen, include_str!("firewall/set.sh"));
+    let text = script(host, facts, rules, &frozen, SetFirewallScript.section());
     let connection = fleet.connection(host).await?;
     fleet.note_begin(host, &connection).await?;
     fleet.count_write();

@@ -2,14 +2,14 @@
 //!
 //! `activate` does the same in the member's turn.
 
-use super::rollback::parameters;
+use crate::tasks::scripts::KeepFoundScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{MemberSection, Script, member_script};
 use model::cluster::{Change, HostNode, Needs, member_version};
 use model::desired::config::found_environment;
 use model::desired::unit::{give_data, give_logs};
-use model::host::{FOUND, Installation, MARK, USER, with_parameters};
+use model::host::{FOUND, Installation, MARK, USER};
 use serde::Deserialize;
 
 /// Keep the unit and the program of an adopted member.
@@ -30,8 +30,8 @@ pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
     }
 }
 
-/// The script, which needs the functions of `member.sh`, and the desired files on the host.
-pub(super) fn script(node: &HostNode<'_>) -> Result<String, TaskError> {
+/// Returns the steps that keep the unit and the program of another tool for a rollback. The desired files have to be on the host.
+pub(super) fn script(node: &HostNode<'_>) -> Result<MemberSection, TaskError> {
     let (host, facts, desired) = (node.host, node.facts, node.desired()?);
     let runs = member_version(&host.name, node.cluster.members.as_deref(), Some(facts));
     let process = facts.service.started.as_ref();
@@ -49,22 +49,20 @@ pub(super) fn script(node: &HostNode<'_>) -> Result<String, TaskError> {
     });
     let packages =
         facts.programs.packages.iter().filter(|package| package.is_deb).map(|package| format!("{} ", package.name));
-    Ok(with_parameters(
-        &[
-            ("ACCOUNT", &USER),
-            ("OLD_USER", &user),
-            ("KEPT", &if is_kept { "yes" } else { "" }),
-            ("PROGRAM", &program.unwrap_or_default()),
-            ("VERSION", version.as_ref().unwrap_or(&node.cluster.inventory.version)),
-            ("RELEASES", &format!("{}/releases", host.paths.install)),
-            ("OURS", &desired.release_folder(host, facts)),
-            ("STAGED", &desired.generation_on(host, facts)),
-            ("ENVIRONMENT", &environment(node).unwrap_or_default()),
-            ("OWNER", &owner.unwrap_or_default()),
-            ("PACKAGES", &packages.collect::<String>()),
-        ],
-        include_str!("keep_found.sh"),
-    ))
+    let script = KeepFoundScript {
+        account: &USER,
+        old_user: &user,
+        kept: &if is_kept { "yes" } else { "" },
+        program: &program.unwrap_or_default(),
+        version: version.as_ref().unwrap_or(&node.cluster.inventory.version),
+        releases: &format!("{}/releases", host.paths.install),
+        ours: &desired.release_folder(host, facts),
+        staged: &desired.generation_on(host, facts),
+        environment: &environment(node).unwrap_or_default(),
+        owner: &owner.unwrap_or_default(),
+        packages: &packages.collect::<String>(),
+    };
+    Ok(script.section())
 }
 
 impl HostTask for KeepFound {
@@ -88,6 +86,6 @@ impl HostTask for KeepFound {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        context.run(Script::new("keep the unit that was found", &parameters(node.host, &[], &script(node)?))).await
+        context.run(Script::new("keep the unit that was found", &member_script(node.host, script(node)?))).await
     }
 }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154
+# inputs: ACCOUNT ENVIRONMENT KEPT OLD_USER OURS OWNER PACKAGES PROGRAM RELEASES STAGED UNIT_FILE VERSION
 # Keeps the unit, the drop-ins and the program of a member that others have set up, as the active generation. The member and its own
 # files are not touched.
 require_own

@@ -1,8 +1,9 @@
 //! The part of `prepare_host` that labels the folders for SELinux. New files inherit the label of their folder.
 
 use crate::tasks::Summary;
-use hosts::host::SELINUX;
-use model::host::{HostFacts, with_parameters};
+use crate::tasks::scripts::{LabelFoldersScript, PrepareHostScript};
+use common::script::ScriptSection;
+use model::host::HostFacts;
 use model::inventory::Host;
 
 /// The types that a folder has only because of its place. Any other type is the choice of a policy or of an administrator.
@@ -33,16 +34,17 @@ pub(super) fn changes(host: &Host, facts: &HostFacts, with_data: bool) -> Vec<Su
         .collect()
 }
 
-/// It needs the function `enter`, and the folders.
-pub(super) fn script(host: &Host, with_data: bool) -> String {
+/// Returns the steps that give the member's folders their SELinux labels. The folders have to exist.
+pub(super) fn script(host: &Host, with_data: bool) -> ScriptSection<PrepareHostScript<'static>> {
     let labels: String = desired(host, with_data).iter().map(|(path, kind)| format!("{kind}:{path} ")).collect();
-    with_parameters(&[("LABELS", &labels), ("GENERIC", &GENERIC)], &[SELINUX, include_str!("labels.sh")].concat())
+    LabelFoldersScript { labels: &labels, generic: &GENERIC }.section()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use common::testing::{SHELLS, run_in, shells};
+    use hosts::host::SELINUX;
     use model::host::facts::Selinux;
     use model::inventory::Inventory;
 
@@ -66,7 +68,8 @@ mod tests {
             .replace("/sys/fs/selinux", &format!("{root}/absent"));
         let labels = format!("var_lib_t:{root}/app/data");
         let text = format!("{stand_ins}\n{functions}\nmissing_rules >&2");
-        let ran = run_in(shell, &with_parameters(&[("LABELS", &labels), ("GENERIC", &GENERIC)], &text), b"", None);
+        let inputs = LabelFoldersScript { labels: &labels, generic: &GENERIC }.assignments();
+        let ran = run_in(shell, &(inputs + &text), b"", None);
         assert_eq!(ran.status, 0, "{}", ran.stderr);
         ran.stderr.replace(&root, "@")
     }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: GENERIC LABELS
 # Labels each `TYPE:FOLDER` of LABELS whose type is GENERIC, and has the policy keep that label.
 is_generic() { case " $GENERIC " in *" $1 "*) :;; *) false;; esac; }
 inspect() {

@@ -1,12 +1,13 @@
 //! `prepare_host`: creates the system user and the folders.
 
 use super::labels;
+use crate::tasks::scripts::PrepareHostScript;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
-use model::host::{ENTER, FileKind, USER, with_parameters};
+use model::host::{FileKind, USER};
 use model::inventory::{Host, ROOT, WHY_NOT_ROOT};
 use serde::Deserialize;
 
@@ -103,8 +104,6 @@ pub(crate) fn script(host: &Host, with_data: bool) -> String {
     for Folder { path, owner, mode, exact } in folders(host, with_data) {
         list += &if exact { format!("{owner} {mode:o} {path}\n") } else { format!("root go-w {path}\n") };
     }
-    with_parameters(
-        &[("ACCOUNT", &USER), ("DATA", &host.paths.data), ("BIN", &host.paths.bin), ("FOLDERS", &list)],
-        &[ENTER, include_str!("prepare_host.sh")].concat(),
-    ) + &labels::script(host, with_data)
+    let script = PrepareHostScript { account: &USER, data: &host.paths.data, bin: &host.paths.bin, folders: &list };
+    script.followed_by(labels::script(host, with_data))
 }

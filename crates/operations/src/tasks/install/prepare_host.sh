@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: ACCOUNT BIN DATA FOLDERS
 # Creates the system user and the folders. FOLDERS has a line for each: owner, mode, path.
 if ! id -u "$ACCOUNT" >/dev/null 2>&1; then
   if command -v useradd >/dev/null 2>&1; then

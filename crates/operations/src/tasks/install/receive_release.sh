@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154,SC2016,SC2086
+# inputs: ADDRESS DIGESTS FIRST_BYTE LONGEST RELEASES SHA256 SIZES TOP TOTAL
 # obtain: receives the binaries from another host at ADDRESS, and checks their digests.
 #
 # Anyone may connect. Only the first connection that begins with SHA256 counts, and only as many bytes as the binaries have.

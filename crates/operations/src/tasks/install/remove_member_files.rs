@@ -4,13 +4,14 @@
 //! first, and the file that names the cluster last, after the data.
 
 use crate::tasks::check::check_owner::{objections, refused};
+use crate::tasks::scripts::RemoveMemberFilesScript;
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::{RETIRE, START_BLOCK, Script};
+use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::{Change, HostNode, Needs};
-use model::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR, with_parameters};
+use model::host::{InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR};
 use model::inventory::Paths;
 use report::human_bytes;
 use serde::Deserialize;
@@ -118,19 +119,18 @@ pub(crate) fn script(node: &HostNode<'_>, files: &[&InstalledFile]) -> String {
     };
     use InstalledKind::{Config, Data, Folder, Link, Record, Release, Unit};
     let layout = node.layout();
-    with_parameters(
-        &[
-            ("UNIT_FILE", &layout.unit_file()),
-            ("SPEC_FILE", &layout.spec_record()),
-            ("TIMER", &layout.timer()),
-            ("UNIT", &layout.unit),
-            ("UNITS", &list(&[Unit])),
-            ("DATA", &list(&[Data])),
-            ("FILES", &(list(&[Link, Release, Config]) + &list(&[Record]))),
-            ("FOLDERS", &list(&[Folder])),
-            ("KEEPS_DATA", &if node.facts.has_wal() && list(&[Data]).is_empty() { "yes" } else { "" }),
-            ("TRASH", &TRASH_DIR),
-        ],
-        &[ENTER, RETIRE, START_BLOCK, include_str!("remove_member_files.sh")].concat(),
-    )
+    let script = RemoveMemberFilesScript {
+        unit_file: &layout.unit_file(),
+        spec_file: &layout.spec_record(),
+        timer: &layout.timer(),
+        unit: &layout.unit,
+        units: &list(&[Unit]),
+        data: &list(&[Data]),
+        files: &(list(&[Link, Release, Config]) + &list(&[Record])),
+        folders: &list(&[Folder]),
+        keeps_data: &if node.facts.has_wal() && list(&[Data]).is_empty() { "yes" } else { "" },
+        trash: &TRASH_DIR,
+        config: &layout.paths.config,
+    };
+    script.text()
 }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2153,SC2154
+# inputs: DATA FILES FOLDERS KEEPS_DATA SPEC_FILE TIMER TRASH UNIT UNITS UNIT_FILE
 # Stops the member permanently, and deletes its files. UNITS, DATA, FILES and FOLDERS have one path per line. A folder comes after
 # the folders in it.
 # `enter` may refuse a folder, and nothing must be gone by then.

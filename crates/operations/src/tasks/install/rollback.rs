@@ -6,12 +6,12 @@
 //! the timer runs the same script.
 
 use crate::tasks::TaskContext;
+use crate::tasks::scripts::RollBackNowScript;
 use hosts::fleet::{LONGEST, TaskError};
 use hosts::host::{Script, member_script, rollback_script};
 use model::cluster::HostNode;
 use model::desired::config::own_address;
 use model::inventory::Host;
-use std::fmt::Display;
 use std::time::Duration;
 
 /// The time between the controller's timeout and that of the rollback timer.
@@ -22,11 +22,6 @@ pub const BUSY: u64 = 5;
 
 /// How long the controller waits for the host's script, beyond the script's own limits.
 pub(crate) const LIMIT: Duration = Duration::from_secs(120);
-
-/// A script that works on the host's member.
-pub(crate) fn parameters(host: &Host, own: &[(&str, &dyn Display)], text: &str) -> String {
-    member_script(host, &own_address(host).url(), own, text)
-}
 
 /// Returns the script that the host's rollback timer runs. `patience` is how long the controller waits for a healthy member.
 pub fn timer_rollback_script(host: &Host, patience: Duration) -> String {
@@ -42,7 +37,7 @@ pub(crate) fn renewed(node: &HostNode<'_>) -> String {
 
 /// Returns the script with which the controller has the host roll back at once, without waiting for the timer.
 pub fn roll_back_now_script(host: &Host) -> String {
-    parameters(host, &[], include_str!("rollback.sh"))
+    member_script(host, RollBackNowScript.section())
 }
 
 /// Has the host roll back its last change now.

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2016,SC2086
+# inputs: BINARIES FIRST_BYTE FOLDER LONGEST PORT SHA256 TO
 # Sends SHA256 and the binaries in FOLDER to another host, which may not listen yet. Only bash can open a connection.
 cd "$FOLDER"
 command -v bash >/dev/null

@@ -1,15 +1,16 @@
 //! `stage_config`: uploads configuration, certificates and unit as a new generation, beside the active one.
 
 use super::certificates::same_trust;
+use crate::tasks::scripts::StageConfigScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::TaskError;
-use hosts::host::{AS_USER, Script};
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::Desired;
 use model::desired::config::REVOCATION_OPTIONS;
-use model::host::{ENTER, USER, with_parameters};
+use model::host::USER;
 use pki::PkiError;
 use serde::Deserialize;
 use zeroize::Zeroizing;
@@ -82,15 +83,13 @@ pub(crate) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) 
     let copies = desired.certificates.iter().filter_map(|file| {
         Some(format!("{} {:o} {USER}:{USER} ssl/{} {}\n", file.sha256, file.mode, file.name, file.source.as_ref()?))
     });
-    let text = with_parameters(
-        &[
-            ("CONFIG", &node.host.paths.config),
-            ("GENERATION", &desired.generation_on(node.host, node.facts)),
-            ("RELEASE", &desired.release_folder(node.host, node.facts)),
-            ("FILES", &list),
-            ("COPIES", &copies.collect::<String>()),
-        ],
-        &[ENTER, AS_USER, include_str!("stage_config.sh")].concat(),
-    );
+    let script = StageConfigScript {
+        config: &node.host.paths.config,
+        generation: &desired.generation_on(node.host, node.facts),
+        release: &desired.release_folder(node.host, node.facts),
+        files: &list,
+        copies: &copies.collect::<String>(),
+    };
+    let text = script.text();
     (text, Bytes::from_owner(data))
 }

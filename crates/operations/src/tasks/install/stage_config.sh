@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164
+# inputs: CONFIG COPIES FILES GENERATION RELEASE
 # Writes a generation from stdin. FILES has one line per file: size, mode, owner, name. The folder gets its final name once it is
 # complete.
 enter "$CONFIG/generations"

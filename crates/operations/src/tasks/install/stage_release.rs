@@ -5,11 +5,12 @@
 //! another host, if it can.
 
 use super::copy_release::{copy, holder};
+use crate::tasks::scripts::{StageReleaseScript, UnpackReleaseScript};
 use crate::tasks::{Decision, HostTask, TaskContext};
+use common::script::ScriptSection;
 use hosts::fleet::TaskError;
-use hosts::host::{AS_USER, Script};
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs};
-use model::host::{ENTER, with_parameters};
 use model::inventory::Host;
 use release::Archive;
 use report::human_bytes;
@@ -81,7 +82,7 @@ async fn upload(node: &HostNode<'_>, gently: bool, context: &TaskContext<'_>) ->
 /// The script that unpacks the archive on its stdin as the release `name`.
 pub(crate) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -> String {
     let nice = if gently { "nice -n 19" } else { "" };
-    with_source(host, archive, name, &with_parameters(&[("NICE", &nice)], include_str!("unpack_release.sh")))
+    with_source(host, archive, name, UnpackReleaseScript { nice: &nice }.section())
 }
 
 /// The number of unpacked releases to keep on a host.
@@ -96,20 +97,23 @@ pub(crate) fn binaries(archive: &Archive) -> String {
 }
 
 /// The script that stages the release `name`. `source` defines its function `obtain`.
-pub(crate) fn with_source(host: &Host, archive: &Archive, name: &str, source: &str) -> String {
-    with_parameters(
-        &[
-            ("RELEASES", &format!("{}/releases", host.paths.install)),
-            ("CONFIG", &host.paths.config),
-            ("BIN", &host.paths.bin),
-            ("VERSION", &archive.version),
-            ("NAME", &name),
-            ("SHA256", &archive.sha256),
-            ("TOP", &archive.top_folder()),
-            ("BINARIES", &binaries(archive)),
-            ("SECONDS_AT_MOST", &LIMIT),
-            ("KEPT", &KEPT),
-        ],
-        &[AS_USER, ENTER, source, include_str!("stage_release.sh")].concat(),
-    )
+pub(crate) fn with_source(
+    host: &Host,
+    archive: &Archive,
+    name: &str,
+    source: ScriptSection<StageReleaseScript<'static>>,
+) -> String {
+    let script = StageReleaseScript {
+        releases: &format!("{}/releases", host.paths.install),
+        config: &host.paths.config,
+        bin: &host.paths.bin,
+        version: &archive.version,
+        name: &name,
+        sha256: &archive.sha256,
+        top: &archive.top_folder(),
+        binaries: &binaries(archive),
+        seconds_at_most: &LIMIT,
+        kept: &KEPT,
+    };
+    script.preceded_by(source)
 }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2086,SC2164
+# inputs: BIN BINARIES CONFIG KEPT NAME RELEASES SECONDS_AT_MOST SHA256 TOP VERSION
 # Stages a release. `obtain` puts its binaries into "$tmp/new/$TOP", and checks them. The folder gets its final name once they run.
 enter "$RELEASES"
 require_own

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: NICE SHA256
 # obtain: unpacks the archive on stdin while it arrives, and checks its digest.
 obtain() {
   mkfifo "$tmp/pipe"

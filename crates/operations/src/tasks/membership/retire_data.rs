@@ -1,12 +1,12 @@
 //! `retire_data`: moves the data of a member aside that was removed from the cluster. etcd never uses it again.
 
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::RetireDataScript;
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::ClusterHealth;
@@ -14,7 +14,6 @@ use model::cluster::left_out::host_of;
 use model::cluster::{Change, HostNode, MemberState};
 use model::host::{HostLayout, Installation, OLD_DATA, OtherHost};
 use serde::Deserialize;
-use std::fmt::Display;
 
 /// Stop a removed member for good, and move its data aside.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -83,7 +82,6 @@ impl HostTask for RetireData {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let wal = node.host.paths.wal.as_deref().unwrap_or_default();
-        let text = include_str!("retire_data.sh");
         let rest_of = if node.has_rest() && node.facts.data_files.lacks_wal() {
             HostLayout::of(node.host).wal
         } else {
@@ -92,15 +90,15 @@ impl HostTask for RetireData {
         let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
         let staying: Vec<OtherHost> = members.flat_map(|members| members.list()).filter_map(host_of).collect();
         let has_our_unit = if node.facts.installation() == Installation::Ours { "yes" } else { "" };
-        let own: [(&str, &dyn Display); 6] = [
-            ("HAS_OUR_UNIT", &has_our_unit),
-            ("DATA", &node.host.paths.data),
-            ("WAL", &wal),
-            ("OLD", &OLD_DATA),
-            ("REST_OF", &rest_of),
-            ("SUCCESSORS", &OtherHost::lines(&staying)),
-        ];
-        let script = parameters(node.host, &own, text);
-        context.run(Script::new("move the old data aside", &script).extend_limit(LIMIT)).await
+        let script = RetireDataScript {
+            has_our_unit: &has_our_unit,
+            data: &node.host.paths.data,
+            wal: &wal,
+            old: &OLD_DATA,
+            rest_of: &rest_of,
+            successors: &OtherHost::lines(&staying),
+        };
+        let text = member_script(node.host, script.section());
+        context.run(Script::new("move the old data aside", &text).extend_limit(LIMIT)).await
     }
 }

@@ -2,17 +2,17 @@
 //! and notes all of them on the other hosts, so that `status` looks for them.
 
 use super::restoring::request;
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::LeaveOutScript;
 use crate::tasks::service::start_dependents::stays_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::{ExitStatus, Explain};
 use hosts::fleet::{Fleet, TaskError};
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::left_out::{left_out, outside};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Change, Cluster};
-use model::host::{HostFacts, HostLayout, OtherHost, with_parameters};
+use model::host::{HostFacts, HostLayout, OtherHost};
 use model::inventory::{Host, Inventory};
 use serde::Deserialize;
 use std::sync::Arc;
@@ -54,15 +54,17 @@ pub(super) fn mark_kind(restore: &Restore) -> String {
 
 /// Runs a script on hosts that take no part in the restore, under their locks. The script prints the units that it has stopped
 /// with the member.
-pub(super) async fn on_left_out(fleet: &Fleet, hosts: Vec<Host>, script: &str) -> Result<(), TaskError> {
-    let successors = OtherHost::lines(&fleet.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
+pub(super) async fn on_left_out(
+    fleet: &Fleet,
+    hosts: Vec<Host>,
+    build_script: &dyn Fn(&Host) -> String,
+) -> Result<(), TaskError> {
     let inventory = Inventory { hosts, ..Inventory::clone(&fleet.inventory) };
     let others = Fleet::new(Arc::new(inventory), fleet.reporter.clone(), fleet.options.clone());
     let all = async {
         others.connections.lock().await.map_err(TaskError::Host)?;
         for host in &others.inventory.hosts {
-            let backup = HostLayout::of(host).backup_unit();
-            let text = parameters(host, &[("BACKUP", &backup), ("SUCCESSORS", &successors)], script);
+            let text = build_script(host);
             let connection = others.connection(host).await?;
             others.note_begin(host, &connection).await?;
             fleet.count_write();
@@ -104,7 +106,12 @@ impl ControllerTask for LeaveOut {
         } else {
             (mark_kind(restore), format!("the restore of cluster {:x}", restore.record.cluster_id))
         };
-        let script = with_parameters(&[("KIND", &kind), ("CAUSE", &cause)], include_str!("leave_out.sh"));
-        on_left_out(fleet, self.hosts_to_disable(restore).to_vec(), &script).await
+        let successors = OtherHost::lines(&fleet.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
+        let build_script = |host: &Host| {
+            let backup_unit = HostLayout::of(host).backup_unit();
+            let script = LeaveOutScript { backup: &backup_unit, successors: &successors, kind: &kind, cause: &cause };
+            member_script(host, script.section())
+        };
+        on_left_out(fleet, self.hosts_to_disable(restore).to_vec(), &build_script).await
     }
 }

@@ -3,15 +3,16 @@
 use super::leave_out::{mark_kind, on_left_out};
 use super::restoring::request;
 use crate::tasks::decision::{Decision, Summary};
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::ReadmitScript;
 use crate::tasks::task::ControllerTask;
 use common::error::line;
 use hosts::fleet::{Fleet, TaskError};
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::left_out::entry_for;
 use model::cluster::restore::Restore;
 use model::cluster::{Change, Cluster};
-use model::host::{OtherHost, with_parameters};
+use model::host::OtherHost;
+use model::inventory::Host;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -20,12 +21,12 @@ pub struct ReadmitLeftOut {}
 
 /// Removes the mark of this restore. The user may have put the host into the inventory again, and then this run has its lock.
 async fn readmit(cluster: &Cluster<'_>, fleet: &Fleet, other: &OtherHost) -> Result<(), TaskError> {
-    let script = "if is_retired_by \"$KIND\"; then unretire; fi\n";
-    let script = with_parameters(&[("KIND", &mark_kind(request(cluster)?))], script);
+    let kind = mark_kind(request(cluster)?);
+    let build_script = |host: &Host| member_script(host, ReadmitScript { kind: &kind }.section());
     let Some(host) = cluster.inventory.hosts.iter().find(|host| host.address == other.address) else {
-        return on_left_out(fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &script).await;
+        return on_left_out(fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &build_script).await;
     };
-    fleet.connection(host).await?.run(Script::new("allow etcd to start", &parameters(host, &[], &script))).await?;
+    fleet.connection(host).await?.run(Script::new("allow etcd to start", &build_script(host))).await?;
     fleet.forget(host).await;
     Ok(())
 }

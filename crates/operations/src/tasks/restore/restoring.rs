@@ -1,10 +1,10 @@
 //! What the tasks of a restore share.
 
 use crate::tasks::TaskContext;
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::RestoringScript;
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
-use hosts::host::{AS_USER, Script};
+use hosts::host::{Script, member_script};
 use model::cluster::restore::Restore;
 use model::cluster::{Cluster, HostNode};
 use model::desired::unit::give_command;
@@ -30,19 +30,16 @@ pub fn restoring_script(node: &HostNode<'_>, calls: &str) -> String {
         .installation()
         .has_other_unit()
         .then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
-    parameters(
-        node.host,
-        &[
-            ("ACCOUNT", &node.facts.data_user(node.host)),
-            ("OUR_ACCOUNT", &USER),
-            ("TAKE_DATA", &take_data.unwrap_or_default()),
-            ("DATA", &node.host.paths.data),
-            ("WAL", &node.host.paths.wal.as_deref().unwrap_or_default()),
-            ("ASIDE", &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder())),
-            ("LEADS", &if leads { "yes" } else { "" }),
-        ],
-        &[AS_USER, include_str!("restoring.sh"), calls, "\n"].concat(),
-    )
+    let script = RestoringScript {
+        account: &node.facts.data_user(node.host),
+        our_account: &USER,
+        take_data: &take_data.unwrap_or_default(),
+        data: &node.host.paths.data,
+        wal: &node.host.paths.wal.as_deref().unwrap_or_default(),
+        aside: &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder()),
+        leads: &if leads { "yes" } else { "" },
+    };
+    member_script(node.host, script.section()) + calls + "\n"
 }
 
 /// Runs such a script.

@@ -1,10 +1,10 @@
 //! `crash`: kills the member, and starts it again some seconds later, to see what clients notice.
 
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::CrashScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl HostTask for Crash {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("the member is down for 5 seconds");
-        let text = parameters(node.host, &[], include_str!("crash.sh"));
+        let text = member_script(node.host, CrashScript.section());
         context.run(Script::new("kill etcd and start it again", &text).extend_limit(LIMIT)).await
     }
 }

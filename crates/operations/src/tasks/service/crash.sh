@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: TIMER UNIT
 # Kills the member, and starts it again. The timer starts it if this script is interrupted.
 systemd-run --quiet --unit="$TIMER-crash" --description='starts etcd after a drill' --on-active=15 systemctl start "$UNIT"
 # The writes before the crash show how long one usually takes.

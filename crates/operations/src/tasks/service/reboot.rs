@@ -1,16 +1,15 @@
 //! `reboot`: reboots the host, and waits until it is back.
 
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::{AskNeighboursScript, IsRebootDueScript, RebootScript};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::surroundings::unlisted_mounts;
 use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::desired::served::as_served;
-use model::host::{OPEN_ETCDCTL, with_parameters};
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -70,14 +69,11 @@ impl HostTask for Reboot {
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let mut text = String::new();
         if !self.all {
-            text = format!("REQUIRED={}\n(\n{}) || exit\n", u8::from(self.if_required), include_str!("reboot_due.sh"));
+            text = IsRebootDueScript { required: &u8::from(self.if_required) }.text();
         }
         let units = running(node).collect::<Vec<_>>().join(" ");
         if !units.is_empty() && needed(node).is_none() {
-            text += &with_parameters(
-                &[("UNITS", &units), ("FIRST", &FIRST_OBJECTION)],
-                &[OPEN_ETCDCTL, include_str!("reboot_neighbours.sh")].concat(),
-            );
+            text += &AskNeighboursScript { units: &units, first: &FIRST_OBJECTION }.text();
         }
         (!text.is_empty()).then_some(text)
     }
@@ -128,7 +124,7 @@ impl HostTask for Reboot {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let text = parameters(&as_served(node.host, node.facts), &[], include_str!("reboot.sh"));
+        let text = member_script(&as_served(node.host, node.facts), RebootScript.section());
         if node.facts.system.is_controller {
             context.fleet.controller.own_reboot.get_or_init(|| (node.host.clone(), text));
             return Ok(());

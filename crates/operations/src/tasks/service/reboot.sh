@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: UNIT
 # Reboots the host, also if this connection ends meanwhile. The member stops first, since systemd would wait longer for it.
 trap '' HUP
 stop_dependents

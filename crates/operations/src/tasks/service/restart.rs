@@ -3,15 +3,16 @@
 use super::start::{fit, start};
 use super::wait_healthy::{STEADY, crashed, readiness};
 use crate::tasks::check::preflight::refuse;
-use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::install::rollback::renewed;
 use crate::tasks::membership::hold_clients;
+use crate::tasks::scripts::RestartScript;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::fitness::overrides::object_to_new_overrides;
 use diagnosis::refusal::ChangeObstacle;
 use etcd::options::environment_name;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{MemberSection, Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::desired::config::{additional, options_in, runs_with_others, values};
 use model::desired::served::as_served;
@@ -131,11 +132,10 @@ impl HostTask for Restart {
         // With `--direct`, the controller is a client on another machine, too.
         let hold = if context.fleet.options.direct { String::new() } else { hold_clients::before_start(node) };
         let steady = node.turn.map(|_| STEADY.as_secs_f32().to_string()).unwrap_or_default();
-        let text = parameters(
-            &as_served(node.host, node.facts),
-            &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node)), ("STEADY", &steady)],
-            &(hold + include_str!("restart.sh")),
-        );
+        let script =
+            RestartScript { limit: &READY_WITHIN.min(limit).as_secs(), renew: &renewed(node), steady: &steady };
+        let steps = MemberSection::from_code(hold).followed_by(script.section());
+        let text = member_script(&as_served(node.host, node.facts), steps);
         let stopping = if node.facts.unit.dependents.is_empty() { Duration::ZERO } else { super::stop::LIMIT };
         context.progress("restarting");
         let sample = context.output(Script::new("restart etcd", &text).extend_limit(limit + stopping)).await?;

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154
+# inputs: LIMIT RENEW STEADY UNIT
 # Restarts the member, and waits a moment until it is ready, as most members are. `timeout` ends the wait, but not the start.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi

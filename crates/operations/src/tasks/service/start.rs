@@ -4,22 +4,24 @@
 //! once the process listens on its peer port. The play ends once the member is healthy.
 
 use super::wait_healthy::readiness;
-use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::install::rollback::renewed;
+use crate::tasks::scripts::{StartScript, UnblockStartScript};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::unusable_data;
 use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
-use hosts::host::{START_BLOCK, Script};
+use hosts::host::{Script, member_script};
 use model::cluster::bootstrap::has_member;
 use model::cluster::{Change, HostNode};
 use model::desired::Membership;
-use model::host::with_parameters;
 use serde::Deserialize;
 use std::time::Duration;
 
 /// The time limit until a process listens on its peer port. It usually takes 0.1 s.
 const LISTEN_LIMIT: Duration = Duration::from_secs(20);
+/// A round of `wait_for_port.sh` takes a little longer than its pause. The time limit does not have to be exact.
+const POLLING_ROUND: Duration = Duration::from_millis(25);
 
 /// Start the member.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -104,16 +106,14 @@ fn has_leftover_block(node: &HostNode<'_>) -> bool {
 
 /// The script that lets systemd start the member again.
 pub(crate) fn unblock_script(node: &HostNode<'_>) -> String {
-    let text = format!("{START_BLOCK}unblock_start\nsystemctl daemon-reload\n");
-    with_parameters(&[("UNIT_FILE", &node.layout().unit_file())], &text)
+    let layout = node.layout();
+    UnblockStartScript { unit_file: &layout.unit_file(), unit: &layout.unit }.text()
 }
 
 /// Starts the member. Returns whether its process listens on its peer port.
 pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
     context.progress("waiting for its peer port");
-    // Each round takes a little longer than its pause. The time limit does not have to be exact.
-    let wait = with_parameters(&[("ROUNDS", &(LISTEN_LIMIT.as_millis() / 25))], include_str!("wait_for_port.sh"));
-    Ok(context.output(Script::new("start etcd", &(script(node) + &wait))).await?.starts_with("listening"))
+    Ok(context.output(Script::new("start etcd", &script(node))).await?.starts_with("listening"))
 }
 
 /// Fails if the member must never start with its data again.
@@ -146,12 +146,14 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     Ok(())
 }
 
-/// The script that starts the unit from any state, without waiting.
+/// The script that starts the unit from any state, and prints `listening` once the member listens on its peer port.
 pub(crate) fn script(node: &HostNode<'_>) -> String {
     let unit = &node.facts.unit;
     let yes = |is: bool| if is { "yes" } else { "" };
     // Stop it first, so that the old process and its failure are not mistaken for the new ones.
     // That includes a start that had no process yet when it was observed, and may have failed since.
     let stops = !unit.ready() && (unit.runs() || unit.crashed() || unit.comes_up());
-    parameters(node.host, &[("STOP", &yes(stops)), ("RENEW", &renewed(node))], include_str!("start.sh"))
+    let rounds = LISTEN_LIMIT.as_millis() / POLLING_ROUND.as_millis();
+    let script = StartScript { stop: &yes(stops), renew: &renewed(node), rounds: &rounds };
+    member_script(node.host, script.section())
 }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154
+# inputs: ENDPOINT RENEW STOP UNIT
 # Starts the unit from any state, without waiting.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 unblock_start

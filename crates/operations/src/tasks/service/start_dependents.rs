@@ -1,10 +1,10 @@
 //! `start_dependents`: starts the units that systemd has stopped with the member, and waits until they are active.
 
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::StartDependentsScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::host::HostFacts;
 use report::one_line;
@@ -34,7 +34,7 @@ impl HostTask for StartDependents {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let limit = context.fleet.options.health_timeout;
-        let text = parameters(node.host, &[("LIMIT", &limit.as_secs())], include_str!("start_dependents.sh"));
+        let text = member_script(node.host, StartDependentsScript { limit: &limit.as_secs() }.section());
         context.progress("waiting for the units that depend on etcd");
         let inactive =
             context.output(Script::new("start the units that depend on etcd", &text).extend_limit(limit)).await?;

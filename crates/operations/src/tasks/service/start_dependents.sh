@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2086
+# inputs: LIMIT
 # Starts the listed units, and prints those that are not active within LIMIT seconds. Each is tried once, so the list ends here.
 require_own
 stop_dependents_timer

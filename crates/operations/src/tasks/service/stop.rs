@@ -2,12 +2,11 @@
 //!
 //! The engine checks the quorum gate first, unless the user confirmed an outage.
 
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::{StopScript, WouldBeStartedScript};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
-use model::host::with_parameters;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -29,7 +28,7 @@ impl HostTask for Stop {
         if !node.facts.unit.is_loaded() || !node.facts.service.start_blocks.is_empty() {
             return None;
         }
-        Some(with_parameters(&[("UNIT", &node.layout().unit)], include_str!("would_be_started.sh")))
+        Some(WouldBeStartedScript { unit: &node.layout().unit }.text())
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
@@ -55,6 +54,6 @@ impl HostTask for Stop {
 pub(crate) async fn stop(node: &HostNode<'_>, context: &TaskContext<'_>, blocks_start: bool) -> Result<(), TaskError> {
     context.progress("waiting until it has ended");
     let blocks = if blocks_start { "yes" } else { "" };
-    let text = parameters(node.host, &[("BLOCKS", &blocks)], include_str!("stop.sh"));
+    let text = member_script(node.host, StopScript { blocks: &blocks }.section());
     context.run(Script::new("stop etcd", &text).extend_limit(LIMIT)).await
 }

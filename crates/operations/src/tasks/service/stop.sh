@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: BLOCKS TIMER
 # Stops the member, and waits until it has ended. With BLOCKS, no other unit can start it again.
 note_dependents
 # The rollback timer must not start the member. An unconfirmed change stays unconfirmed.

@@ -1,10 +1,11 @@
 //! Stops the units that depend on the member. That can take minutes, so the engine does it before it asks the gate for the last time.
 
 use super::stop::LIMIT;
-use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::install::rollback::renewed;
+use crate::tasks::scripts::StopDependentsScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,11 +25,8 @@ impl HostTask for StopDependents {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let text = parameters(
-            node.host,
-            &[("LIMIT", &LIMIT.as_secs()), ("RENEW", &renewed(node))],
-            include_str!("stop_dependents.sh"),
-        );
+        let script = StopDependentsScript { limit: &LIMIT.as_secs(), renew: &renewed(node) };
+        let text = member_script(node.host, script.section());
         context.progress("stopping the units that depend on etcd");
         context.run(Script::new("stop the units that depend on etcd", &text).extend_limit(LIMIT)).await
     }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154
+# inputs: LIMIT RENEW
 # Stops the units that depend on the member, which takes at most LIMIT seconds. RENEW is the time of the rollback timer, if one runs.
 note_dependents
 # The rollback timer is for the member's start, so it gets the time of the stop on top.

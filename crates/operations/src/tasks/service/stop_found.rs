@@ -1,10 +1,10 @@
 //! `stop_found`: stops and disables an adopted member whose data is about to be moved, and gives that data to our user.
 
 use super::stop::LIMIT;
-use crate::tasks::install::rollback::parameters;
+use crate::tasks::scripts::StopFoundScript;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::desired::unit::give_data_command;
 use model::host::USER;
@@ -28,9 +28,8 @@ impl HostTask for StopFound {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let stop = "block_start \"$SWAP_BLOCK\"\nsystemctl disable --quiet \"$UNIT\"\nsync \"${UNIT_FILE%/*}\"\nstop_member\n\
-                    systemctl reset-failed \"$UNIT\" 2>/dev/null || :\n";
-        let text = [stop, &give_data_command(node.host, &format!("{USER}:{USER}")), "\n"].concat();
-        context.run(Script::new("stop etcd", &parameters(node.host, &[], &text)).extend_limit(LIMIT)).await
+        let give_data = give_data_command(node.host, &format!("{USER}:{USER}"));
+        let text = member_script(node.host, StopFoundScript.section()) + &give_data + "\n";
+        context.run(Script::new("stop etcd", &text).extend_limit(LIMIT)).await
     }
 }

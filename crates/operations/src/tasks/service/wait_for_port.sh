@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# inputs: PEER_PORT ROUNDS UNIT
 # Waits until a process listens on PEER_PORT, or until UNIT has crashed. Needs listens.sh.
 i=0
 while [ "$i" -lt "$ROUNDS" ]; do

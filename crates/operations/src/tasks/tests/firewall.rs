@@ -5,7 +5,7 @@ use crate::tasks::install::firewall::{Inspection, Inspections};
 use crate::tasks::{ControllerTask as _, Firewall};
 use common::testing::{SHELLS, run_in, shells};
 use model::cluster::scene::Scene;
-use model::host::{OpenPort, with_parameters};
+use model::host::OpenPort;
 use model::inventory::{ClientNetworks, ClientSchemes};
 
 const SCRIPT: &str = include_str!("../install/firewall.sh");
@@ -44,7 +44,7 @@ fn each_address_of_a_member_has_its_zone() {
         ("only an unknown name", "unknown.test", "external"),
         ("a name of the IPv6 loopback", "local.test", "external"),
     ] {
-        let script = with_parameters(&[("ADDRESSES", &addresses), ("SETTINGS", &SETTINGS), ("RECORD", &"")], &text);
+        let script = format!("ADDRESSES='{addresses}' SETTINGS='{SETTINGS}' RECORD=\n{text}");
         for shell in shells(&SHELLS) {
             let ran = run_in(shell, &script, b"", None);
             assert_eq!((ran.status, ran.stderr.trim_end()), (0, zones), "{what}, in {shell}");
@@ -67,7 +67,7 @@ for one in 2379/any 2380/10.0.1.6; do for scope in "$runtime" "$permanent"; do
   missing_in_zones "$scope" $one | cut -d ' ' -f 1 | xargs >&2
 done; done"#
     );
-    let script = with_parameters(&[("ADDRESSES", &"10.0.1.5"), ("UNIT", &"etcd.service")], &text);
+    let script = format!("ADDRESSES=10.0.1.5 UNIT=etcd.service\n{text}");
     for shell in shells(&SHELLS) {
         let want = "apps now\napps boot now\napps hardened now\napps boot hardened now";
         assert_eq!(run_in(shell, &script, b"", None).stderr.trim_end(), want, "{shell}");

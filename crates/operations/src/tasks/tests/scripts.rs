@@ -1,10 +1,10 @@
 //! The scripts of tasks, in a real shell and a temporary folder. Stand-ins record the calls that would change the machine itself
 //! (`systemctl`, `chown`).
 
-use crate::tasks::{
-    install::activate, install::prepare_host, install::rollback, install::stage_config, install::stage_release,
-};
+use crate::tasks::scripts::ConfirmScript;
+use crate::tasks::{install::activate, install::prepare_host, install::stage_config, install::stage_release};
 use common::testing::{Ran, SHELLS, run_in, shells};
+use hosts::host::{MemberSection, member_script};
 use model::cluster::scene::{Scene, other_pki};
 use model::host::BINARIES;
 use sha2::{Digest, Sha256};
@@ -179,7 +179,7 @@ fn a_first_activation_and_the_next_one() {
         assert_eq!(root.link("etc/fallback"), format!("generations/{first}"));
         assert_eq!(root.names("etc/generations").len(), 2, "{:?}", root.names("etc/generations"));
 
-        let confirm = rollback::parameters(&third.inventory.hosts[0], &[], "stop_timer\nconfirm\n");
+        let confirm = member_script(&third.inventory.hosts[0], ConfirmScript.section());
         assert_eq!(root.run(&confirm, b"").status, 0);
         assert_eq!(root.link("etc/previous"), format!("generations/{first}"));
         assert_eq!(root.names("etc"), ["active", "etcd.conf", "generations", "join", "layout", "previous", "ssl"]);
@@ -196,7 +196,8 @@ fn the_previous_generation_stays_if_readlink_stops_at_a_missing_link() {
         for generation in ["new", "old", "unused"] {
             std::fs::create_dir(root.at("etc/generations").join(generation)).unwrap();
         }
-        let prune = rollback::parameters(&root.host_of(Scene::fresh()).inventory.hosts[0], &[], "prune\n");
+        let prune =
+            member_script(&root.host_of(Scene::fresh()).inventory.hosts[0], MemberSection::from_code("prune\n"));
         assert_eq!(root.run(&prune, b"").status, 0);
         assert_eq!(root.names("etc/generations"), ["new", "old"]);
     });

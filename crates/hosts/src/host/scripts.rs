@@ -1,0 +1,131 @@
+//! The scripts that reach, lock, observe and probe a host, with their inputs.
+
+use super::script::{
+    AS_USER, LAYOUT1, OF_DISK, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, UNTRUSTED, VISIBLE, WAL_HEAD, WORK,
+};
+use model::host::{ENTER, LISTENS, OPEN_ETCDCTL, SYNC};
+
+const DEPENDENTS: &str = include_str!("dependents.sh");
+const LOCK_FUNCTIONS: &str = include_str!("lock_functions.sh");
+const MEMBER: &str = include_str!("member.sh");
+const SPAWNING: &str = include_str!("spawning.sh");
+
+common::scripts! {
+    /// The root shell, which runs all other scripts. Each further request assigns the inputs again.
+    FrameScript { marker, input, on_terminal, has_dialogue, stays } = [SYNC, include_str!("frame.sh")];
+
+    /// The beginning of a script whose output is streamed.
+    BeginStreamScript {} = [include_str!("stream.sh")];
+
+    /// Ends the processes of a streamed script once the controller is gone.
+    WatchStreamScript { process, group, started } = [include_str!("watch.sh")];
+
+    /// The beginning of each script of a run. It fails if the run has lost the lock.
+    LockGuardScript { lock, run, works, lost, lost_status } = [include_str!("lock_guard.sh")];
+
+    /// Takes the host's lock, and holds it.
+    TakeLockScript { lock, own, head, again, silence, aftermath } =
+        [LOCK_FUNCTIONS, ORIGIN, include_str!("lock_take.sh")];
+
+    /// Prints who holds the lock.
+    LockStatusScript { lock } = [LOCK_FUNCTIONS, VISIBLE, include_str!("lock_status.sh")];
+
+    /// Takes the lock away from a run.
+    BreakLockScript { lock, run } = [LOCK_FUNCTIONS, include_str!("lock_break.sh")];
+
+    /// Has systemd run another script as soon as this run gives up its lock.
+    AfterRunScript { lock, later } = [include_str!("after_run.sh")];
+
+    /// Prints the facts about a host.
+    ObserveScript {
+        delimiter, again, checked, adopted, sources, logs, setting_files, mark, layout1_mark, unit, unit_file, account,
+        installers, install, config, data, wal, bin, trash, old_data, restore_data, backup_job, backup_unit, marks_unit,
+        firewall, spec_file, ports, port_filter, routes, former_routes, properties,
+    } = [
+        WORK,
+        RETIRE,
+        START_BLOCK,
+        OF_DISK,
+        AS_USER,
+        STARTED,
+        SELINUX,
+        include_str!("packages.sh"),
+        include_str!("drop_ins.sh"),
+        include_str!("kept_files.sh"),
+        WAL_HEAD,
+        include_str!("never_started.sh"),
+        SPAWNING,
+        include_str!("started_since.sh"),
+        LAYOUT1,
+        include_str!("layout1_observe.sh"),
+        UNTRUSTED,
+        include_str!("observe.sh"),
+    ];
+
+    /// Prints the unit's journal, its state over time, and who listens on the ports.
+    CloseUpScript { unit, data, ports, lines_at_most, bytes_at_most } =
+        [OF_DISK, UNTRUSTED, include_str!("close_up.sh")];
+
+    /// Measures how long writes to the data disk take.
+    MeasureDiskScript { data, seconds_at_most, writes } = [ENTER, AS_USER, include_str!("disk.sh")];
+
+    /// Prints a member's files.
+    InstalledFilesScript {
+        install, config, data, wal, bin, unit_file, spec_file, mark, layout1_mark, trash, old_data, restore_data, unit,
+    } = [OF_DISK, LAYOUT1, RETIRE, START_BLOCK, include_str!("installed.sh")];
+
+    /// Prints the host's memory, limits and mounts.
+    ResourcesScript { open_files, paths } = [UNTRUSTED, include_str!("resources.sh")];
+
+    /// Prints the part of the journal that its arguments select.
+    JournalScript {} = [include_str!("journal.sh")];
+
+    /// Prints the log of etcd's static pod and exits, unless the member has a unit.
+    PodLogScript { unit, since, until, last, follow } = [include_str!("pod_log.sh")];
+
+    /// The functions of each script that works on a member. [`member_script`](super::member_script) adds a section to it.
+    MemberScript { config, bin, layout1_mark, unit, unit_file, timer, run_rollback, endpoint, peer_port } = [
+        ENTER,
+        LISTENS,
+        OPEN_ETCDCTL,
+        SPAWNING,
+        DEPENDENTS,
+        START_BLOCK,
+        MEMBER,
+        RETIRE,
+        LAYOUT1,
+        include_str!("layout1_keep.sh"),
+    ];
+
+    /// Creates the config folder if it is missing.
+    CreateConfigScript in MemberScript {} = ["[ -e \"$CONFIG\" ] || enter \"$CONFIG\" 755\n"];
+
+    /// Changes into the config folder. A host with layout 1 gets its generations.
+    EnterConfigScript in MemberScript {} = ["enter_config \"$CONFIG\"\nif is_layout1; then keep_found; fi\n"];
+
+    /// Returns to the generation before the last change. The host stores it, and runs it without the controller.
+    RollbackScript { config, unit, unit_file, timer, run_rollback, endpoint, peer_port, longest, busy, data } = [
+        SYNC,
+        ENTER,
+        LISTENS,
+        OPEN_ETCDCTL,
+        SPAWNING,
+        DEPENDENTS,
+        START_BLOCK,
+        MEMBER,
+        WORK,
+        include_str!("rollback.sh"),
+    ];
+
+    /// Listens on a port until its input ends.
+    ListenScript { address, port } = [LISTENS, include_str!("../probe/listen.sh")];
+
+    /// Prints the exit status of a failed lookup of a name.
+    IsNameKnownScript { name } = ["getent hosts \"$NAME\" >/dev/null || echo $?"];
+
+    /// Prints the addresses of a name in the background, each after the number `index`.
+    ResolveNameScript { name, index } = ["timeout 5 getent ahosts \"$NAME\" | sed \"s/^/$INDEX /\" &\n"];
+
+    /// Functions that look up names and addresses. The caller appends the calls.
+    LookupsScript {} = [include_str!("../probe/lookups.sh")];
+}

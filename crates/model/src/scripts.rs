@@ -1,0 +1,34 @@
+//! The scripts that the model writes into units and jobs, or hands to the tasks, with their inputs.
+
+use crate::host::{ENTER, LISTENS, OPEN_ETCDCTL, SYNC};
+
+common::scripts! {
+    /// Tries what the host's programs can do, and answers with its exit status.
+    AbilitiesScript { first, links, closing } = [LISTENS, include_str!("host/abilities.sh")];
+
+    /// Replaces the host's record of what was deployed.
+    StoreSpecsScript { spec_file, specs } = [include_str!("host/store_specs.sh")];
+
+    /// The function `mark`, which notes the time and the last applied raft entry.
+    TimeMarksScript { database, marks } = [include_str!("desired/time_marks.sh")];
+
+    /// Takes a backup on a member. The functions that reach the targets precede it.
+    ///
+    /// A deploy compares the digest of this text, so even a changed comment in a part replaces the job on all members.
+    BackupJobScript {
+        job, active, fence, database, rewound_log, endpoint, tls, cluster, member, schedule, folder, metrics, keep,
+        targets,
+    } = [
+        SYNC,
+        OPEN_ETCDCTL,
+        ENTER,
+        include_str!("desired/backup_job/failure.sh"),
+        include_str!("desired/backup_job/folder.sh"),
+        include_str!("desired/backup_job/members.sh"),
+        include_str!("desired/backup_job/turns.sh"),
+        include_str!("desired/backup_job/s3.sh"),
+        include_str!("desired/backup_job/targets.sh"),
+        include_str!("desired/backup_job/metrics.sh"),
+        include_str!("desired/backup_job.sh"),
+    ];
+}
