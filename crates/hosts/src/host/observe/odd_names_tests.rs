@@ -40,8 +40,8 @@ fn odd_names_are_neither_evaluated_nor_read_as_facts() {
         let survey = [include_str!("../../../../query/src/adopt/survey.sh"), "entries in-data data"].concat();
         for (script, line) in [
             (&*script_below(root.to_str().unwrap()), "wal bG9n"),
-            (include_str!("../../fleet/v2_keys.sh"), "set /1/key"),
-            (include_str!("../../fleet/read_wal.sh"), LOG),
+            (include_str!("../../fleet/data/v2_keys.sh"), "set /1/key"),
+            (include_str!("../../fleet/data/read_wal.sh"), LOG),
             (include_str!("../installed.sh"), " data/member"),
             (include_str!("../close_up.sh"), "data-empty no"),
             (&survey, "in-data data/member"),

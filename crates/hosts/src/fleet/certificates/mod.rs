@@ -1,0 +1,6 @@
+//! The credentials for calls to the members, and the certificates on the hosts.
+
+pub mod access;
+pub mod credentials_input;
+pub mod found_certificates;
+pub mod pki_record;

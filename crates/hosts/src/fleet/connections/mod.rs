@@ -1,0 +1,142 @@
+//! One connection to each host of a run, and the lock that goes with it.
+
+pub mod boot;
+pub mod lock;
+
+use crate::fleet::error::TaskError;
+use crate::fleet::options::FleetOptions;
+use crate::host::{Connection, HostError, HostLock};
+use common::boxed;
+use common::error::Explain as _;
+use futures::future::join_all;
+use model::inventory::{Host, Inventory};
+use report::{Event, Reporter};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+
+/// The connection to one host. It lasts over all passes.
+#[derive(Default)]
+pub(crate) struct Link {
+    pub connection: Mutex<Option<Result<Connection, Arc<HostError>>>>,
+    pub lock: Mutex<Option<HostLock>>,
+    /// Whether this run has held the host's lock.
+    pub locked: AtomicBool,
+}
+
+/// The connections of one pass. Once the run has taken its locks, none is handed out without its host's lock.
+pub struct Connections {
+    pub(crate) inventory: Arc<Inventory>,
+    reporter: Reporter,
+    pub(crate) options: FleetOptions,
+    /// By the name of the host.
+    pub(crate) links: BTreeMap<String, Arc<Link>>,
+    /// Limits how many hosts are connected to or observed at once.
+    permits: Arc<Semaphore>,
+    /// Whether a host must be locked before anything is done there.
+    pub(crate) locking: Arc<AtomicBool>,
+}
+
+impl Connections {
+    pub(crate) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
+        let links = inventory.hosts.iter().map(|host| (host.name.clone(), Arc::default())).collect();
+        let permits = Arc::new(Semaphore::new(options.forks.max(1)));
+        Self { inventory, reporter, options, links, permits, locking: Arc::default() }
+    }
+
+    /// Takes over the limit and the locking of an earlier pass.
+    pub(crate) fn follow(&mut self, earlier: &Self) {
+        (self.permits, self.locking) = (earlier.permits.clone(), earlier.locking.clone());
+    }
+
+    pub(crate) fn link(&self, host: &Host) -> Option<&Link> {
+        self.links.get(&host.name).map(AsRef::as_ref)
+    }
+
+    /// A permit to connect to a host or to observe it. Take it before locking the connection, so that no task waits for
+    /// another while holding one.
+    pub(crate) async fn permit(&self) -> Option<SemaphorePermit<'_>> {
+        // The semaphore is never closed.
+        self.permits.acquire().await.ok()
+    }
+
+    /// The connection to `host`, opened by the first call.
+    pub(crate) async fn get(&self, host: &Host) -> Result<Connection, TaskError> {
+        let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
+        if let Some(known) = known(&*link.connection.lock().await) {
+            return known;
+        }
+        let _permit = self.permit().await;
+        self.connected(host).await
+    }
+
+    /// The connection to `host`, opened with the permit of the caller.
+    #[boxed]
+    pub(crate) async fn connected(&self, host: &Host) -> Result<Connection, TaskError> {
+        let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
+        let mut slot = link.connection.lock().await;
+        if let Some(known) = known(&slot) {
+            return known;
+        }
+        let password = self.options.become_password.clone();
+        let open = async {
+            let connection = Connection::open(&self.options.connector, host, password).await?;
+            self.lock_late(host, &connection).await?;
+            if let Err(error) = connection.check_trust() {
+                let hint = error.hint().map_or_else(String::new, |hint| format!("; {hint}"));
+                let message = format!("{}{hint}", common::error::line(&error));
+                self.reporter.emit(Event::Warning { host: Some(host.name.clone()), message });
+            }
+            if let Some(bandwidth) = &self.options.bandwidth {
+                connection.session().throttle(bandwidth);
+            }
+            Ok::<_, HostError>(connection)
+        };
+        let opened = open.await.map_err(Arc::new);
+        *slot = Some(opened.clone());
+        opened.map_err(TaskError::Host)
+    }
+
+    /// The connection to `host` if it is open, without waiting.
+    pub fn existing(&self, host: &Host) -> Option<Connection> {
+        known(&*self.link(host)?.connection.try_lock().ok()?)?.ok()
+    }
+
+    /// Drops the connection to a host that boots. Its lock goes with the host.
+    pub(crate) async fn disconnect(&self, host: &Host) {
+        let Some(link) = self.link(host) else { return };
+        drop(link.lock.lock().await.take());
+        if let Some(Ok(connection)) = link.connection.lock().await.take() {
+            connection.close().await;
+        }
+    }
+
+    /// Allows another attempt to connect to the hosts that could not be reached.
+    pub(crate) async fn forget_failures(&self) {
+        for link in self.links.values() {
+            link.connection.lock().await.take_if(|connection| connection.is_err());
+        }
+    }
+
+    /// Releases all locks and closes all connections.
+    #[boxed]
+    pub(crate) async fn close(&self) {
+        self.unlock().await;
+        let closing = self.links.values().map(|link| async {
+            if let Some(Ok(connection)) = &*link.connection.lock().await {
+                connection.close().await;
+            }
+        });
+        join_all(closing).await;
+    }
+}
+
+/// The open connection if it still works, or why there is none.
+fn known(slot: &Option<Result<Connection, Arc<HostError>>>) -> Option<Result<Connection, TaskError>> {
+    match slot {
+        Some(Ok(connection)) if !connection.session().is_closed() => Some(Ok(connection.clone())),
+        Some(Err(error)) => Some(Err(TaskError::Host(error.clone()))),
+        Some(Ok(_)) | None => None,
+    }
+}

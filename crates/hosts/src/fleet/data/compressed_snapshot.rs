@@ -1,0 +1,69 @@
+//! Has a host compress its member's snapshot. etcd cannot do that, and neither can SSH, which sees only TLS.
+
+use crate::fleet::{TaskError, credentials_input};
+use crate::host::{Connection, Stream, UNTRUSTED};
+use flate2::write::GzDecoder;
+use model::desired::config::{own_address, ways_to};
+use model::host::{HostLayout, with_parameters};
+use model::inventory::Host;
+use rpc::Access;
+use ssh::Said;
+use std::io::{self, Write as _};
+use std::time::Duration;
+use storage::StorageError;
+
+/// A snapshot that arrives compressed. It may end early without an error.
+pub(super) struct CompressedSnapshot {
+    stream: Stream,
+    decoder: GzDecoder<Vec<u8>>,
+    idle_limit: Duration,
+    /// The size of the database just before the snapshot, in bytes.
+    expected: u64,
+    received: u64,
+}
+
+impl CompressedSnapshot {
+    /// `idle_limit` is the maximum time between two parts. Without `access`, the member's own certificate is used.
+    pub async fn start(
+        connection: &Connection,
+        host: &Host,
+        access: Option<&Access>,
+        expected: u64,
+        idle_limit: Duration,
+    ) -> Result<Self, TaskError> {
+        // Only TLS shows a certificate's user.
+        let endpoint = if access.is_some() { ways_to(host, false).swap_remove(0) } else { own_address(host) };
+        let credentials = access.map(credentials_input::script).unwrap_or_default();
+        let text = with_parameters(
+            &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &endpoint.url())],
+            &[UNTRUSTED, &credentials, include_str!("compressed_snapshot.sh")].concat(),
+        );
+        let mut stream = connection.stream_secrets("send a snapshot", &text).await?;
+        if let Some(access) = access {
+            connection.check_trust()?;
+            stream.feed(io::Cursor::new(credentials_input::input(access))).await;
+        }
+        Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0 })
+    }
+
+    /// The next part, and about how many bytes remain; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<(Vec<u8>, u64)>, TaskError> {
+        let said = tokio::time::timeout(self.idle_limit, self.stream.next()).await;
+        match said.map_err(|elapsed| StorageError::Io(elapsed.into()))?? {
+            Some(Said::Out(bytes)) => Ok(Some(self.decode(&bytes).map_err(StorageError::Io)?)),
+            Some(Said::Err(_)) | None => Ok(None),
+        }
+    }
+
+    fn decode(&mut self, bytes: &[u8]) -> io::Result<(Vec<u8>, u64)> {
+        self.decoder.write_all(bytes)?;
+        self.decoder.flush()?;
+        let part = std::mem::take(self.decoder.get_mut());
+        self.received += part.len() as u64;
+        // A malicious host must not fill the disk.
+        if self.received / 2 > self.expected {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        Ok((part, self.expected.saturating_sub(self.received)))
+    }
+}

@@ -1,0 +1,136 @@
+//! Reads the symptoms in a member's log, of any size: from the journal, from a file, or from the log of a static pod.
+
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{AS_USER, Lines};
+use common::error::ExitStatus;
+use etcd::symptom::{Event, WORDS};
+use flate2::write::GzDecoder;
+use model::host::{HostFacts, HostLayout, with_parameters};
+use model::inventory::Host;
+use ssh::Said;
+use std::io::Write as _;
+use std::ops::Range;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+const LONGEST_LINE: usize = 256 << 10;
+/// So many compressed bytes become at most a few megabytes.
+const PIECE: usize = 4 << 10;
+
+/// What a host sends. Times are in seconds since 1970, by its clock.
+#[derive(Debug, PartialEq)]
+pub enum Excerpt {
+    /// The time of the oldest line of a journal or a file.
+    Begins(f64),
+    Event(f64, Event),
+}
+
+impl Excerpt {
+    fn read(line: &str) -> Option<Self> {
+        if let Some(oldest) = line.strip_prefix("begins ") {
+            return Some(Self::Begins(parts(oldest)?.0));
+        }
+        let (time, program, message) = parts(line)?;
+        Some(Self::Event(time, Event::read(program, message)?))
+    }
+}
+
+/// The time, the program and the message.
+fn parts(line: &str) -> Option<(f64, &str, &str)> {
+    if let Some(time) = own_time(line) {
+        return Some((time, "etcd", line));
+    }
+    let (time, rest) = line.split_once(' ')?;
+    let Ok(received) = time.parse::<f64>() else {
+        // A pod's line has the time, the stream, a flag and the message.
+        return Some((seconds(time)?, "etcd", rest.splitn(3, ' ').nth(2)?));
+    };
+    let (program, message) = rest.split_once(": ")?;
+    // On a slow disk, the journal receives a line late.
+    Some((own_time(message).unwrap_or(received), program.split('[').next()?, message)).filter(|_| received.is_finite())
+}
+
+/// The time in a line of etcd, as JSON or in the console format.
+fn own_time(line: &str) -> Option<f64> {
+    match line.strip_prefix('{') {
+        Some(json) => seconds(json.split_once("\"ts\":\"")?.1.split('"').next()?),
+        None => seconds(line.split([' ', '\t']).next().filter(|time| line[time.len()..].starts_with('\t'))?),
+    }
+}
+
+/// etcd writes an offset without a colon.
+fn seconds(text: &str) -> Option<f64> {
+    let with_colon = || {
+        let (head, minutes) = text.split_at_checked(text.len().checked_sub(2)?)?;
+        OffsetDateTime::parse(&format!("{head}:{minutes}"), &Rfc3339).ok()
+    };
+    Some(
+        (OffsetDateTime::parse(text, &Rfc3339).ok().or_else(with_colon)? - OffsetDateTime::UNIX_EPOCH).as_seconds_f64(),
+    )
+}
+
+impl Fleet {
+    /// Passes on the symptoms in a period. From files, also others may come.
+    pub async fn excerpt(
+        &self,
+        host: &Host,
+        facts: &HostFacts,
+        period: Range<f64>,
+        take: &mut dyn FnMut(Excerpt),
+    ) -> Result<(), TaskError> {
+        let script = with_parameters(
+            &[
+                ("UNIT", &HostLayout::of(host).unit),
+                ("FILE", &host.log_file().unwrap_or_default()),
+                ("ACCOUNT", &facts.data_user(host)),
+                ("MAY_BE_POD", &host.is_read_only()),
+                ("SINCE", &period.start.max(0.0).floor()),
+                ("UNTIL", &period.end.max(0.0).ceil()),
+                ("WORDS", &WORDS.join("\n")),
+            ],
+            &[AS_USER, include_str!("excerpt.sh")].concat(),
+        );
+        let incomplete =
+            || TaskError::problem(ExitStatus::Failed, "the log was not read to its end", "try `etcd-ha logs`");
+        let mut stream = self.connection(host).await?.stream("read the journal", &script).await?;
+        let (mut decoder, mut lines, mut has_failed) = (GzDecoder::new(Vec::new()), Lines::default(), false);
+        while let Some(said) = stream.next().await? {
+            let Said::Out(bytes) = said else { continue };
+            for piece in bytes.chunks(PIECE) {
+                decoder.write_all(piece).and_then(|()| decoder.flush()).map_err(|_| incomplete())?;
+                for line in lines.take(decoder.get_ref(), LONGEST_LINE).iter().flatten() {
+                    has_failed |= line == b"# failed";
+                    Excerpt::read(&String::from_utf8_lossy(line)).into_iter().for_each(&mut *take);
+                }
+                decoder.get_mut().clear();
+            }
+            // Lets the other hosts and the time limit take their turns.
+            tokio::task::yield_now().await;
+        }
+        if has_failed || decoder.try_finish().is_err() { Err(incomplete()) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_of_journals_pods_and_files_have_their_times() {
+        let json = r#"{"level":"warn","ts":"1970-01-01T01:00:07.500+0100","msg":"slow fdatasync","took":"2s"}"#;
+        for line in [
+            json.to_owned(),
+            format!("99.000000 etcd[3]: {json}"),
+            format!("1970-01-01T00:00:07.500000000Z stderr F {json}"),
+            "1970-01-01T00:00:07.5Z\twarn\twal.go:1\tslow fdatasync\t{\"took\": \"2s\"}".to_owned(),
+            "7.500000 etcd[3]: sync duration of 2s, expected less than 1s".to_owned(),
+        ] {
+            assert_eq!(Excerpt::read(&line), Some(Excerpt::Event(7.5, Event::read("etcd", json).unwrap())), "{line}");
+            assert_eq!(Excerpt::read(&format!("begins {line}")), Some(Excerpt::Begins(7.5)));
+        }
+        // The journal indents the further lines of a message.
+        for line in ["   7.5 systemd[1]: Starting etcd", "NaN systemd[1]: Starting etcd", "begins ", "é\t", ""] {
+            assert_eq!(Excerpt::read(line), None, "{line}");
+        }
+    }
+}

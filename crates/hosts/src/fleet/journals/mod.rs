@@ -1,0 +1,4 @@
+//! Reads what the members have logged.
+
+pub mod excerpt;
+pub mod why;

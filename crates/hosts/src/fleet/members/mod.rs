@@ -1,0 +1,8 @@
+//! Calls to the members.
+
+pub mod client_addresses;
+pub mod clients;
+pub mod endpoints;
+pub mod handshakes;
+pub mod leader;
+pub mod member_list;
