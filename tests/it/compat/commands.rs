@@ -191,7 +191,7 @@ fn topics_variables_exit_codes_and_playbooks_stay() {
     }
 }
 
-/// `tests/lab/old_commands.rs` does the same for commands that need hosts.
+/// `tests/lab/compatibility/old_commands.rs` does the same for commands that need hosts.
 #[test]
 fn json_fields_stay() {
     for release in fields::RELEASES {

@@ -1,4 +1,4 @@
-//! The rules, on evidence that `tests/lab/slowness.rs` has recorded, and on what the lab cannot cause.
+//! The rules, on evidence that `tests/lab/inspection/slowness.rs` has recorded, and on what the lab cannot cause.
 
 use super::bursts::Bursts;
 use super::counters::{Counter, Link};

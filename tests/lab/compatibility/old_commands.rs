@@ -1,6 +1,6 @@
 //! The command lines of earlier releases, on a cluster.
 
-#[path = "../it/compat/commands/fields.rs"]
+#[path = "../../it/compat/commands/fields.rs"]
 mod fields;
 
 use crate::site::{Ran, Site};

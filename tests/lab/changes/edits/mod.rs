@@ -3,7 +3,7 @@
 mod client;
 mod play;
 mod stage;
-#[path = "../../edits/table.rs"]
+#[path = "../../../edits/table.rs"]
 mod table;
 
 use crate::fixture::Skipped;

@@ -4,8 +4,8 @@ use crate::members::{Members, node};
 use crate::site::Site;
 use std::fs;
 
-const DEPLOY: &str = include_str!("../it/stored/first/playbooks/deploy.yaml");
-const STOP: &str = include_str!("../it/stored/first/playbooks/stop.yaml");
+const DEPLOY: &str = include_str!("../../it/stored/first/playbooks/deploy.yaml");
+const STOP: &str = include_str!("../../it/stored/first/playbooks/stop.yaml");
 const TURN: &str = "[hand_over_leadership, activate, restart, wait_healthy, confirm]";
 
 /// The turn with two steps of a user. Each runs its script once, if the host has it.

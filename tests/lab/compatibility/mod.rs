@@ -1,0 +1,8 @@
+//! Clusters, commands and playbooks of earlier releases, and clusters of other tools.
+
+pub mod adoption;
+pub mod layout1;
+pub mod old_commands;
+pub mod old_playbooks;
+pub mod released;
+pub mod takeover;

@@ -1,0 +1,12 @@
+//! Backups, and the commands that bring data back.
+
+pub mod alerts;
+pub mod backups;
+pub mod buckets;
+pub mod hashes;
+pub mod restore;
+pub mod retention;
+pub mod rewind;
+pub mod schedule;
+pub mod snapshots;
+pub mod undelete;

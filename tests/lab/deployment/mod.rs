@@ -1,0 +1,12 @@
+//! Setting up and destroying clusters, and the inventories, releases and playbooks for that.
+
+pub mod broken;
+pub mod check;
+pub mod deploy;
+pub mod destroy;
+pub mod inventories;
+pub mod packages;
+pub mod playbooks;
+pub mod refusals;
+pub mod sizes;
+pub mod sources;

@@ -1,0 +1,11 @@
+//! Clusters that have lost members, data or their quorum.
+
+pub mod combinations;
+pub mod disks;
+pub mod harm;
+pub mod one_cluster;
+pub mod outvoted;
+pub mod power;
+pub mod repair;
+pub mod two_clusters;
+pub mod wrong_data;

@@ -1,0 +1,8 @@
+//! Certificates, the rights of clients, and secrets.
+
+pub mod certs;
+pub mod copies;
+pub mod rights;
+pub mod rotation;
+pub mod secrets;
+pub mod sudo_logs;
