@@ -1,6 +1,6 @@
 //! Transactions that wait in a file until they are sent, since they can be as large as a database.
 
-use super::guarded::GuardedPut;
+use super::keys::GuardedPut;
 use etcd::api::CallError;
 use prost::Message;
 use std::collections::BTreeSet;
