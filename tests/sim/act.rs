@@ -1,6 +1,7 @@
 //! What the tasks' scripts do to a host, step by step. A script can be interrupted between any two steps.
 
 use crate::edits::Extra;
+use crate::found::check_takeover;
 use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
 use crate::restoring::{self, RestoreStep};
@@ -194,7 +195,7 @@ impl Site {
     pub fn run_step(&mut self, place: usize, step: &Step) -> Result<(), &'static str> {
         self.record(|| format!("node{:02}: {}", place + 1, name(step)));
         self.clear_facts(place);
-        self.check_takeover(place, step);
+        check_takeover(self, place, step);
         let now = self.now;
         let healthy = self.is_healthy(place);
         let changes_member = matches!(

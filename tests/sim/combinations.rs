@@ -4,14 +4,15 @@ use crate::act::REBOOT_TIME;
 use crate::breakage::{BREAKAGES, Breakage};
 use crate::combination::{Adviser, Authentication, Combination, HalfDone, Origin, Protocols};
 use crate::command::Command;
-use crate::copies::{Files, SETTING};
+use crate::copies::{Files, SETTING, get_files_by_hand, use_current_files, use_files};
 use crate::fault::{Fault, Trigger};
+use crate::found::{give_old_installation, rewrite_unit};
 use crate::host_files::{MAX_HOSTS, Variant, address, inventory_text, name};
 use crate::invariants::Violation;
 use crate::random::Random;
-use crate::repairs::MAX_COMMANDS;
+use crate::repairs::{MAX_COMMANDS, do_by_hand};
 use crate::runner::Runner;
-use crate::sequence::Sequence;
+use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
 use crate::trust::onwards;
 use common::error::ExitStatus;
@@ -28,18 +29,16 @@ fn take_over() -> Command {
     Command::TakingOver(DEPLOY.into())
 }
 
-impl Runner {
-    pub fn run_combination(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        let combination = Combination::choose(&mut random);
-        let mut site = Site::new(MAX_HOSTS, Random::new(random.next()));
-        let text = inventory_text(HOSTS, Variant::Base).replace("3.5.30", combination.versions.0);
-        site.inventory = text.replace("hosts:", &(combination.sections() + "hosts:"));
-        site.has_users = combination.authentication != Authentication::Off;
-        site.machines.iter_mut().for_each(|machine| machine.has_firewall = combination.has_firewall);
-        site.trace = with_trace.then(|| format!("{combination:?}\n"));
-        self.on_site(site, combination.style, async |sequence| sequence.combine(combination, &mut random).await)
-    }
+pub fn run_combination(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let combination = Combination::choose(&mut random);
+    let mut site = Site::new(MAX_HOSTS, Random::new(random.next()));
+    let text = inventory_text(HOSTS, Variant::Base).replace("3.5.30", combination.versions.0);
+    site.inventory = text.replace("hosts:", &(combination.sections() + "hosts:"));
+    site.has_users = combination.authentication != Authentication::Off;
+    site.machines.iter_mut().for_each(|machine| machine.has_firewall = combination.has_firewall);
+    site.trace = with_trace.then(|| format!("{combination:?}\n"));
+    runner.on_site(site, combination.style, async |sequence| sequence.combine(combination, &mut random).await)
 }
 
 /// The command that a user types first. A repair loses nothing, so it comes before any choice.
@@ -58,11 +57,11 @@ impl Sequence<'_> {
                 self.adopt();
                 self.succeed(&take_over()).await;
             }
-            Origin::Layout1 => (0..HOSTS).for_each(|host| self.site.borrow_mut().give_layout1(host)),
+            Origin::Layout1 => (0..HOSTS).for_each(|host| give_layout1(&mut self.site.borrow_mut(), host)),
         }
         self.pause(5000).await;
         let hosts = self.hosts();
-        self.site.borrow_mut().take_backup(&hosts);
+        take_backup(&mut self.site.borrow_mut(), &hosts);
         if combination.files == Files::OldCopy && combination.origin != Origin::Layout1 {
             self.work_as_colleague(combination, random).await;
         }
@@ -71,9 +70,9 @@ impl Sequence<'_> {
             if random.percent(50) {
                 self.succeed(&Command::Upgrade(combination.versions.1.to_owned())).await;
             }
-            (0..=random.below(HOSTS)).for_each(|host| self.site.borrow_mut().rewrite_unit(host));
+            (0..=random.below(HOSTS)).for_each(|host| rewrite_unit(&mut self.site.borrow_mut(), host));
         }
-        self.site.borrow_mut().use_files(combination.files);
+        use_files(&mut self.site.borrow_mut(), combination.files);
         // The killed commands of a repair would be a second piece of half-done work.
         let mut faults: Vec<usize> =
             (0..BREAKAGES.len()).filter(|n| !matches!(BREAKAGES[*n].1, Breakage::Killed(..))).collect();
@@ -92,7 +91,7 @@ impl Sequence<'_> {
         // Whatever these do with such files, they must let no client back in.
         if combination.files != Files::Current {
             self.run(&take_over(), true).await;
-            self.site.borrow_mut().use_current_files();
+            use_current_files(&mut self.site.borrow_mut());
             // A host that had to leave for lack of the CA joins again.
             for host in all_hosts.into_iter().filter(|host| !self.hosts().contains(host)) {
                 let text = with_host(&self.site.borrow().inventory, &name(host), &address(host));
@@ -132,7 +131,7 @@ impl Sequence<'_> {
         let mut site = self.site.borrow_mut();
         let adopted = format!("adopted: {{ cluster_id: \"{}\" }}\nhosts:", site.clusters[0].id);
         site.inventory = site.inventory.replace("hosts:", &adopted);
-        (0..HOSTS).for_each(|host| site.give_old_installation(host));
+        (0..HOSTS).for_each(|host| give_old_installation(&mut site, host));
     }
 
     /// Kills a command at any step.
@@ -172,8 +171,8 @@ impl Sequence<'_> {
                 return;
             }
             let has_command = first_command(&findings, Severity::Fault).is_some();
-            let by_hand = self.site.borrow_mut().do_by_hand(&advice, &mut outside)
-                || (!has_command && self.site.borrow_mut().get_files_by_hand(&advice));
+            let by_hand = do_by_hand(&mut self.site.borrow_mut(), &advice, &mut outside)
+                || (!has_command && get_files_by_hand(&mut self.site.borrow_mut(), &advice));
             if !by_hand {
                 commands += 1;
                 let Some(printed) = first_command(&findings, Severity::Fault).filter(|_| commands <= MAX_COMMANDS)
@@ -193,7 +192,7 @@ impl Sequence<'_> {
                 }
                 // Its error may name a fault that shows only once a restore begins.
                 let error = self.site.borrow().controller.advice.clone();
-                if self.site.borrow_mut().do_by_hand(&error, &mut outside) {
+                if do_by_hand(&mut self.site.borrow_mut(), &error, &mut outside) {
                     commands -= 1;
                 }
             }
@@ -223,15 +222,13 @@ impl Sequence<'_> {
     }
 }
 
-impl Site {
-    /// Replaces the member's files and its process by those of the first release.
-    fn give_layout1(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
-        let (name, files) = machine.disk.files().expect("it is deployed").of_layout1();
-        machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
-        (machine.disk.active, machine.disk.generations) = (Some(name.clone()), [(name, files)].into());
-        machine.disk.specs = None;
-        machine.install_unit();
-        self.clear_facts(place);
-    }
+/// Replaces the member's files and its process by those of the first release.
+fn give_layout1(site: &mut Site, place: usize) {
+    let machine = &mut site.machines[place];
+    let (name, files) = machine.disk.files().expect("it is deployed").of_layout1();
+    machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
+    (machine.disk.active, machine.disk.generations) = (Some(name.clone()), [(name, files)].into());
+    machine.disk.specs = None;
+    machine.install_unit();
+    site.clear_facts(place);
 }

@@ -199,8 +199,8 @@ impl Command {
         let left_out = left_out.map(|host| place(&host.address));
         let has_restore = hosts.iter().any(|host| site.machines[*host].disk.restores.last.is_some());
         let mut choices = match random.percent(80) {
-            true if site.is_restoring(&hosts) => vec![of_backup(None, false), undo, of_backup(backup, true), recover],
-            true if !site.serves_on(&hosts) => {
+            true if is_restoring(site, &hosts) => vec![of_backup(None, false), undo, of_backup(backup, true), recover],
+            true if !serves_on(site, &hosts) => {
                 vec![
                     recover.clone(),
                     recover,
@@ -256,18 +256,13 @@ impl Command {
     }
 }
 
-impl Site {
-    /// Whether a restore or an undo has stopped a member on one of these hosts, and is not complete there.
-    pub fn is_restoring(&self, hosts: &[usize]) -> bool {
-        let stage = |host: &usize| self.machines[*host].disk.restores.notes().next().map(|note| note.stage);
-        hosts
-            .iter()
-            .filter_map(stage)
-            .any(|stage| stage >= Stage::Stopped && !matches!(stage, Stage::Done | Stage::Undone))
-    }
+/// Whether a restore or an undo has stopped a member on one of these hosts, and is not complete there.
+pub fn is_restoring(site: &Site, hosts: &[usize]) -> bool {
+    let stage = |host: &usize| site.machines[*host].disk.restores.notes().next().map(|note| note.stage);
+    hosts.iter().filter_map(stage).any(|stage| stage >= Stage::Stopped && !matches!(stage, Stage::Done | Stage::Undone))
+}
 
-    /// Whether clients are served on one of these hosts.
-    pub fn serves_on(&self, hosts: &[usize]) -> bool {
-        (0..self.clusters.len()).any(|cluster| self.endpoints(cluster).any(|place| hosts.contains(&place)))
-    }
+/// Whether clients are served on one of these hosts.
+pub fn serves_on(site: &Site, hosts: &[usize]) -> bool {
+    (0..site.clusters.len()).any(|cluster| site.endpoints(cluster).any(|place| hosts.contains(&place)))
 }

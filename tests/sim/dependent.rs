@@ -75,35 +75,33 @@ impl Dependent {
     }
 }
 
-impl Site {
-    /// Installs the unit on about half of the hosts, in a third of the histories.
-    pub fn install_dependents(&mut self) {
-        let mut random = self.random.clone();
-        let share = random.pick(&[0, 0, 50]);
-        for place in (0..self.machines.len()).filter(|_| random.percent(share)) {
-            self.record(|| format!("{} has {UNIT}", name(place)));
-            self.machines[place].dependent.state = State::Running;
-            self.clear_facts(place);
+/// Installs the unit on about half of the hosts, in a third of the histories.
+pub fn install_dependents(site: &mut Site) {
+    let mut random = site.random.clone();
+    let share = random.pick(&[0, 0, 50]);
+    for place in (0..site.machines.len()).filter(|_| random.percent(share)) {
+        site.record(|| format!("{} has {UNIT}", name(place)));
+        site.machines[place].dependent.state = State::Running;
+        site.clear_facts(place);
+    }
+}
+
+/// Checks the units after a successful command. One that is about all members also starts what earlier runs took down.
+pub fn check_dependents(site: &mut Site, command: &Command, before: &Site, hosts: &[usize]) {
+    let is_about_all = matches!(command, Command::Deploy { .. } | Command::Playbook(_) | Command::Repair);
+    for &place in hosts {
+        let (was, is) = (&before.machines[place], &site.machines[place]);
+        let is_due = is_about_all || (is.last_pid > was.last_pid && is.started_by_us);
+        if is_due && site.is_reached(place) {
+            check_dependent(site, place);
         }
     }
+}
 
-    /// Checks the units after a successful command. One that is about all members also starts what earlier runs took down.
-    pub fn check_dependents(&mut self, command: &Command, before: &Self, hosts: &[usize]) {
-        let is_about_all = matches!(command, Command::Deploy { .. } | Command::Playbook(_) | Command::Repair);
-        for &place in hosts {
-            let (was, is) = (&before.machines[place], &self.machines[place]);
-            let is_due = is_about_all || (is.last_pid > was.last_pid && is.started_by_us);
-            if is_due && self.is_reached(place) {
-                self.check_dependent(place);
-            }
-        }
-    }
-
-    pub fn check_dependent(&mut self, place: usize) {
-        let machine = &self.machines[place];
-        let is_back = machine.process.as_ref().is_some_and(|process| process.stage == Stage::Ready && !process.fenced);
-        if is_back && machine.dependent.state == State::TakenDown {
-            self.invariants.report(22, format!("a run reported success, but {UNIT} stays stopped on {}", name(place)));
-        }
+pub fn check_dependent(site: &mut Site, place: usize) {
+    let machine = &site.machines[place];
+    let is_back = machine.process.as_ref().is_some_and(|process| process.stage == Stage::Ready && !process.fenced);
+    if is_back && machine.dependent.state == State::TakenDown {
+        site.invariants.report(22, format!("a run reported success, but {UNIT} stays stopped on {}", name(place)));
     }
 }

@@ -1,34 +1,33 @@
 //! Breaks a cluster in two ways, and compares what `status`, `explain` and `repair` say with each other and with the truth.
 
 use crate::breakage::all_faults;
+use crate::command::is_restoring;
 use crate::fault::LoginFault;
 use crate::host_files::name;
 use crate::invariants::Violation;
 use crate::machine::Stage;
 use crate::random::Random;
 use crate::runner::Runner;
-use crate::sequence::Sequence;
+use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
 use etcd_ha::diagnosis::cause::Cause;
 use etcd_ha::diagnosis::finding::Finding;
 use std::collections::BTreeSet;
 
-impl Runner {
-    /// Consecutive seeds go through all ordered pairs of faults.
-    pub fn run_diagnosis(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        let size = random.pick(&[1, 3, 3, 3, 5]);
-        let all = all_faults().len();
-        let number = usize::try_from(seed).unwrap();
-        let faults = [number / all % all, number % all].map(|fault| (fault, random.below(size)));
-        self.on_cluster(size, random.next(), with_trace, async |sequence| {
-            sequence.pause(1000).await;
-            let hosts = sequence.hosts();
-            sequence.site.borrow_mut().take_backup(&hosts);
-            sequence.break_cluster(&faults).await;
-            sequence.check_diagnosis().await;
-        })
-    }
+/// Consecutive seeds go through all ordered pairs of faults.
+pub fn run_diagnosis(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let size = random.pick(&[1, 3, 3, 3, 5]);
+    let all = all_faults().len();
+    let number = usize::try_from(seed).unwrap();
+    let faults = [number / all % all, number % all].map(|fault| (fault, random.below(size)));
+    runner.on_cluster(size, random.next(), with_trace, async |sequence| {
+        sequence.pause(1000).await;
+        let hosts = sequence.hosts();
+        take_backup(&mut sequence.site.borrow_mut(), &hosts);
+        sequence.break_cluster(&faults).await;
+        sequence.check_diagnosis().await;
+    })
 }
 
 /// The headlines of the faults. `status` downloads no database, so it finds no writes that only one member has.
@@ -50,7 +49,7 @@ impl Sequence<'_> {
         let hosts = self.hosts();
         let mut site = self.site.borrow_mut();
         for finding in status.findings.iter().chain(&explanation.findings) {
-            if !site.bears_out(finding, &hosts) && !later.site.borrow().bears_out(finding, &hosts) {
+            if !bears_out(&site, finding, &hosts) && !bears_out(&later.site.borrow(), finding, &hosts) {
                 site.invariants.report(27, format!("it is not true that {}", finding.headline()));
             }
         }
@@ -63,58 +62,56 @@ impl Sequence<'_> {
     }
 }
 
-impl Site {
-    /// Whether the finding is true. A cause that the simulation has no truth for counts as false.
-    fn bears_out(&self, finding: &Finding, hosts: &[usize]) -> bool {
-        if let Some(place) = hosts.iter().find(|place| finding.host() == Some(&name(**place))) {
-            return self.is_true_of_host(&finding.cause, *place);
-        }
-        let serves = hosts.iter().any(|place| self.is_healthy(*place));
-        let has_data = hosts.iter().any(|place| self.machines[*place].disk.data.is_some());
-        match finding.cause {
-            Cause::NoQuorum { .. } | Cause::NoLeader => !serves,
-            Cause::TooFewServe { .. } => serves,
-            Cause::NotDeployed | Cause::NotFounded | Cause::HostsRemoved => !has_data,
-            Cause::Restoring(_) => self.is_restoring(hosts),
-            Cause::Corrupt => self.machines.iter().any(|machine| machine.alarm),
-            Cause::NoHostReached { .. } => !hosts.iter().any(|place| self.is_reached(*place)),
-            Cause::Outsider { .. } | Cause::OutsiderNeverStarted | Cause::OldInventory { .. } => {
-                let mut others = (0..self.machines.len()).filter(|place| !hosts.contains(place));
-                others.any(|place| self.clusters.iter().any(|cluster| cluster.at(place).is_some()))
-            }
-            // These claim nothing.
-            Cause::QuorumUnknown | Cause::LeftOut { .. } => true,
-            _ => false,
-        }
+/// Whether the finding is true. A cause that the simulation has no truth for counts as false.
+fn bears_out(site: &Site, finding: &Finding, hosts: &[usize]) -> bool {
+    if let Some(place) = hosts.iter().find(|place| finding.host() == Some(&name(**place))) {
+        return is_true_of_host(site, &finding.cause, *place);
     }
-
-    fn is_true_of_host(&self, cause: &Cause, place: usize) -> bool {
-        let machine = &self.machines[place];
-        let login = self.login_faults.get(&place);
-        match cause {
-            Cause::HostSilent => !machine.up || (!self.reachable[place] && login.is_none()),
-            Cause::NoSsh => machine.up && !self.reachable[place],
-            Cause::SlowSsh => machine.up && login == Some(&LoginFault::SshIsSlow),
-            Cause::NoRoot => machine.up && login == Some(&LoginFault::NoRoot),
-            Cause::Stopped => machine.process.is_none(),
-            Cause::Frozen => machine.is_frozen(),
-            Cause::NotEnabled => !machine.unit.enabled,
-            Cause::UnitMissing | Cause::OnlyDataLeft => machine.disk.unit.is_none(),
-            Cause::FilesMissing | Cause::ServesWithoutFiles => {
-                machine.disk.releases.is_empty() || machine.disk.unit.is_none()
-            }
-            Cause::LogLost { .. } | Cause::NotSetUp | Cause::NotJoinedYet => machine.disk.data.is_none(),
-            Cause::BlamedByAlarm => machine.alarm,
-            Cause::Removed { .. } | Cause::NotListed | Cause::Learner | Cause::Awaited | Cause::Retired { .. } => {
-                !self.votes(place)
-            }
-            Cause::NotServing(_) => !self.is_healthy(place),
-            Cause::Crashing | Cause::Logged(_) | Cause::DataTooOld { .. } | Cause::NotReady => {
-                machine.stage() != Some(Stage::Ready)
-            }
-            // The table of edits tests the comparison with the inventory.
-            Cause::Drift(_) => true,
-            _ => false,
+    let serves = hosts.iter().any(|place| site.is_healthy(*place));
+    let has_data = hosts.iter().any(|place| site.machines[*place].disk.data.is_some());
+    match finding.cause {
+        Cause::NoQuorum { .. } | Cause::NoLeader => !serves,
+        Cause::TooFewServe { .. } => serves,
+        Cause::NotDeployed | Cause::NotFounded | Cause::HostsRemoved => !has_data,
+        Cause::Restoring(_) => is_restoring(site, hosts),
+        Cause::Corrupt => site.machines.iter().any(|machine| machine.alarm),
+        Cause::NoHostReached { .. } => !hosts.iter().any(|place| site.is_reached(*place)),
+        Cause::Outsider { .. } | Cause::OutsiderNeverStarted | Cause::OldInventory { .. } => {
+            let mut others = (0..site.machines.len()).filter(|place| !hosts.contains(place));
+            others.any(|place| site.clusters.iter().any(|cluster| cluster.at(place).is_some()))
         }
+        // These claim nothing.
+        Cause::QuorumUnknown | Cause::LeftOut { .. } => true,
+        _ => false,
+    }
+}
+
+fn is_true_of_host(site: &Site, cause: &Cause, place: usize) -> bool {
+    let machine = &site.machines[place];
+    let login = site.login_faults.get(&place);
+    match cause {
+        Cause::HostSilent => !machine.up || (!site.reachable[place] && login.is_none()),
+        Cause::NoSsh => machine.up && !site.reachable[place],
+        Cause::SlowSsh => machine.up && login == Some(&LoginFault::SshIsSlow),
+        Cause::NoRoot => machine.up && login == Some(&LoginFault::NoRoot),
+        Cause::Stopped => machine.process.is_none(),
+        Cause::Frozen => machine.is_frozen(),
+        Cause::NotEnabled => !machine.unit.enabled,
+        Cause::UnitMissing | Cause::OnlyDataLeft => machine.disk.unit.is_none(),
+        Cause::FilesMissing | Cause::ServesWithoutFiles => {
+            machine.disk.releases.is_empty() || machine.disk.unit.is_none()
+        }
+        Cause::LogLost { .. } | Cause::NotSetUp | Cause::NotJoinedYet => machine.disk.data.is_none(),
+        Cause::BlamedByAlarm => machine.alarm,
+        Cause::Removed { .. } | Cause::NotListed | Cause::Learner | Cause::Awaited | Cause::Retired { .. } => {
+            !site.votes(place)
+        }
+        Cause::NotServing(_) => !site.is_healthy(place),
+        Cause::Crashing | Cause::Logged(_) | Cause::DataTooOld { .. } | Cause::NotReady => {
+            machine.stage() != Some(Stage::Ready)
+        }
+        // The table of edits tests the comparison with the inventory.
+        Cause::Drift(_) => true,
+        _ => false,
     }
 }

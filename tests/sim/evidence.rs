@@ -2,9 +2,12 @@
 
 use crate::clients::Content;
 use crate::controller::Sim;
+use crate::copies::rotation_in_folder;
+use crate::edits::connections_to;
 use crate::host_files::place;
 use crate::machine::Data;
 use crate::member_list::Member;
+use crate::outvoted::compare_data;
 use crate::site::Site;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
@@ -41,7 +44,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
 
     async fn begin(&mut self, pass: &Pass) {
         let mut site = self.site.borrow_mut();
-        let Some(rotation) = site.rotation().filter(|_| pass.step == Step::Certificates) else {
+        let Some(rotation) = rotation_in_folder(&site).filter(|_| pass.step == Step::Certificates) else {
             return;
         };
         for (place, _) in self.places() {
@@ -62,7 +65,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
             Need::Clients => evidence.clients = Some(Vec::new()),
             Need::Connections(_) => {
                 let site = self.site.borrow();
-                let all = self.places().map(|(place, host)| (host.name.clone(), site.connections_to(place)));
+                let all = self.places().map(|(place, host)| (host.name.clone(), connections_to(&site, place)));
                 evidence.connections = Some(all.filter(|(_, connections)| !connections.is_empty()).collect());
             }
             Need::Observation(needs) => evidence.needs = needs,
@@ -96,10 +99,10 @@ impl etcd_ha::operations::Site for Sim<'_> {
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
-            Need::Auth => evidence.auth = Some(Some(self.site.borrow().auth())),
+            Need::Auth => evidence.auth = Some(Some(auth_of(&self.site.borrow()))),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::OwnWrites(suspect) => {
-                let found = self.site.borrow_mut().compare_data(&suspect, evidence.effort);
+                let found = compare_data(&mut self.site.borrow_mut(), &suspect, evidence.effort);
                 evidence.own_writes.push((*suspect, found));
             }
             Need::Release(candidates) => evidence.assume_preferred_release(candidates),
@@ -164,28 +167,26 @@ impl Sim<'_> {
         };
         self.call(500).await;
         self.connect(place).await?;
-        Ok(self.site.borrow().snapshot(content.ok_or_else(|| self.lost(place, "its data is gone"))?))
+        Ok(snapshot_of(&self.site.borrow(), content.ok_or_else(|| self.lost(place, "its data is gone"))?))
     }
 }
 
-impl Site {
-    fn auth(&self) -> Auth {
-        let users = self.has_users.then(|| ("root".to_owned(), vec!["root".to_owned()]));
-        Auth { is_enabled: self.has_users, users: users.into_iter().collect(), ..Auth::default() }
-    }
+fn auth_of(site: &Site) -> Auth {
+    let users = site.has_users.then(|| ("root".to_owned(), vec!["root".to_owned()]));
+    Auth { is_enabled: site.has_users, users: users.into_iter().collect(), ..Auth::default() }
+}
 
-    pub fn snapshot(&self, content: Content) -> Snapshot {
-        let (cluster, revision) = (&self.clusters[content.cluster], self.revision(content));
-        Snapshot {
-            name: content.to_string(),
-            sha256: content.to_string(),
-            size: 25_000,
-            revision,
-            newest: revision,
-            version: Some(semver::Version::new(3, cluster.minor.max(5), 0)),
-            peer_urls: cluster.members.iter().map(Member::peer_url).collect(),
-            auth: self.auth(),
-            ..Snapshot::default()
-        }
+pub fn snapshot_of(site: &Site, content: Content) -> Snapshot {
+    let (cluster, revision) = (&site.clusters[content.cluster], site.revision(content));
+    Snapshot {
+        name: content.to_string(),
+        sha256: content.to_string(),
+        size: 25_000,
+        revision,
+        newest: revision,
+        version: Some(semver::Version::new(3, cluster.minor.max(5), 0)),
+        peer_urls: cluster.members.iter().map(Member::peer_url).collect(),
+        auth: auth_of(site),
+        ..Snapshot::default()
     }
 }

@@ -21,44 +21,42 @@ impl Machine {
     }
 }
 
-impl Site {
-    /// Replaces the member's files and its process by those of another tool.
-    pub fn give_old_installation(&mut self, place: usize) {
-        let machine = &mut self.machines[place];
-        let files = machine.disk.files().expect("it is deployed").of_others();
-        machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
-        let disk = &mut machine.disk;
-        (disk.active, disk.generations) = (Some(FOUND.to_owned()), [(FOUND.to_owned(), files)].into());
-        (disk.prepared, disk.hides_found, disk.specs) = (false, true, None);
-        machine.install_unit();
-        self.clear_facts(place);
-    }
+/// Replaces the member's files and its process by those of another tool.
+pub fn give_old_installation(site: &mut Site, place: usize) {
+    let machine = &mut site.machines[place];
+    let files = machine.disk.files().expect("it is deployed").of_others();
+    machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
+    let disk = &mut machine.disk;
+    (disk.active, disk.generations) = (Some(FOUND.to_owned()), [(FOUND.to_owned(), files)].into());
+    (disk.prepared, disk.hides_found, disk.specs) = (false, true, None);
+    machine.install_unit();
+    site.clear_facts(place);
+}
 
-    /// Notes that the user allows a takeover in this run.
-    pub fn agree_to_takeover(&mut self) -> bool {
-        self.may_take_over = true;
-        true
-    }
+/// Notes that the user allows a takeover in this run.
+pub fn agree_to_takeover(site: &mut Site) -> bool {
+    site.may_take_over = true;
+    true
+}
 
-    /// Reports a step that changes the old installation without the user's consent.
-    pub fn check_takeover(&mut self, place: usize, step: &Step) {
-        let changes = matches!(
-            step,
-            Step::KeepFound | Step::InstallUnit | Step::PutAside | Step::Enable | Step::Disable | Step::Restore(_)
-        );
-        if changes && self.machines[place].disk.hides_found && !self.may_take_over {
-            self.invariants.report(19, format!("{step:?} changes the old installation on node{:02}", place + 1));
-        }
+/// Reports a step that changes the old installation without the user's consent.
+pub fn check_takeover(site: &mut Site, place: usize, step: &Step) {
+    let changes = matches!(
+        step,
+        Step::KeepFound | Step::InstallUnit | Step::PutAside | Step::Enable | Step::Disable | Step::Restore(_)
+    );
+    if changes && site.machines[place].disk.hides_found && !site.may_take_over {
+        site.invariants.report(19, format!("{step:?} changes the old installation on node{:02}", place + 1));
     }
+}
 
-    /// The old tool writes its unit again.
-    pub fn rewrite_unit(&mut self, place: usize) {
-        self.record(|| format!("node{:02}: the old unit is back", place + 1));
-        let machine = &mut self.machines[place];
-        machine.disk.unit = machine.disk.generations.get(FOUND).map(|files| files.unit.clone());
-        machine.reload();
-        self.clear_facts(place);
-    }
+/// The old tool writes its unit again.
+pub fn rewrite_unit(site: &mut Site, place: usize) {
+    site.record(|| format!("node{:02}: the old unit is back", place + 1));
+    let machine = &mut site.machines[place];
+    machine.disk.unit = machine.disk.generations.get(FOUND).map(|files| files.unit.clone());
+    machine.reload();
+    site.clear_facts(place);
 }
 
 /// The facts of a host as a script finds them, and as the program then recognizes them.

@@ -1,8 +1,10 @@
 //! What each command promises if it exits with 0.
 
 use crate::clients::Content;
-use crate::command::{Command, places};
+use crate::command::{Command, is_restoring, places};
+use crate::copies::denies_controller;
 use crate::host_files::{Variant, name, place};
+use crate::ledger::has_undone_last_deploy;
 use crate::runner::Runner;
 use crate::site::Site;
 use etcd::identity::ClusterId;
@@ -63,7 +65,7 @@ impl Runner {
                 hosts.retain(|host| change.members().contains(host) || is(*host).disk.data.is_some());
                 change.all("is not healthy", |host| !hosts.contains(&host) || after.is_healthy(host))?;
                 let only_cleans_up = before.ledger.failed_early && matches!(command, Command::Rollback);
-                after.has_undone_last_deploy(before, &hosts, only_cleans_up)
+                has_undone_last_deploy(after, before, &hosts, only_cleans_up)
             }
             Command::Repair => {
                 let members = change.members();
@@ -84,7 +86,7 @@ impl Runner {
             Command::Discarding(command) => self.fulfils(command, before, after),
             Command::PutBack => {
                 let cluster = after.controller.keys_written.ok_or("no cluster has the keys")?;
-                require(!before.is_restoring(&change.hosts), "a restore is about to replace the keys")?;
+                require(!is_restoring(before, &change.hosts), "a restore is about to replace the keys")?;
                 require(after.endpoints(cluster).any(|host| change.hosts.contains(&host)), "no client sees the keys")
             }
             Command::Certificates(CertificateAction::Revoke(_)) => change.all("accepts the certificate", |host| {
@@ -99,7 +101,7 @@ impl Runner {
                 })
             }
             Command::NewCa => change.all("refuses the new admin", |host| {
-                !change.members().contains(&host) || is(host).disk.data.is_none() || !after.denies_controller(host)
+                !change.members().contains(&host) || is(host).disk.data.is_none() || !denies_controller(after, host)
             }),
             Command::Stop(one) => {
                 change.all("runs", |host| one.is_some_and(|one| one != host) || is(host).process.is_none())
@@ -171,7 +173,7 @@ impl Change<'_> {
         let restored = after.clusters[cluster].origin.ok_or("the cluster was not restored")?;
         require(origin.is_none_or(|origin| origin == restored), "the cluster has the data of another backup")?;
         // Without `--from`, a recovery keeps every write that a survivor has.
-        let is_new = matches!(data, Data::Survivor { from: None }) && !before.is_restoring(&self.hosts);
+        let is_new = matches!(data, Data::Survivor { from: None }) && !is_restoring(before, &self.hosts);
         let lost =
             self.contents(before).find(|own| is_new && own.cluster == restored.cluster && own.log > restored.log);
         lost.map_or(Ok(()), |lost| Err(format!("the cluster has the data {restored}, but a survivor had {lost}")))
@@ -181,7 +183,7 @@ impl Change<'_> {
     fn undone(&self, without: &[usize]) -> Fulfilled {
         let Self { before, after, .. } = *self;
         let hosts: Vec<usize> = self.hosts.iter().copied().filter(|host| !without.contains(host)).collect();
-        require(!after.is_restoring(&hosts), "the undo is not finished")?;
+        require(!is_restoring(after, &hosts), "the undo is not finished")?;
         let notes = hosts.iter().flat_map(|host| before.machines[*host].disk.restores.notes());
         let last = notes.filter(|note| !note.record.undoes).max_by_key(|note| note.record.number);
         let cluster = last.and_then(|note| before.cluster_with(ClusterId(note.record.cluster_id)));

@@ -83,42 +83,39 @@ impl Ledger {
     }
 }
 
-impl Site {
-    fn member_ids(&self) -> Vec<MemberId> {
-        self.clusters.iter().flat_map(|cluster| &cluster.members).map(|member| member.id).collect()
-    }
+fn member_ids(site: &Site) -> Vec<MemberId> {
+    site.clusters.iter().flat_map(|cluster| &cluster.members).map(|member| member.id).collect()
+}
 
-    /// Whether the member runs with this setup. The error has the difference.
-    pub fn runs_with(&self, place: usize, expected: &Setup) -> Result<(), String> {
-        let machine = &self.machines[place];
-        let running = machine.disk.files().filter(|files| machine.runs() == files.environment.digest.as_deref());
-        let actual = running.and_then(Setup::of).ok_or_else(|| format!("{} does not run its files", name(place)))?;
-        if actual == *expected {
-            return Ok(());
-        }
-        Err(format!("{} has {:?} instead of {:?}", name(place), &actual.0 - &expected.0, &expected.0 - &actual.0))
+/// Whether the member runs with this setup. The error has the difference.
+pub fn runs_with(site: &Site, place: usize, expected: &Setup) -> Result<(), String> {
+    let machine = &site.machines[place];
+    let running = machine.disk.files().filter(|files| machine.runs() == files.environment.digest.as_deref());
+    let actual = running.and_then(Setup::of).ok_or_else(|| format!("{} does not run its files", name(place)))?;
+    if actual == *expected {
+        return Ok(());
     }
+    Err(format!("{} has {:?} instead of {:?}", name(place), &actual.0 - &expected.0, &expected.0 - &actual.0))
+}
 
-    /// Whether the last deploy is undone on these hosts since `before`, and nothing else.
-    pub fn has_undone_last_deploy(&self, before: &Self, hosts: &[usize], only_cleans_up: bool) -> Result<(), String> {
-        if self.member_ids() != before.member_ids() {
-            return Err("the cluster has other members".to_owned());
-        }
-        for &place in hosts {
-            let (was, is) = (&before.machines[place], &self.machines[place]);
-            let target =
-                if only_cleans_up { Setup::confirmed(&was.disk) } else { before.ledger.target(place, &was.disk) };
-            // A running timer may confirm a change, or roll it back, at any moment.
-            if let Some(target) = target.filter(|_| was.timer.is_none()) {
-                self.runs_with(place, &target)?;
-            }
-            let lets_back_in = |(old, new): (&HostFiles, &HostFiles)| {
-                !old.revoked.is_subset(&new.revoked) || (old.trust.has_dropped_old() && !new.trust.has_dropped_old())
-            };
-            if !was.disk.unconfirmed() && was.disk.files().zip(is.disk.files()).is_some_and(lets_back_in) {
-                return Err(format!("{} accepts certificates that it has refused before", name(place)));
-            }
-        }
-        Ok(())
+/// Whether the last deploy is undone on these hosts since `before`, and nothing else.
+pub fn has_undone_last_deploy(site: &Site, before: &Site, hosts: &[usize], only_cleans_up: bool) -> Result<(), String> {
+    if member_ids(site) != member_ids(before) {
+        return Err("the cluster has other members".to_owned());
     }
+    for &place in hosts {
+        let (was, is) = (&before.machines[place], &site.machines[place]);
+        let target = if only_cleans_up { Setup::confirmed(&was.disk) } else { before.ledger.target(place, &was.disk) };
+        // A running timer may confirm a change, or roll it back, at any moment.
+        if let Some(target) = target.filter(|_| was.timer.is_none()) {
+            runs_with(site, place, &target)?;
+        }
+        let lets_back_in = |(old, new): (&HostFiles, &HostFiles)| {
+            !old.revoked.is_subset(&new.revoked) || (old.trust.has_dropped_old() && !new.trust.has_dropped_old())
+        };
+        if !was.disk.unconfirmed() && was.disk.files().zip(is.disk.files()).is_some_and(lets_back_in) {
+            return Err(format!("{} accepts certificates that it has refused before", name(place)));
+        }
+    }
+    Ok(())
 }

@@ -135,45 +135,45 @@ fn no_history_of_several_commands_breaks_an_invariant() {
 
 #[test]
 fn no_history_of_faults_is_beyond_the_advice_of_repair() {
-    check("no_history_of_faults", Runner::run_repair, |histories| covering(histories.div_ceil(5), || repairs::PAIRS));
+    check("no_history_of_faults", repairs::run_repair, |histories| covering(histories.div_ceil(5), || repairs::PAIRS));
 }
 
 #[test]
 fn no_history_of_a_rotation_splits_the_members() {
-    check("no_history_of_a_rotation", Runner::run_rotation, |histories| histories.div_ceil(20));
+    check("no_history_of_a_rotation", trust::run_rotation, |histories| histories.div_ceil(20));
 }
 
 #[test]
 fn no_history_of_an_outvoted_member_loses_its_writes() {
-    check("no_history_of_an_outvoted", Runner::run_outvoted, |histories| histories.div_ceil(50));
+    check("no_history_of_an_outvoted", outvoted::run_outvoted, |histories| histories.div_ceil(50));
 }
 
 #[test]
 fn no_history_of_a_failed_deploy_undoes_the_good_one() {
-    check("no_history_of_a_failed_deploy", Runner::run_failed_deploy, |histories| histories.div_ceil(50));
+    check("no_history_of_a_failed_deploy", rollbacks::run_failed_deploy, |histories| histories.div_ceil(50));
 }
 
 #[test]
 fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
-    check("no_history_of_a_rollback", Runner::run_rollback, |histories| histories.div_ceil(200));
+    check("no_history_of_a_rollback", rollbacks::run_rollback, |histories| histories.div_ceil(200));
 }
 
 #[test]
 fn no_history_of_two_faults_gets_a_false_diagnosis() {
-    check("no_history_of_two", Runner::run_diagnosis, |histories| {
+    check("no_history_of_two", diagnoses::run_diagnosis, |histories| {
         covering(histories.div_ceil(25), || breakage::all_faults().len().pow(2) as u64)
     });
 }
 
 #[test]
 fn no_history_of_a_refusal_advises_a_refused_command() {
-    check("no_history_of_a_refusal", Runner::run_refusal, |histories| histories.div_ceil(25));
+    check("no_history_of_a_refusal", refusals::run_refusal, |histories| histories.div_ceil(25));
 }
 
 /// Each edit is played, unless fewer histories are requested than that takes.
 #[test]
 fn no_history_of_edits_surprises_a_client() {
-    check("no_history_of_edits", Runner::run_edits, |histories| {
+    check("no_history_of_edits", edits::run_edits, |histories| {
         histories.div_ceil(48).max(histories.min(edits::round()))
     });
 }
@@ -185,7 +185,7 @@ fn combinations(histories: u64) -> u64 {
 
 #[test]
 fn no_history_of_any_cluster_and_user_is_beyond_the_advice() {
-    check("no_history_of_any", Runner::run_combination, |histories| {
+    check("no_history_of_any", combinations::run_combination, |histories| {
         covering(combinations(histories), combination::histories_for_all_pairs)
     });
 }

@@ -1,10 +1,16 @@
 //! Tests the simulation itself: each mutant breaks etcd-ha in one place, and one of its invariants has to detect
 //! this.
 
-use crate::edits::seed_of;
+use crate::combinations::run_combination;
+use crate::diagnoses::run_diagnosis;
+use crate::edits::{run_edits, seed_of};
+use crate::outvoted::run_outvoted;
+use crate::repairs::run_repair;
+use crate::rollbacks::run_rollback;
 use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::shared::Decided;
+use crate::trust::run_rotation;
 use crate::{Play, search};
 use common::error::ExitStatus;
 use etcd_ha::cluster::bootstrap::{Found, membership};
@@ -167,7 +173,7 @@ fn every_mutant_is_detected_by_a_sequence_of_commands() {
 fn wrong_advice_of_a_repair_is_detected() {
     let mutant = |what, apply, invariants| Mutant { what, from: 1, apply, invariants };
     detect(
-        Runner::run_repair,
+        run_repair,
         [
             mutant("a repair that is never content", |runner| runner.next_pass = gloomy, &[16]),
             mutant("a repair that offers a recovery too soon", |runner| runner.next_pass = rash, &[17]),
@@ -188,7 +194,7 @@ fn a_wrong_diagnosis_is_detected() {
         }
     }
     for (mutant, invariant) in [(without_stopped_members as fn(&mut Finding), 26), (slow_ssh_as_lost_quorum, 27)] {
-        let violation = search(Runner::run_diagnosis, 1, MAX_HISTORIES, || {
+        let violation = search(run_diagnosis, 1, MAX_HISTORIES, || {
             let mut runner = Runner::new();
             runner.print = mutant;
             runner
@@ -203,7 +209,7 @@ fn a_printed_command_that_is_refused_is_detected() {
     fn only_deploy(finding: &mut Finding) {
         finding.remedies = vec![Remedy::run("", Command::DEPLOY)];
     }
-    let violation = search(Runner::run_combination, 1, MAX_HISTORIES, || {
+    let violation = search(run_combination, 1, MAX_HISTORIES, || {
         let mut runner = Runner::new();
         runner.print = only_deploy;
         runner
@@ -221,7 +227,7 @@ fn an_old_copy_that_lets_a_client_back_in_is_detected() {
         })
     }
     let is_of_copy = |runner: &Runner, seed, trace| {
-        let (violation, trace) = runner.run_combination(seed, trace);
+        let (violation, trace) = run_combination(runner, seed, trace);
         (violation.filter(|violation| violation.invariant == 18), trace)
     };
     let violation = search(is_of_copy, 1, MAX_HISTORIES, || {
@@ -238,7 +244,7 @@ fn a_takeover_without_consent_is_detected() {
         next_pass(&Request { take_over: TakeOver::Rolling, ..request.clone() }, cluster, evidence)
     }
     let is_of_takeover = |runner: &Runner, seed, trace| {
-        let (violation, trace) = runner.run_combination(seed, trace);
+        let (violation, trace) = run_combination(runner, seed, trace);
         (violation.filter(|violation| violation.invariant == 19), trace)
     };
     let violation = search(is_of_takeover, 1, MAX_HISTORIES, || {
@@ -257,10 +263,7 @@ fn trust_in_the_majority_is_detected() {
         next_pass(request, cluster, &evidence)
     }
     let what = "a majority that counts as proof";
-    detect(
-        Runner::run_outvoted,
-        [Mutant { what, from: 1, apply: |runner| runner.next_pass = trusting, invariants: &[20] }],
-    );
+    detect(run_outvoted, [Mutant { what, from: 1, apply: |runner| runner.next_pass = trusting, invariants: &[20] }]);
 }
 
 #[test]
@@ -275,7 +278,7 @@ fn a_step_without_its_question_is_detected() {
         })
     }
     let is_of_consent: Play = |runner, seed, trace| {
-        let (violation, trace) = runner.run_repair(seed, trace);
+        let (violation, trace) = run_repair(runner, seed, trace);
         (violation.filter(|violation| violation.invariant == 21), trace)
     };
     let what = "a repair that asks only once";
@@ -293,7 +296,7 @@ fn a_rollback_of_an_older_deploy_is_detected() {
         next_pass(&request, cluster, evidence)
     }
     let is_of_result: Play = |runner, seed, trace| {
-        let (violation, trace) = runner.run_rollback(seed, trace);
+        let (violation, trace) = run_rollback(runner, seed, trace);
         (violation.filter(|violation| violation.invariant == 8), trace)
     };
     let what = "a rollback of each host's last change";
@@ -318,7 +321,7 @@ fn every_mutant_of_an_edit_is_detected() {
     }
     let mutant = |what, edit, apply, invariants| Mutant { what, from: seed_of(edit), apply, invariants };
     detect(
-        Runner::run_edits,
+        run_edits,
         [
             mutant("a plan that hides a loss", "removed-name", |runner| runner.next_pass = unannounced, &[23]),
             mutant("a plan that hides an opening", "both", |runner| runner.next_pass = unannounced, &[23]),
@@ -355,10 +358,7 @@ fn rash(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
 #[test]
 fn a_rotation_that_leaves_a_member_out_is_detected() {
     let what = "a rotation that leaves a member out";
-    detect(
-        Runner::run_rotation,
-        [Mutant { what, from: 1, apply: |runner| runner.next_pass = partial, invariants: &[14] }],
-    );
+    detect(run_rotation, [Mutant { what, from: 1, apply: |runner| runner.next_pass = partial, invariants: &[14] }]);
 }
 
 /// Goes through all stages of a rotation in one run, without the first host.

@@ -1,11 +1,12 @@
 //! What the controller observes of the simulated hosts and members.
 
 use crate::controller::Sim;
-use crate::copies::kept_folder;
+use crate::copies::{as_logged_in, kept_folder, local_pki, merged_folder, refused_admin};
 use crate::facts::{installed, observed_facts};
 use crate::fault::LoginFault;
 use crate::host_files::place;
 use crate::machine::{Phase, Stage};
+use crate::outvoted::with_hashes;
 use crate::shared::Decided;
 use etcd::api::{CallError, Listed, MemberUrl, Report};
 use etcd::identity::ClusterId;
@@ -81,7 +82,7 @@ impl Sim<'_> {
         let members = members.as_deref().map(ClusterHealth::list).unwrap_or_default();
         let folder = match &host.kept_certificates {
             Some(list) => kept_folder(&*self.facts(host).await?, &host.name, list),
-            None => self.site.borrow().merged_folder(self.sees_revocations()),
+            None => merged_folder(&self.site.borrow(), self.sees_revocations()),
         };
         let host = &Host { kept_certificates: None, ..host.clone() };
         Ok(self.cache.desired(&self.scope.inventory, host, (self.variant, folder), membership, members))
@@ -94,7 +95,7 @@ impl Sim<'_> {
             return Err(CallError::Ssh("the connection timed out".to_owned()));
         }
         let site = self.site.borrow();
-        Ok(site.as_logged_in(place, site.report(place, self.scope.restore.is_some())?))
+        Ok(as_logged_in(&site, place, site.report(place, self.scope.restore.is_some())?))
     }
 
     /// Whether a host of this run has shown a revocation list.
@@ -141,10 +142,10 @@ impl Sim<'_> {
         if let Some(host) = &self.scope.leaving {
             health = health.after_leaving(host);
         }
-        health = self.site.borrow().with_hashes(health);
+        health = with_hashes(&self.site.borrow(), health);
         let failures = health.unknown_members().map(|member| (member.id, self.failure_of(member))).collect();
         let health = Arc::new(ClusterHealth {
-            refused_admin: self.site.borrow().refused_admin(),
+            refused_admin: refused_admin(&self.site.borrow()),
             ..health.with_unknown(&failures)
         });
         *self.cluster.borrow_mut() = Some((asked, health.clone()));
@@ -163,7 +164,7 @@ impl Sim<'_> {
         let pki = match self.workplace() {
             _ if !needs.pki && !is_other => LocalPki::default(),
             Some(workplace) => self.pki_in(&workplace),
-            None => self.site.borrow().local_pki(self.variant, self.sees_revocations()),
+            None => local_pki(&self.site.borrow(), self.variant, self.sees_revocations()),
         };
         let job = self.workplace().filter(|_| needs.backup_job).and_then(|own| own.backup_job(&self.scope.inventory));
         Local {

@@ -14,36 +14,32 @@ use etcd_ha::cluster::own_writes::{Effort, OwnWrites, Sides, Suspect};
 use etcd_ha::diagnosis::remedy::Remedy;
 use etcd_ha::operations::Data;
 
-impl Site {
-    pub fn has_own_writes(&self, place: usize) -> bool {
-        self.machines[place].disk.data.as_ref().is_some_and(|data| data.has_own_writes)
-    }
-
-    /// The health after the members were compared by hash.
-    pub fn with_hashes(&self, health: ClusterHealth) -> ClusterHealth {
-        let Some(outvoted) = (0..self.machines.len()).find(|place| self.has_own_writes(*place)) else { return health };
-        let hash = |host: &String| Answer::Hash(KeyHash { hash: u32::from(*host == name(outvoted)), compacted: -1 });
-        let readable = health.reports().filter(|(_, report)| report.read.is_ok());
-        let answers: Vec<_> = readable.map(|(probe, _)| (probe.host.clone(), hash(&probe.host))).collect();
-        let mut findings = Findings::default();
-        findings.record(&Comparison::of(1, &answers), &health);
-        health.with_findings(&findings)
-    }
-
-    pub fn compare_data(&mut self, suspect: &Suspect, effort: Effort) -> OwnWrites {
-        if !self.has_own_writes(place(&suspect.host.address)) {
-            return OwnWrites::None;
-        }
-        self.clients.has_saved_own_writes |= effort == Effort::CompareAndSave;
-        OwnWrites::Found(Sides::default())
-    }
+pub fn has_own_writes(site: &Site, place: usize) -> bool {
+    site.machines[place].disk.data.as_ref().is_some_and(|data| data.has_own_writes)
 }
 
-impl Runner {
-    pub fn run_outvoted(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        self.on_cluster(3, random.next(), with_trace, async |sequence| sequence.outvote(&mut random).await)
+/// The health after the members were compared by hash.
+pub fn with_hashes(site: &Site, health: ClusterHealth) -> ClusterHealth {
+    let Some(outvoted) = (0..site.machines.len()).find(|place| has_own_writes(site, *place)) else { return health };
+    let hash = |host: &String| Answer::Hash(KeyHash { hash: u32::from(*host == name(outvoted)), compacted: -1 });
+    let readable = health.reports().filter(|(_, report)| report.read.is_ok());
+    let answers: Vec<_> = readable.map(|(probe, _)| (probe.host.clone(), hash(&probe.host))).collect();
+    let mut findings = Findings::default();
+    findings.record(&Comparison::of(1, &answers), &health);
+    health.with_findings(&findings)
+}
+
+pub fn compare_data(site: &mut Site, suspect: &Suspect, effort: Effort) -> OwnWrites {
+    if !has_own_writes(site, place(&suspect.host.address)) {
+        return OwnWrites::None;
     }
+    site.clients.has_saved_own_writes |= effort == Effort::CompareAndSave;
+    OwnWrites::Found(Sides::default())
+}
+
+pub fn run_outvoted(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    runner.on_cluster(3, random.next(), with_trace, async |sequence| sequence.outvote(&mut random).await)
 }
 
 impl Sequence<'_> {
@@ -79,7 +75,7 @@ impl Sequence<'_> {
             let command = commands.swap_remove(random.below(commands.len()));
             self.run(&Command::TakingOver(command.clone().into()), true).await;
             let mut site = self.site.borrow_mut();
-            if !site.has_own_writes(host) || (is_stopped && site.machines[host].process.is_some()) {
+            if !has_own_writes(&site, host) || (is_stopped && site.machines[host].process.is_some()) {
                 return site.invariants.report(20, format!("{command:?} has dropped or started the outvoted member"));
             }
         }

@@ -1,6 +1,7 @@
 //! What the end of a run promises about the cluster, if nothing else has changed it.
 
-use crate::command::Command;
+use crate::command::{Command, is_restoring, serves_on};
+use crate::outvoted::has_own_writes;
 use crate::site::Site;
 use common::error::ExitStatus;
 use etcd_ha::cluster::Cluster;
@@ -24,22 +25,20 @@ pub fn is_in_order(cluster: &Cluster<'_>, command: &Command) -> bool {
     serves && health.refusals().is_empty()
 }
 
-impl Site {
-    /// Checks the exit code of a command that is about the whole cluster against `status` right afterwards.
-    pub fn check_exit(&mut self, command: &Command, exit: ExitStatus, is_in_order: bool, verdict: Option<Verdict>) {
-        let is_healthy = is_in_order && verdict == Some(Verdict::Healthy);
-        if (exit == ExitStatus::Done && !is_in_order) || (exit == ExitStatus::Unhealthy && is_healthy) {
-            self.invariants.report(16, format!("{command:?} ends with {exit:?}, and `status` says {verdict:?}"));
-        }
+/// Checks the exit code of a command that is about the whole cluster against `status` right afterwards.
+pub fn check_exit(site: &mut Site, command: &Command, exit: ExitStatus, is_in_order: bool, verdict: Option<Verdict>) {
+    let is_healthy = is_in_order && verdict == Some(Verdict::Healthy);
+    if (exit == ExitStatus::Done && !is_in_order) || (exit == ExitStatus::Unhealthy && is_healthy) {
+        site.invariants.report(16, format!("{command:?} ends with {exit:?}, and `status` says {verdict:?}"));
     }
+}
 
-    /// Checks the advice of the last run.
-    pub fn check_choices(&mut self, hosts: &[usize]) {
-        let has_alarm = self.machines.iter().any(|machine| machine.alarm);
-        let is_split = hosts.iter().any(|host| self.has_own_writes(*host));
-        let can_write = self.serves_on(hosts) && !is_split && !has_alarm && !self.is_restoring(hosts);
-        if let Some(choice) = LOSSY.iter().find(|choice| can_write && self.controller.advice.contains(*choice)) {
-            self.invariants.report(17, format!("a client can write, and the advice has the {choice}…`"));
-        }
+/// Checks the advice of the last run.
+pub fn check_choices(site: &mut Site, hosts: &[usize]) {
+    let has_alarm = site.machines.iter().any(|machine| machine.alarm);
+    let is_split = hosts.iter().any(|host| has_own_writes(site, *host));
+    let can_write = serves_on(site, hosts) && !is_split && !has_alarm && !is_restoring(site, hosts);
+    if let Some(choice) = LOSSY.iter().find(|choice| can_write && site.controller.advice.contains(*choice)) {
+        site.invariants.report(17, format!("a client can write, and the advice has the {choice}…`"));
     }
 }

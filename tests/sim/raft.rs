@@ -1,5 +1,6 @@
 //! A model of raft: leaders, logs, and members that serve.
 
+use crate::edits::has_peer_connection;
 use crate::host_files::address;
 use crate::machine::{Data, Stage, Time};
 use crate::member_list::{Cluster, Member, founders, listed};
@@ -43,7 +44,7 @@ impl Site {
             !self.machines[to].has_firewall || sources.any(|source| crate::host_files::place(source) == from)
         };
         from == to
-            || (is_linked() && is_open() && self.trust_each_other(from, to) && self.has_peer_connection(from, to))
+            || (is_linked() && is_open() && self.trust_each_other(from, to) && has_peer_connection(self, from, to))
     }
 
     /// The number of voters that can reach this member, including itself.

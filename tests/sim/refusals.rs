@@ -7,39 +7,37 @@ use crate::invariants::Violation;
 use crate::random::Random;
 use crate::runner::Runner;
 use crate::screens::Reader;
-use crate::sequence::Sequence;
+use crate::sequence::{Sequence, take_backup};
 use common::error::{ExitStatus, Explain as _};
 use etcd_ha::diagnosis::command::Command as Printed;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::{Data, NotStarted, Request};
 
-impl Runner {
-    /// Consecutive seeds go through all faults. Some histories have a second one.
-    pub fn run_refusal(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        let size = random.pick(&[1, 3, 3, 3, 5]);
-        let host = random.below(size);
-        let mut faults = vec![(usize::try_from(seed).unwrap() % BREAKAGES.len(), host)];
-        if random.percent(50) {
-            faults.push((random.below(BREAKAGES.len()), random.below(size)));
-        }
-        self.on_cluster(size, random.next(), with_trace, async |sequence| {
-            sequence.pause(1000).await;
-            let hosts = sequence.hosts();
-            sequence.site.borrow_mut().take_backup(&hosts);
-            sequence.break_cluster(&faults).await;
-            let other = (host + 1) % size;
-            for command in [
-                Command::Deploy { prune: false },
-                Command::Stop(Some(other)),
-                Command::Remove { host: other, forget: false },
-                Command::Replace { host, with: None },
-                Command::Restore { data: Data::Survivor { from: None }, without: Vec::new() },
-            ] {
-                sequence.check_refusals_of(&command).await;
-            }
-        })
+/// Consecutive seeds go through all faults. Some histories have a second one.
+pub fn run_refusal(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let size = random.pick(&[1, 3, 3, 3, 5]);
+    let host = random.below(size);
+    let mut faults = vec![(usize::try_from(seed).unwrap() % BREAKAGES.len(), host)];
+    if random.percent(50) {
+        faults.push((random.below(BREAKAGES.len()), random.below(size)));
     }
+    runner.on_cluster(size, random.next(), with_trace, async |sequence| {
+        sequence.pause(1000).await;
+        let hosts = sequence.hosts();
+        take_backup(&mut sequence.site.borrow_mut(), &hosts);
+        sequence.break_cluster(&faults).await;
+        let other = (host + 1) % size;
+        for command in [
+            Command::Deploy { prune: false },
+            Command::Stop(Some(other)),
+            Command::Remove { host: other, forget: false },
+            Command::Replace { host, with: None },
+            Command::Restore { data: Data::Survivor { from: None }, without: Vec::new() },
+        ] {
+            sequence.check_refusals_of(&command).await;
+        }
+    })
 }
 
 impl Sequence<'_> {

@@ -3,12 +3,13 @@
 use crate::act::REBOOT_TIME;
 use crate::breakage::{BREAKAGES, Breakage, all_faults};
 use crate::command::Command;
+use crate::copies::get_files_by_hand;
 use crate::fault::Fault;
 use crate::host_files::name;
 use crate::invariants::Violation;
 use crate::random::Random;
 use crate::runner::Runner;
-use crate::sequence::Sequence;
+use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
 use common::error::ExitStatus;
 
@@ -28,18 +29,16 @@ fn choose(seed: u64, random: &mut Random) -> (usize, Vec<(usize, usize)>) {
     (size, vec![(number / 2 % all, first), (number / 2 / all, (first + number % 2) % size)])
 }
 
-impl Runner {
-    pub fn run_repair(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        let (size, faults) = choose(seed, &mut random);
-        self.on_cluster(size, random.next(), with_trace, async |sequence| {
-            sequence.pause(1000).await;
-            let hosts = sequence.hosts();
-            sequence.site.borrow_mut().take_backup(&hosts);
-            let outside = sequence.break_cluster(&faults).await;
-            sequence.follow_advice(outside).await;
-        })
-    }
+pub fn run_repair(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let (size, faults) = choose(seed, &mut random);
+    runner.on_cluster(size, random.next(), with_trace, async |sequence| {
+        sequence.pause(1000).await;
+        let hosts = sequence.hosts();
+        take_backup(&mut sequence.site.borrow_mut(), &hosts);
+        let outside = sequence.break_cluster(&faults).await;
+        sequence.follow_advice(outside).await;
+    })
 }
 
 impl Sequence<'_> {
@@ -87,8 +86,8 @@ impl Sequence<'_> {
             }
             let advice = self.site.borrow().controller.advice.clone();
             let choice = advice.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
-            let by_hand = self.site.borrow_mut().do_by_hand(&advice, &mut outside)
-                || (choice.is_none() && self.site.borrow_mut().get_files_by_hand(&advice));
+            let by_hand = do_by_hand(&mut self.site.borrow_mut(), &advice, &mut outside)
+                || (choice.is_none() && get_files_by_hand(&mut self.site.borrow_mut(), &advice));
             command = choice.filter(|_| !by_hand && !is_choice).map_or(Command::Repair, Command::read);
             // A run that only names a fault which a person then ends does not count.
             commands += usize::from(!by_hand);
@@ -102,22 +101,20 @@ impl Sequence<'_> {
     }
 }
 
-impl Site {
-    /// Ends the faults on the hosts that the advice names. Returns whether there were any.
-    pub fn do_by_hand(&mut self, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
-        let is_named = |(host, _): &mut (usize, Fault)| {
-            let host = name(*host);
-            advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))
-        };
-        let named: Vec<_> = outside.extract_if(.., is_named).collect();
-        named.iter().for_each(|(_, fault)| self.end_fault(*fault));
-        let restart = |host: &usize| advice.contains(&format!("`etcd-ha exec {} -- systemctl restart", name(*host)));
-        let frozen: Vec<usize> =
-            (0..self.machines.len()).filter(|host| self.machines[*host].is_frozen()).filter(restart).collect();
-        for &host in &frozen {
-            self.stop(host);
-            self.launch(host);
-        }
-        !named.is_empty() || !frozen.is_empty()
+/// Ends the faults on the hosts that the advice names. Returns whether there were any.
+pub fn do_by_hand(site: &mut Site, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
+    let is_named = |(host, _): &mut (usize, Fault)| {
+        let host = name(*host);
+        advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))
+    };
+    let named: Vec<_> = outside.extract_if(.., is_named).collect();
+    named.iter().for_each(|(_, fault)| site.end_fault(*fault));
+    let restart = |host: &usize| advice.contains(&format!("`etcd-ha exec {} -- systemctl restart", name(*host)));
+    let frozen: Vec<usize> =
+        (0..site.machines.len()).filter(|host| site.machines[*host].is_frozen()).filter(restart).collect();
+    for &host in &frozen {
+        site.stop(host);
+        site.launch(host);
     }
+    !named.is_empty() || !frozen.is_empty()
 }

@@ -13,18 +13,15 @@ use etcd_ha::operations::CertificateAction;
 
 const HOSTS: usize = 4;
 
-impl Runner {
-    pub fn run_failed_deploy(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        self.on_cluster(3, random.next(), with_trace, async |sequence| {
-            sequence.roll_back_failed_deploy(&mut random).await
-        })
-    }
+pub fn run_failed_deploy(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    runner
+        .on_cluster(3, random.next(), with_trace, async |sequence| sequence.roll_back_failed_deploy(&mut random).await)
+}
 
-    pub fn run_rollback(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        self.on_cluster(HOSTS, random.next(), with_trace, async |sequence| sequence.roll_back(&mut random).await)
-    }
+pub fn run_rollback(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    runner.on_cluster(HOSTS, random.next(), with_trace, async |sequence| sequence.roll_back(&mut random).await)
 }
 
 /// Each is a part of the inventory, and what takes its place.

@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::controller::Sim;
 use crate::host_files::{Variant, place};
 use crate::runner::Runner;
-use crate::sequence::Sequence;
+use crate::sequence::{Sequence, take_backup};
 use crate::site::Controller;
 use crate::style::{exit_of, steps};
 use common::error::{Error, Explain as _, line};
@@ -121,7 +121,7 @@ fn screens(runner: &Runner, size: usize, names: &[&str]) -> Screens {
     let (violation, _) = runner.on_cluster(size, 1, false, async |sequence| {
         sequence.pause(1000).await;
         let hosts = sequence.hosts();
-        sequence.site.borrow_mut().take_backup(&hosts);
+        take_backup(&mut sequence.site.borrow_mut(), &hosts);
         sequence.break_cluster(&faults).await;
         let (status, explanation) = sequence.status_and_explanation().await;
         let (repair, events) = sequence.twin().preview_repair().await;

@@ -1,13 +1,16 @@
 //! A sequence: any built-in commands one after the other, with kills and host faults between and within them.
 
 use crate::clients::{Consent, Content};
-use crate::command::{Command, places};
+use crate::command::{Command, is_restoring, places};
 use crate::controller::Sim;
+use crate::copies::check_nothing_is_undone;
+use crate::dependent::{check_dependents, install_dependents};
+use crate::evidence::snapshot_of;
 use crate::fault::{Fault, Trigger};
 use crate::host_files::{MAX_HOSTS, Variant, inventory_text, place};
 use crate::invariants::Violation;
 use crate::machine::Time;
-use crate::promises::is_in_order;
+use crate::promises::{check_choices, check_exit, is_in_order};
 use crate::random::Random;
 use crate::runner::{Runner, check_reasons};
 use crate::scenario::{BEGIN, any_fault};
@@ -67,7 +70,7 @@ impl Runner {
         style: Style,
         play: impl AsyncFnOnce(&Sequence<'_>),
     ) -> (Option<Violation>, String) {
-        site.install_dependents();
+        install_dependents(&mut site);
         let play = async |clock| {
             let sequence = Sequence { style, ..Sequence::new(self, site, clock, 0) };
             play(&sequence).await;
@@ -114,9 +117,9 @@ impl<'a> Sequence<'a> {
             self.pause(random.pick(&[100, 3000, 30_000])).await;
             let hosts = self.hosts();
             if number == 0 || random.percent(30) {
-                self.site.borrow_mut().take_backup(&hosts);
+                take_backup(&mut self.site.borrow_mut(), &hosts);
             }
-            self.site.borrow_mut().mishap(&hosts, random);
+            cause_mishap(&mut self.site.borrow_mut(), &hosts, random);
             self.pause(random.pick(&[0, 3000, 3000])).await;
             let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
             let command = Command::choose(&mut self.site.borrow_mut(), &inventory, random);
@@ -203,7 +206,7 @@ impl<'a> Sequence<'a> {
             site.record(|| {
                 format!("RUN {run}: {command:?} on {hosts:?}, etcd {version}, {style:?}, takeover {takes_over}")
             });
-            site.prepare_for(command, &hosts, agrees, self.shared.clock);
+            prepare_for(&mut site, command, &hosts, agrees, self.shared.clock);
             site.without_trace()
         };
         let user =
@@ -219,11 +222,11 @@ impl<'a> Sequence<'a> {
             user.check_consent(outcome);
         }
         let ends_healthy = matches!(command, Command::Deploy { .. } | Command::Repair);
-        if is_quiet && ends_healthy && (exit == ExitStatus::Done || !self.site.borrow().is_settling()) {
+        if is_quiet && ends_healthy && (exit == ExitStatus::Done || !is_settling(&self.site.borrow())) {
             let needs = Needs { hashes: true, ..Needs::default() };
             let read = |cluster: &Cluster<'_>| (is_in_order(cluster, command), verdict_of(cluster));
             let (is_in_order, verdict) = self.status(needs, read).await.unwrap_or_default();
-            self.site.borrow_mut().check_exit(command, exit, is_in_order, verdict);
+            check_exit(&mut self.site.borrow_mut(), command, exit, is_in_order, verdict);
         }
         Some(exit)
     }
@@ -247,14 +250,14 @@ impl<'a> Sequence<'a> {
         if exit == ExitStatus::Done && matches!(command, Command::Deploy { .. }) {
             site.ledger.end_deploy();
         }
-        site.check_nothing_is_undone(command, before);
-        if !site.was_quiet_since(before) {
+        check_nothing_is_undone(&mut site, command, before);
+        if !was_quiet_since(&site, before) {
             return false;
         }
-        if !site.is_settling() {
-            site.check_choices(&hosts);
+        if !is_settling(&site) {
+            check_choices(&mut site, &hosts);
         }
-        if let Some(what) = preview.filter(|_| !before.is_settling()).and_then(|preview| difference(preview, ended)) {
+        if let Some(what) = preview.filter(|_| !is_settling(before)).and_then(|preview| difference(preview, ended)) {
             site.invariants.report(15, what);
         }
         match (exit, site.controller.harm.clone()) {
@@ -262,7 +265,7 @@ impl<'a> Sequence<'a> {
                 site.invariants.report(12, format!("the run was refused, but only after it {harm}"));
             }
             (ExitStatus::Done, _) => {
-                site.check_dependents(command, before, &hosts);
+                check_dependents(&mut site, command, before, &hosts);
                 if let Err(why) = self.runner.fulfils(command, before, &site) {
                     site.invariants.report(8, format!("{command:?} reported success, but {why}"));
                 }
@@ -341,7 +344,7 @@ impl<'a> Sequence<'a> {
             return;
         }
         let hosts = self.hosts();
-        self.site.borrow_mut().switch_off(|place| !hosts.contains(&place));
+        switch_off(&mut self.site.borrow_mut(), |place| !hosts.contains(&place));
         let name = self.site.borrow().backups.first().map(|backup| backup.name.clone());
         let restore =
             Command::Restore { data: Data::Backup { name, again: true, other_cluster: false }, without: Vec::new() };
@@ -357,97 +360,94 @@ impl<'a> Sequence<'a> {
     }
 }
 
-impl Site {
-    pub fn take_backup(&mut self, hosts: &[usize]) {
-        let cluster =
-            (0..self.clusters.len()).find(|cluster| self.endpoints(*cluster).any(|place| hosts.contains(&place)));
-        let backup = cluster.map(|cluster| self.snapshot(Content { cluster, log: self.clusters[cluster].committed }));
-        self.backups.extend(backup);
-    }
+pub fn take_backup(site: &mut Site, hosts: &[usize]) {
+    let cluster = (0..site.clusters.len()).find(|cluster| site.endpoints(*cluster).any(|place| hosts.contains(&place)));
+    let backup = cluster.map(|cluster| snapshot_of(site, Content { cluster, log: site.clusters[cluster].committed }));
+    site.backups.extend(backup);
+}
 
-    /// What happens between two commands.
-    fn mishap(&mut self, hosts: &[usize], random: &mut Random) {
-        let first = random.below(hosts.len());
-        let most = hosts.iter().cycle().skip(first).take(quorum(hosts.len())).copied();
-        match random.below(14) {
-            0..=2 => self.start_fault(any_fault(random, hosts)),
-            3 => most.for_each(|host| self.lose_disk(host)),
-            4 => most.for_each(|host| self.start_fault(Fault::PowerOff(host))),
-            5 => {
-                // One of those that are left has fallen behind.
-                let behind = hosts[(first + hosts.len() - 1) % hosts.len()];
-                self.start_fault(Fault::Lags(behind));
-                self.write_until(self.now + 1);
-                most.for_each(|host| self.start_fault(random.pick(&[Fault::PowerOff, Fault::LosesDisk])(host)));
-                self.end_fault(Fault::Lags(behind));
+/// What happens between two commands.
+fn cause_mishap(site: &mut Site, hosts: &[usize], random: &mut Random) {
+    let first = random.below(hosts.len());
+    let most = hosts.iter().cycle().skip(first).take(quorum(hosts.len())).copied();
+    match random.below(14) {
+        0..=2 => site.start_fault(any_fault(random, hosts)),
+        3 => most.for_each(|host| site.lose_disk(host)),
+        4 => most.for_each(|host| site.start_fault(Fault::PowerOff(host))),
+        5 => {
+            // One of those that are left has fallen behind.
+            let behind = hosts[(first + hosts.len() - 1) % hosts.len()];
+            site.start_fault(Fault::Lags(behind));
+            site.write_until(site.now + 1);
+            most.for_each(|host| site.start_fault(random.pick(&[Fault::PowerOff, Fault::LosesDisk])(host)));
+            site.end_fault(Fault::Lags(behind));
+        }
+        6 | 7 => site.restore_hosts(),
+        _ => {}
+    }
+}
+
+/// Stops the members on these hosts for good, by hand.
+fn switch_off(site: &mut Site, is_meant: impl Fn(usize) -> bool) {
+    for place in (0..MAX_HOSTS).filter(|place| is_meant(*place)) {
+        (site.machines[place].unit.enabled, site.machines[place].timer) = (false, None);
+        site.stop(place);
+    }
+    site.settle();
+}
+
+/// What the user has done or agreed to by typing the command.
+fn prepare_for(site: &mut Site, command: &Command, hosts: &[usize], agrees: bool, clock: Clock) {
+    site.invariants.forget_changes();
+    let is_deploy = matches!(command, Command::Deploy { .. } | Command::DeployOn(_));
+    site.ledger.deploying = is_deploy.then(|| site.inventory.clone());
+    let is_served = site.clients.written.is_some_and(|written| site.serves_clients(written.cluster));
+    if is_served && !is_restoring(site, hosts) {
+        site.clients.consent = Consent::default();
+    }
+    match *command {
+        Command::Remove { host, forget: true } => switch_off(site, |place| place == host),
+        // The documented limit: restores in quick succession put the revision ahead of the clock. Then only a member or the
+        // record of the last one can tell it.
+        Command::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, ref without } if !is_served => {
+            let Some(written) = site.clients.written else { return };
+            let notes = hosts
+                .iter()
+                .filter(|host| !without.contains(host))
+                .flat_map(|host| site.machines[*host].disk.restores.notes());
+            let is_recorded =
+                notes.map(|note| note.record.cluster_id).any(|id| id == site.clusters[written.cluster].id.0);
+            let is_ahead = site.revision(written) > clock.date().unix_timestamp() * 100_000;
+            site.clients.consent.lowers_revision |= is_ahead && !is_recorded;
+        }
+        Command::Destroy { data } if agrees => {
+            // `destroy` warns that nothing looks for the hosts that a restore left out after it.
+            let abandoned = site.clients.abandoned.clone();
+            switch_off(site, |place| abandoned.contains(&place) && !hosts.contains(&place));
+            if data || hosts.iter().all(|host| site.machines[*host].disk.data.is_none()) {
+                site.clients.consent = Consent { loses_writes: true, lowers_revision: true };
             }
-            6 | 7 => self.restore_hosts(),
-            _ => {}
         }
+        _ => {}
     }
+}
 
-    /// Stops the members on these hosts for good, by hand.
-    fn switch_off(&mut self, is_meant: impl Fn(usize) -> bool) {
-        for place in (0..MAX_HOSTS).filter(|place| is_meant(*place)) {
-            (self.machines[place].unit.enabled, self.machines[place].timer) = (false, None);
-            self.stop(place);
-        }
-        self.settle();
-    }
+/// Whether a member has started or died a moment ago, so that the cluster still changes by itself.
+fn is_settling(site: &Site) -> bool {
+    let is_recent = |time: Time| site.now < time + 3000;
+    let mut able = site.machines.iter().filter(|it| it.disk.data.is_some() || it.disk.join.is_some());
+    able.any(|it| is_recent(it.died) || is_recent(it.unit.started))
+}
 
-    /// What the user has done or agreed to by typing the command.
-    fn prepare_for(&mut self, command: &Command, hosts: &[usize], agrees: bool, clock: Clock) {
-        self.invariants.forget_changes();
-        let is_deploy = matches!(command, Command::Deploy { .. } | Command::DeployOn(_));
-        self.ledger.deploying = is_deploy.then(|| self.inventory.clone());
-        let is_served = self.clients.written.is_some_and(|written| self.serves_clients(written.cluster));
-        if is_served && !self.is_restoring(hosts) {
-            self.clients.consent = Consent::default();
-        }
-        match *command {
-            Command::Remove { host, forget: true } => self.switch_off(|place| place == host),
-            // The documented limit: restores in quick succession put the revision ahead of the clock. Then only a member or the
-            // record of the last one can tell it.
-            Command::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, ref without } if !is_served => {
-                let Some(written) = self.clients.written else { return };
-                let notes = hosts
-                    .iter()
-                    .filter(|host| !without.contains(host))
-                    .flat_map(|host| self.machines[*host].disk.restores.notes());
-                let is_recorded =
-                    notes.map(|note| note.record.cluster_id).any(|id| id == self.clusters[written.cluster].id.0);
-                let is_ahead = self.revision(written) > clock.date().unix_timestamp() * 100_000;
-                self.clients.consent.lowers_revision |= is_ahead && !is_recorded;
-            }
-            Command::Destroy { data } if agrees => {
-                // `destroy` warns that nothing looks for the hosts that a restore left out after it.
-                let abandoned = self.clients.abandoned.clone();
-                self.switch_off(|place| abandoned.contains(&place) && !hosts.contains(&place));
-                if data || hosts.iter().all(|host| self.machines[*host].disk.data.is_none()) {
-                    self.clients.consent = Consent { loses_writes: true, lowers_revision: true };
-                }
-            }
-            _ => {}
-        }
-    }
-
-    /// Whether a member has started or died a moment ago, so that the cluster still changes by itself.
-    fn is_settling(&self) -> bool {
-        let is_recent = |time: Time| self.now < time + 3000;
-        let mut able = self.machines.iter().filter(|it| it.disk.data.is_some() || it.disk.join.is_some());
-        able.any(|it| is_recent(it.died) || is_recent(it.unit.started))
-    }
-
-    /// Whether no fault has begun or ended, and no member that served has crashed, been rolled back by its host, or got a
-    /// leader that a cut link keeps from it.
-    fn was_quiet_since(&self, before: &Self) -> bool {
-        let is_disturbed = |place: usize| {
-            let (was, is) = (&before.machines[place], &self.machines[place]);
-            let leader = self.cluster_of(place).and_then(|cluster| self.clusters[cluster].leader);
-            let is_lost =
-                is.died > before.now || leader.is_some_and(|leader| leader != place && !self.peers[place][leader]);
-            is.slow || was.timer.is_some() || (before.is_healthy(place) && is_lost)
-        };
-        self.faults_seen == before.faults_seen && !(0..MAX_HOSTS).any(is_disturbed)
-    }
+/// Whether no fault has begun or ended, and no member that served has crashed, been rolled back by its host, or got a
+/// leader that a cut link keeps from it.
+fn was_quiet_since(site: &Site, before: &Site) -> bool {
+    let is_disturbed = |place: usize| {
+        let (was, is) = (&before.machines[place], &site.machines[place]);
+        let leader = site.cluster_of(place).and_then(|cluster| site.clusters[cluster].leader);
+        let is_lost =
+            is.died > before.now || leader.is_some_and(|leader| leader != place && !site.peers[place][leader]);
+        is.slow || was.timer.is_some() || (before.is_healthy(place) && is_lost)
+    };
+    site.faults_seen == before.faults_seen && !(0..MAX_HOSTS).any(is_disturbed)
 }

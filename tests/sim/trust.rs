@@ -1,6 +1,7 @@
 //! Whom the members trust, and histories in which the CA is replaced.
 
 use crate::command::Command;
+use crate::copies::lacks_admin;
 use crate::folder::Folder;
 use crate::host_files::{Variant, name};
 use crate::invariants::Violation;
@@ -89,7 +90,7 @@ impl Site {
     pub fn accepts_controller(&self, place: usize) -> bool {
         let own = |pki: &Pki| Trust::of(pki.ca_pem(), &pki.admin().certificate);
         self.folder == Folder::First
-            || self.lacks_admin()
+            || lacks_admin(self)
             || self.trust_of(place).is_none_or(|member| member.accepts(own(self.folder.pki(Variant::Base))))
     }
 
@@ -118,13 +119,11 @@ impl Site {
     }
 }
 
-impl Runner {
-    /// Replaces the CA, with kills, host faults and other commands in between.
-    pub fn run_rotation(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        let hosts = random.pick(&[1, 3, 3, 3, 3, 5]);
-        self.on_cluster(hosts, random.next(), with_trace, async |sequence| rotate(sequence, &mut random).await)
-    }
+/// Replaces the CA, with kills, host faults and other commands in between.
+pub fn run_rotation(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let hosts = random.pick(&[1, 3, 3, 3, 3, 5]);
+    runner.on_cluster(hosts, random.next(), with_trace, async |sequence| rotate(sequence, &mut random).await)
 }
 
 /// The command that goes on with the rotation.

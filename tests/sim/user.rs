@@ -2,6 +2,7 @@
 
 use crate::command::Command;
 use crate::fault::Trigger;
+use crate::found::agree_to_takeover;
 use crate::site::Site;
 use crate::style::{Style, steps};
 use common::error::Error;
@@ -65,7 +66,7 @@ impl User for Operator<'_> {
     }
 
     async fn allows_takeover(&self) -> Result<bool, NotStarted> {
-        Ok(self.agrees && self.style == Style::Terminal && self.site.borrow_mut().agree_to_takeover())
+        Ok(self.agrees && self.style == Style::Terminal && agree_to_takeover(&mut self.site.borrow_mut()))
     }
 
     fn tell(&self, remark: &Remark) {

@@ -2,7 +2,8 @@
 
 use crate::act::{Step, steps};
 use crate::controller::Sim;
-use crate::edits::extra_steps;
+use crate::copies::{merged_folder, refused_admin, use_current_files};
+use crate::edits::{accepts_handshake, extra_steps};
 use crate::facts::observed_facts;
 use crate::host_files::{HostFiles, place};
 use crate::machine::{Stage, Time};
@@ -173,7 +174,7 @@ impl World for Sim<'_> {
 
     async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, _limit: Duration) -> Option<Result<(), String>> {
         self.workplace()?;
-        let is_accepted = self.site.borrow().accepts_handshake(place(&from.address), endpoint);
+        let is_accepted = accepts_handshake(&self.site.borrow(), place(&from.address), endpoint);
         Some(if is_accepted { Ok(()) } else { Err("the connection is refused".to_owned()) })
     }
 
@@ -225,9 +226,9 @@ impl World for Sim<'_> {
             ControllerTaskKind::Certificates(_) if self.workplace().is_some() => self.store_certificates(),
             ControllerTaskKind::Certificates(_) => {
                 let (sees_revocations, mut site) = (self.sees_revocations(), self.site.borrow_mut());
-                site.folder = site.merged_folder(sees_revocations);
-                if site.refused_admin().is_some() {
-                    site.use_current_files();
+                site.folder = merged_folder(&site, sees_revocations);
+                if refused_admin(&site).is_some() {
+                    use_current_files(&mut site);
                 }
                 *self.cluster.borrow_mut() = None;
             }

@@ -14,9 +14,12 @@ mod table;
 mod workplace;
 
 pub use certificates::{Certificates, Issued};
+pub use client::{accepts_handshake, connections_to};
 pub use host::{Extra, Extras, extra_steps};
+pub use peers::has_peer_connection;
 pub use workplace::Workplace;
 
+use crate::dependent::install_dependents;
 use crate::invariants::Violation;
 use crate::random::Random;
 use crate::runner::Runner;
@@ -56,17 +59,15 @@ impl Case {
     }
 }
 
-impl Runner {
-    pub fn run_edits(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
-        let mut random = Random::new(seed);
-        let case = Case::of(seed, &mut random);
-        let names: Vec<&str> = case.edits.iter().map(|edit| edit.name.as_str()).collect();
-        let mut site = self.before_edits.get_or_init(|| play::deployed(self)).clone();
-        site.trace = with_trace.then(|| format!("edits {names:?}, authentication {}\n", case.has_auth));
-        site.clusters[0].leader = Some(random.below(workplace::HOSTS));
-        (site.has_users, site.random) = (case.has_auth, random);
-        site.install_dependents();
-        let site = play::play(self, site, &case);
-        (site.invariants.violation, site.trace.unwrap_or_default())
-    }
+pub fn run_edits(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let case = Case::of(seed, &mut random);
+    let names: Vec<&str> = case.edits.iter().map(|edit| edit.name.as_str()).collect();
+    let mut site = runner.before_edits.get_or_init(|| play::deployed(runner)).clone();
+    site.trace = with_trace.then(|| format!("edits {names:?}, authentication {}\n", case.has_auth));
+    site.clusters[0].leader = Some(random.below(workplace::HOSTS));
+    (site.has_users, site.random) = (case.has_auth, random);
+    install_dependents(&mut site);
+    let site = play::play(runner, site, &case);
+    (site.invariants.violation, site.trace.unwrap_or_default())
 }

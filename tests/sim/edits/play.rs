@@ -1,13 +1,16 @@
 //! Plays edits: plan, deploy, empty plan, rollback, old inventory.
 
+use super::client::{connections_to, find_unannounced_effect, working_calls};
+use super::peers::can_call;
 use super::table::{Outcome, Rollback};
 use super::workplace::HOSTS;
 use super::{Case, Workplace};
 use crate::command::Command;
+use crate::dependent::check_dependent;
 use crate::fault::{Fault, Trigger};
 use crate::host_files::{Variant, name};
 use crate::invariants::Violation;
-use crate::ledger::Setup;
+use crate::ledger::{Setup, runs_with};
 use crate::network::{Url, addresses};
 use crate::random::Random;
 use crate::request::Agrees;
@@ -150,7 +153,7 @@ impl Player<'_> {
 
     /// Runs the request of a plan to its end. Clients notice only what that plan has announced, and nothing is left to do.
     async fn apply(&self, request: &Request, plan: &Ended, is_killed: bool) -> Checked {
-        let (calls, effects) = (self.site.borrow().working_calls(), effects_in(plan));
+        let (calls, effects) = (working_calls(&self.site.borrow()), effects_in(plan));
         if is_killed {
             self.kill(request, plan).await;
         }
@@ -159,10 +162,10 @@ impl Player<'_> {
         if let Some(what) = difference(plan, &ended).filter(|_| !is_killed) {
             return Err(Violation { invariant: 15, what });
         }
-        if let Some(what) = self.site.borrow().surprise(&calls, &effects, &request.inventory) {
+        if let Some(what) = find_unannounced_effect(&self.site.borrow(), &calls, &effects, &request.inventory) {
             return Err(Violation { invariant: 23, what: format!("{what}, and the plan had {effects:?}") });
         }
-        let is_connected = (0..HOSTS).any(|place| !self.site.borrow().connections_to(place).is_empty());
+        let is_connected = (0..HOSTS).any(|place| !connections_to(&self.site.borrow(), place).is_empty());
         require(is_connected || request.cuts_off_clients, 23, "the client is cut off without the user's consent")?;
         let again = self.plan(request).await?;
         let (exit, left) = (exit_of(&again), changes_in(&again));
@@ -192,14 +195,14 @@ impl Player<'_> {
             case.edits.iter().any(|edit| edit.rollback == Rollback::KeepsJob || edit.edit.get("auth").is_some());
         for place in 0..HOSTS {
             let (was, is) = (&before.machines[place].disk, &site.machines[place].disk);
-            site.runs_with(place, &was.files().and_then(Setup::of).expect("it was deployed")).map_err(failed)?;
+            runs_with(&site, place, &was.files().and_then(Setup::of).expect("it was deployed")).map_err(failed)?;
             let (was, is) = (&was.extras, &is.extras);
             let has_job = was.job == is.job || (keeps_job && was.job.is_some() && is.job.is_some());
             if !has_job || was.marks_unit != is.marks_unit {
                 return Err(failed(format!("{} has another backup job, or other time marks", name(place))));
             }
         }
-        site.surprise(&before.working_calls(), &[], old).map(failed).map_or(Ok(()), Err)
+        find_unannounced_effect(&site, &working_calls(before), &[], old).map(failed).map_or(Ok(()), Err)
     }
 
     /// Checks that an edit is refused for the reason in the table.
@@ -240,9 +243,9 @@ impl Player<'_> {
         for place in 0..HOSTS {
             let is_settled = site.is_healthy(place) && !site.machines[place].disk.unconfirmed();
             require(is_settled, 8, format!("{} is not healthy or not confirmed", name(place)))?;
-            let is_called = (0..HOSTS).all(|from| from == place || site.can_call(from, place) == Some(true));
+            let is_called = (0..HOSTS).all(|from| from == place || can_call(&site, from, place) == Some(true));
             require(is_called, 25, format!("a peer cannot call {} at its URL in the member list", name(place)))?;
-            site.check_dependent(place);
+            check_dependent(&mut site, place);
         }
         Ok(())
     }
