@@ -2,7 +2,7 @@
 
 use super::progress::Progress;
 use super::step::Steps;
-use super::transfer::Transfers;
+use super::transfer::{Transfers, report_wait};
 use super::world::World;
 use crate::tasks::{ObservedIn, Waiting};
 use common::error::ExitStatus;
@@ -60,11 +60,11 @@ impl<W: World> Steps<'_, W> {
             if self.skip_wait().await {
                 return;
             }
-            if self.any_transfer_advances(&mut transfers, &cluster).await {
+            if transfers.track_progress(world, &cluster).await {
                 limit = Instant::now() + patience;
                 longest = Instant::now() + patience * LONGEST;
             }
-            self.show_wait(first, "gate", &format!("waiting: {reason}"), &cluster);
+            report_wait(self.engine.report, first, "gate", &format!("waiting: {reason}"), &cluster);
             let waiting = Waiting { reason, observed_in: ObservedIn::Host, exit: ExitStatus::Refused };
             if self.pause(PAUSE, limit, &waiting).await.is_err() {
                 self.stuck.borrow_mut().extend(coming.iter().map(|&host| host.to_owned()));

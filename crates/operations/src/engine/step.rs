@@ -2,6 +2,7 @@
 
 use super::engine::Engine;
 use super::failure::Failure;
+use super::handshakes::ConnectionChecks;
 use super::record::Record;
 use super::world::World;
 use crate::playbook::{Hooks, NamedTask};
@@ -10,13 +11,11 @@ use common::boxed;
 use diagnosis::fitness::warnings::dependents_warning;
 use futures::future::join_all;
 use hosts::fleet::TaskError;
-use model::cluster::handshakes::Handshakes;
-use model::cluster::offer::Endpoint;
 use model::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
 use model::host::HostFacts;
 use model::inventory::Host;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -42,10 +41,8 @@ pub(super) struct Steps<'a, W> {
     pub disrupted: Cell<Option<Disrupted>>,
     /// The other members that served when the last change passed the gate.
     pub served: RefCell<BTreeSet<String>>,
-    /// The new connections that worked before each host's turn. `None` if the turn cannot affect them.
-    pub handshakes: RefCell<BTreeMap<String, Option<Handshakes>>>,
-    /// The results of calls to the clients' endpoints before a member's change, by host.
-    pub client_calls: RefCell<BTreeMap<String, Vec<ClientCall>>>,
+    /// The connections that worked before each member's turn.
+    pub connections: ConnectionChecks,
     /// The hosts with units that depend on etcd.
     pub with_dependents: RefCell<BTreeSet<String>>,
     /// The rollback timer may be running on the current host.
@@ -88,12 +85,6 @@ impl Disrupted {
     }
 }
 
-/// A call that worked before a turn.
-pub(super) struct ClientCall {
-    pub from: Host,
-    pub endpoint: Endpoint,
-}
-
 /// The input of one check.
 pub(super) struct Observed<'f> {
     cluster: Cluster<'f>,
@@ -118,8 +109,7 @@ impl<'a, W: World> Steps<'a, W> {
             rolling: Cell::default(),
             disrupted: Cell::default(),
             served: RefCell::default(),
-            handshakes: RefCell::default(),
-            client_calls: RefCell::default(),
+            connections: ConnectionChecks::default(),
             with_dependents: RefCell::default(),
             armed: Cell::default(),
             rolling_back: Cell::default(),
@@ -254,7 +244,7 @@ impl<'a, W: World> Steps<'a, W> {
         if change.takes_down() && !is_for_good {
             self.record.warn(&host.name, Vec::from_iter(dependents_warning(node.facts)));
         }
-        self.remember_handshakes(&node, change).await;
+        self.connections.record_before_change(self.engine.world, &self.engine.inventory.hosts, &node, change).await;
         if change.takes_down() && !self.is_outage(change) {
             if !self.take_down(task, change, &node).await? {
                 return Ok(Vec::new());

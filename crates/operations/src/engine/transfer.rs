@@ -1,6 +1,5 @@
 //! Follows the snapshots that members receive from the leader. Over a slow link, one can take hours.
 
-use super::step::Steps;
 use super::world::World;
 use model::cluster::Cluster;
 use report::Event;
@@ -48,41 +47,55 @@ pub(super) struct Transfers {
     observed_at: Option<Instant>,
 }
 
-impl<W: World> Steps<'_, W> {
-    /// Shows the progress bar of a snapshot in the line of `host`. Its size is about that of the leader's database.
-    pub fn show_transfer(&self, host: &str, task: &str, message: &str, received: u64, cluster: &Cluster<'_>) {
-        let leader = cluster.members.as_deref().and_then(|members| {
-            members.reports().find(|(_, report)| report.status.leader == Some(report.status.member))
-        });
-        let total = leader.map(|(_, report)| report.status.db_size.max(received));
-        (self.engine.report)(Event::progress(host, task, message, Some(received), total));
-    }
-
-    /// Shows a snapshot that any member receives, or else `message`, in the line of `host`.
-    pub fn show_wait(&self, host: &str, task: &str, message: &str, cluster: &Cluster<'_>) {
-        match cluster.observed().find_map(|(receiver, facts)| Some((receiver, facts.service.incoming_snapshot?))) {
-            Some((receiver, received)) => {
-                let message = format!("{} is receiving the leader's snapshot", receiver.name);
-                self.show_transfer(host, task, &message, received, cluster);
-            }
-            None => self.record.progress(host, task, message),
-        }
-    }
-
-    /// Whether the snapshot of any member has advanced. Has only the hosts that receive one observed again.
-    pub async fn any_transfer_advances(&self, transfers: &mut Transfers, cluster: &Cluster<'_>) -> bool {
-        let is_due = transfers.observed_at.is_none_or(|at| at.elapsed() > INTERVAL);
-        let mut advances = false;
+impl Transfers {
+    /// Notes how much of the leader's snapshot each member of `cluster` has received. Returns whether any transfer has advanced
+    /// since the last call, in which case the caller should extend its time limit.
+    ///
+    /// Once per [`INTERVAL`], it drops the cached facts of the receiving hosts, so that the next call sees new numbers.
+    pub async fn track_progress(&mut self, world: &impl World, cluster: &Cluster<'_>) -> bool {
+        let facts_are_stale = self.observed_at.is_none_or(|observed_at| observed_at.elapsed() > INTERVAL);
+        let mut has_advanced = false;
         for (host, facts) in cluster.observed() {
-            advances |=
-                transfers.by_host.entry(host.name.clone()).or_default().advances(facts.service.incoming_snapshot);
-            if is_due && facts.service.incoming_snapshot.is_some() {
-                self.engine.world.forget(host, false).await;
-                transfers.observed_at = Some(Instant::now());
+            let received_bytes = facts.service.incoming_snapshot;
+            let transfer = self.by_host.entry(host.name.clone()).or_default();
+            if transfer.advances(received_bytes) {
+                has_advanced = true;
+            }
+            if facts_are_stale && received_bytes.is_some() {
+                let host_was_changed = false;
+                world.forget(host, host_was_changed).await;
+                self.observed_at = Some(Instant::now());
             }
         }
-        advances
+        has_advanced
     }
+}
+
+/// Estimates the total bytes of a snapshot that the leader is sending, for a progress bar: the size of the leader's database, but
+/// at least `received_bytes`. Returns `None` if no leader has answered.
+pub(super) fn estimate_snapshot_size(cluster: &Cluster<'_>, received_bytes: u64) -> Option<u64> {
+    let members = cluster.members.as_deref()?;
+    for (_, report) in members.reports() {
+        let is_leader = report.status.leader == Some(report.status.member);
+        if is_leader {
+            return Some(report.status.db_size.max(received_bytes));
+        }
+    }
+    None
+}
+
+/// Reports why `task` waits on `host`. If a member is receiving the leader's snapshot, that is the likely reason, so the progress
+/// of the transfer is reported in place of `message`.
+pub(super) fn report_wait(report: &dyn Fn(Event), host: &str, task: &str, message: &str, cluster: &Cluster<'_>) {
+    for (receiver, facts) in cluster.observed() {
+        if let Some(received_bytes) = facts.service.incoming_snapshot {
+            let transfer_message = format!("{} is receiving the leader's snapshot", receiver.name);
+            let total_bytes = estimate_snapshot_size(cluster, received_bytes);
+            report(Event::progress(host, task, &transfer_message, Some(received_bytes), total_bytes));
+            return;
+        }
+    }
+    report(Event::progress(host, task, message, None, None));
 }
 
 #[cfg(test)]

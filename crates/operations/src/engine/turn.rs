@@ -4,9 +4,11 @@ use super::engine::Between;
 use super::failure::Failure;
 use super::order::order;
 use super::order::reboot_controller_last;
+use super::others::list_other_serving_hosts;
 use super::plan::Rolling;
 use super::run::Run;
 use super::step::Steps;
+use super::transfer::{Transfers, report_wait};
 use super::world::World;
 use crate::engine::step::RollingPlay;
 use crate::playbook::NamedTask;
@@ -157,6 +159,19 @@ impl<W: World> Steps<'_, W> {
         idle
     }
 
+    /// Rolls back the first of these members that refuses connections since an interrupted run changed it.
+    async fn check_interrupted_turns(&self, hosts: &[&Host]) -> Option<Failure> {
+        for host in hosts {
+            if let Err(failure) = self.connections.verify_after_change(self.engine.world, &self.record, host).await {
+                return Some(self.roll_back_if_needed(host, failure).await);
+            }
+            if let Some(failure) = self.start_dependents(host).await {
+                return Some(failure);
+            }
+        }
+        None
+    }
+
     /// Changes a member and waits until it is healthy. A turn that has begun ends with a healthy member or a rollback: a first
     /// Ctrl-C waits for its end.
     async fn turn(&self, play: &RollingPlay<'_, '_>, host: &Host) -> Option<Failure> {
@@ -258,7 +273,7 @@ impl<W: World> Steps<'_, W> {
         if self.disrupted.get().is_some() {
             self.wait_for_others(host).await.map_err(|error| self.record.failed(&host.name, task.name(), error))?;
         }
-        self.require_handshakes(host).await
+        self.connections.verify_after_change(self.engine.world, &self.record, host).await
     }
 
     /// Stops the rollback timer of a member that runs with its last change.
@@ -305,7 +320,7 @@ impl<W: World> Steps<'_, W> {
     ) -> Result<(Margin, Option<String>), TaskError> {
         let world = self.engine.world;
         let mut limit = Instant::now() + self.engine.health_timeout;
-        let mut transfers = super::transfer::Transfers::default();
+        let mut transfers = Transfers::default();
         let mut is_skipped = false;
         loop {
             let needs = Needs { members: true, hashes: true, ..Needs::default() };
@@ -325,7 +340,7 @@ impl<W: World> Steps<'_, W> {
                 Gate::Go(margin) if may_be_old && !margin.has_quorum() => continue,
                 Gate::Refuse { .. } | Gate::Wait(_) if may_be_old => continue,
                 Gate::Go(margin) => {
-                    self.remember_serving(host, &members);
+                    *self.served.borrow_mut() = list_other_serving_hosts(&members, host);
                     return Ok((margin, None));
                 }
                 // The user has allowed two members to restart, which neither can do without an outage.
@@ -342,10 +357,16 @@ impl<W: World> Steps<'_, W> {
                 }
                 Gate::Wait(_) if self.skip_wait().await => is_skipped = true,
                 Gate::Wait(reason) => {
-                    if self.any_transfer_advances(&mut transfers, &cluster).await {
+                    if transfers.track_progress(world, &cluster).await {
                         limit = Instant::now() + self.engine.health_timeout;
                     }
-                    self.show_wait(&host.name, "gate", &format!("waiting before it is changed: {reason}"), &cluster);
+                    report_wait(
+                        self.engine.report,
+                        &host.name,
+                        "gate",
+                        &format!("waiting before it is changed: {reason}"),
+                        &cluster,
+                    );
                     let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused };
                     self.pause(PAUSE, limit, &waiting).await?;
                 }

@@ -1,14 +1,16 @@
 //! Waits with a time limit, which report their reason and end with Ctrl-C.
 
+use super::others::{is_any_member_starting, list_silent_hosts};
 use super::progress::{Progress, fails_handshakes};
 use super::step::{Disrupted, Steps};
-use super::transfer::{Transfer, Transfers};
+use super::transfer::{Transfer, Transfers, estimate_snapshot_size, report_wait};
 use super::world::World;
 use crate::tasks::{ControllerTaskKind, Decision, HostTaskKind, ObservedIn, Waiting};
 use common::error::ExitStatus;
 use hosts::fleet::{LONGEST, TaskError};
-use model::cluster::{Cluster, HostNode};
+use model::cluster::{Cluster, HostNode, Needs};
 use model::inventory::Host;
+use report::Event;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -20,6 +22,10 @@ const REPEAT: Duration = Duration::from_millis(200);
 const FRESH: Duration = Duration::from_millis(80);
 /// How often a wait for the cluster also observes the host, which alone shows a crash.
 const HOST_PAUSE: Duration = Duration::from_millis(1500);
+/// The interval at which the other hosts are observed. Most members are ready before the first time.
+const OTHERS_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between two observations of members that systemd is starting again.
+const OTHERS_PAUSE: Duration = Duration::from_millis(400);
 /// A wait ends one observation after its time limit. Up to this delay, its error names the limit itself.
 const USUAL_DELAY: Duration = Duration::from_secs(5);
 
@@ -71,7 +77,8 @@ impl<W: World> Steps<'_, W> {
             }
             if let Some(received) = received {
                 let message = "receiving the leader's snapshot";
-                self.show_transfer(&host.name, task.name(), message, received, observed.node(host).cluster);
+                let total = estimate_snapshot_size(observed.node(host).cluster, received);
+                (self.engine.report)(Event::progress(&host.name, task.name(), message, Some(received), total));
             } else {
                 self.record.progress(&host.name, task.name(), &format!("waiting: {}", waiting.reason));
             }
@@ -184,11 +191,58 @@ impl<W: World> Steps<'_, W> {
                 Decision::Wait(next) => waiting = next,
                 Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(true),
             }
-            if self.any_transfer_advances(&mut transfers, &cluster).await {
+            if transfers.track_progress(world, &cluster).await {
                 limit = Instant::now() + self.engine.health_timeout;
             }
-            self.show_wait("controller", task.name(), &format!("waiting: {}", waiting.reason), &cluster);
+            report_wait(
+                self.engine.report,
+                "controller",
+                task.name(),
+                &format!("waiting: {}", waiting.reason),
+                &cluster,
+            );
         }
+    }
+
+    /// Observes the other hosts if the last time is longer ago than [`OTHERS_INTERVAL`].
+    ///
+    /// # Errors
+    /// The changed member turns away one that served before.
+    pub async fn watch_others(&self) -> Result<(), TaskError> {
+        let Some(mut member) = self.disrupted.get().filter(|member| member.others_seen.elapsed() >= OTHERS_INTERVAL)
+        else {
+            return Ok(());
+        };
+        let served = self.served.borrow().clone();
+        let result = is_any_member_starting(self.engine.world, &self.engine.inventory.hosts, &served).await;
+        member.others_seen = Instant::now();
+        self.disrupted.set(Some(member));
+        result.map(drop)
+    }
+
+    /// Waits until systemd has started the members again that served before this change, and have exited since then.
+    ///
+    /// # Errors
+    /// The changed member turns one of them away.
+    pub async fn wait_for_others(&self, host: &Host) -> Result<(), TaskError> {
+        let needs = Needs { members: true, ..Needs::default() };
+        let (limit, mut since) = (self.limit(), None);
+        while let Ok(cluster) = self.engine.world.observe(Some(host), needs, since).await {
+            let silent_hosts = list_silent_hosts(&cluster, &self.served.borrow());
+            let is_any_starting =
+                is_any_member_starting(self.engine.world, &self.engine.inventory.hosts, &silent_hosts).await?;
+            if !is_any_starting || self.skip_wait().await {
+                break;
+            }
+            let reason = "systemd is starting other members again".to_owned();
+            self.record.progress(&host.name, "wait_healthy", &format!("waiting: {reason}"));
+            let waiting = Waiting { reason, observed_in: ObservedIn::Host, exit: ExitStatus::Unhealthy };
+            if self.pause(OTHERS_PAUSE, limit, &waiting).await.is_err() {
+                break;
+            }
+            since = Some(Instant::now());
+        }
+        Ok(())
     }
 
     /// Whether the world has brought about all that comes by itself. A restarted member is steady then.
