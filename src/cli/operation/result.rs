@@ -120,7 +120,7 @@ pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::cli::operation::run_options::playbook;
-    use etcd_ha::engine::Failure;
+    use etcd_ha::engine::{Failure, RaisedBy};
     use etcd_ha::fleet::TaskError;
 
     fn names(text: &str) -> Vec<String> {
@@ -128,7 +128,12 @@ mod tests {
     }
 
     fn failed(host: &str) -> Failure {
-        Failure { host: host.to_owned(), task: "restart".to_owned(), source: TaskError::Interrupted }
+        Failure {
+            host: host.to_owned(),
+            task: "restart".to_owned(),
+            raised_by: RaisedBy::Engine,
+            source: TaskError::Interrupted,
+        }
     }
 
     #[test]

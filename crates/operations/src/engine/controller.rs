@@ -1,7 +1,7 @@
 //! Runs one task on the controller: observe, check, apply, verify.
 
 use super::apply::did_not_take;
-use super::failure::Failure;
+use super::failure::{Failure, RaisedBy};
 use super::step::Steps;
 use super::world::World;
 use crate::tasks::{ControllerTaskKind, Decision, Summary};
@@ -16,7 +16,12 @@ impl<W: World> Steps<'_, W> {
         let attempt = async || self.work_on_controller(task).await;
         let result = self.until_accepted("controller", task.name(), attempt).await;
         self.record.finished("controller", task.name(), begun, result.as_deref());
-        let failed = |source| Failure { host: "controller".to_owned(), task: task.name().to_owned(), source };
+        let failed = |source| Failure {
+            host: "controller".to_owned(),
+            task: task.name().to_owned(),
+            raised_by: RaisedBy::Engine,
+            source,
+        };
         result.map(drop).map_err(failed)
     }
 

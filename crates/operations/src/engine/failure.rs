@@ -11,9 +11,20 @@ pub struct Failure {
     pub host: String,
     /// The task's name in playbooks.
     pub task: String,
+    /// The part of the program that has failed.
+    pub raised_by: RaisedBy,
     /// The cause.
     #[source]
     pub source: TaskError,
+}
+
+/// The part of the program that a [`Failure`] comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RaisedBy {
+    /// The engine, while it ran a playbook.
+    Engine,
+    /// The planner, which could not begin another pass.
+    Planner,
 }
 
 impl Explain for Failure {

@@ -30,7 +30,7 @@ mod wait;
 mod world;
 
 pub use engine::{Ask, Between, Engine};
-pub use failure::Failure;
+pub use failure::{Failure, RaisedBy};
 pub use plan::{Pending, Plan, Rolling};
 pub use preview::Preview;
 pub use run::{Run, Turns};

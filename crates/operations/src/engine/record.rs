@@ -1,6 +1,6 @@
 //! Reports events during a run, and collects the results for its end.
 
-use super::failure::Failure;
+use super::failure::{Failure, RaisedBy};
 use super::plan::{Pending, Plan};
 use crate::tasks::Summary;
 use diagnosis::refusal::Refusal;
@@ -126,7 +126,7 @@ impl<'a> Record<'a> {
     /// Reports a failure that does not belong to a task.
     pub fn failed(&self, host: &str, task: &str, error: TaskError) -> Failure {
         self.finished(host, task, Instant::now(), Err(&error));
-        Failure { host: host.to_owned(), task: task.to_owned(), source: error }
+        Failure { host: host.to_owned(), task: task.to_owned(), raised_by: RaisedBy::Engine, source: error }
     }
 
     pub fn warn(&self, host: &str, messages: Vec<String>) {

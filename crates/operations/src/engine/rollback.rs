@@ -1,7 +1,7 @@
 //! Rolls back a member that does not become healthy with its change: has its host return to the files from before, then
 //! waits for the member.
 
-use super::failure::Failure;
+use super::failure::{Failure, RaisedBy};
 use super::step::Steps;
 use super::world::World;
 use crate::tasks::{Decision, GRACE, HostTaskKind, Summary};
@@ -74,7 +74,7 @@ impl<W: World> Steps<'_, W> {
                 None if !self.is_unconfirmed(host).await => continue,
                 None => {
                     let source = TaskError::Together { host: with.clone() };
-                    Failure { host: host.name.clone(), task: STEP.to_owned(), source }
+                    Failure { host: host.name.clone(), task: STEP.to_owned(), raised_by: RaisedBy::Engine, source }
                 }
             };
             match self.start_rollback(host, failure).await {

@@ -1,7 +1,7 @@
 //! Runs a playbook: one play after the other, on the hosts of each play in its mode.
 
 use super::engine::Engine;
-use super::failure::Failure;
+use super::failure::{Failure, RaisedBy};
 use super::plan::Plan;
 use super::step::Steps;
 use super::world::World;
@@ -63,8 +63,10 @@ impl Run {
     pub fn exit(&self) -> ExitStatus {
         let otherwise = if self.stopped_in.is_some() { ExitStatus::Interrupted } else { ExitStatus::Done };
         // A repair goes on after a remedy that is refused, so that refusal is not its result.
-        let is_given_up =
-            self.failures.last().is_some_and(|last| last.task == "next_pass" && last.exit() == ExitStatus::Unhealthy);
+        let is_given_up = self
+            .failures
+            .last()
+            .is_some_and(|last| last.raised_by == RaisedBy::Planner && last.exit() == ExitStatus::Unhealthy);
         let exits = self.failures.iter().map(Explain::exit);
         exits.filter(|exit| !is_given_up || *exit != ExitStatus::Refused).max().unwrap_or(otherwise)
     }

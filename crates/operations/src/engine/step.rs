@@ -1,7 +1,7 @@
 //! Runs one task on one host: observe, check, apply, verify.
 
 use super::engine::Engine;
-use super::failure::Failure;
+use super::failure::{Failure, RaisedBy};
 use super::handshakes::ConnectionChecks;
 use super::record::Record;
 use super::world::World;
@@ -198,7 +198,12 @@ impl<'a, W: World> Steps<'a, W> {
         if task.comes_up_later() && !self.rolling.get() && result.is_ok() {
             self.started.borrow_mut().push((host.name.clone(), task.clone()));
         }
-        result.map(drop).map_err(|source| Failure { host: host.name.clone(), task: task.name().to_owned(), source })
+        result.map(drop).map_err(|source| Failure {
+            host: host.name.clone(),
+            task: task.name().to_owned(),
+            raised_by: RaisedBy::Engine,
+            source,
+        })
     }
 
     fn has_staged(&self, host: &Host) -> bool {

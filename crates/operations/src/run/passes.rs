@@ -4,7 +4,7 @@ use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::site::{Site, User};
 use crate::advice::commands::check_refusals;
-use crate::engine::{Ask, Engine, Failure, Preview, Run, Turns, World};
+use crate::engine::{Ask, Engine, Failure, Preview, RaisedBy, Run, Turns, World};
 use crate::planner::evidence::{Evidence, Halt, Need, Origin};
 use crate::planner::next_pass::{Next, NextPassFn, Remark};
 use crate::planner::pass::{Pass, Scope, Step};
@@ -131,7 +131,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             outcome: failed,
             seconds: 0.0,
         });
-        outcome.run.failures.push(Failure { host, task, source });
+        outcome.run.failures.push(Failure { host, task, raised_by: RaisedBy::Planner, source });
         Ok(outcome)
     }
 
