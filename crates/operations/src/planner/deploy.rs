@@ -1,5 +1,9 @@
 //! The passes of a deploy: lost members leave, stopovers lead to the inventory's version, and members that serve leave last.
 
+pub(crate) mod move_old;
+pub(crate) mod peer_addresses;
+pub(crate) mod transitions;
+
 use super::evidence::Halt;
 use super::membership::leave;
 use super::next_pass::Decision;

@@ -1,7 +1,7 @@
 //! The passes in which members leave, join, or move to another host.
 
 use super::evidence::Halt;
-use super::found_certificates::can_issue;
+use super::guards::found_certificates::can_issue;
 use super::next_pass::Decision;
 use super::pass::{Edit, Pass, Step};
 use super::repair::{dispute, suspicion};

@@ -1,5 +1,9 @@
 //! The pass that restores a backup, or undoes a restore.
 
+pub(crate) mod record;
+pub(crate) mod recover;
+pub(crate) mod side_effects;
+
 use super::evidence::{Halt, Origin};
 use super::next_pass::{Decision, Remark};
 use super::pass::{Edit, Pass, Step};
@@ -324,8 +328,7 @@ impl Decision<'_> {
             self.remarks.push(Remark::Note(note.to_owned()));
         }
         if let Undo::Restore { inventory, .. } = &undo {
-            self.remarks
-                .extend(super::side_effects::of_inventory(self.cluster, inventory).into_iter().map(Remark::Warning));
+            self.remarks.extend(side_effects::of_inventory(self.cluster, inventory).into_iter().map(Remark::Warning));
         }
         match undo {
             Undo::Done => Ok(nothing("restore-undo", inventory)),

@@ -3,4 +3,6 @@
 pub(crate) mod client_effects;
 pub(crate) mod clients;
 pub(crate) mod credentials;
+pub(crate) mod edits;
+pub(crate) mod found_certificates;
 pub(crate) mod own_writes;

@@ -2,8 +2,8 @@
 
 use super::suspects::own_writes;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::found_certificates::stays_without;
 use crate::planner::guards::credentials::is_uncertified;
+use crate::planner::guards::found_certificates::stays_without;
 use crate::planner::take_over::found;
 use common::text::some_of;
 use diagnosis::cause::Cause;

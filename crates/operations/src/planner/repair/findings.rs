@@ -3,7 +3,7 @@
 use super::credentials::drop_fixes_needing_credentials;
 use super::{choices, suspects};
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::found_certificates::drop_fixes_needing_certificates;
+use crate::planner::guards::found_certificates::drop_fixes_needing_certificates;
 use crate::planner::pass::Step;
 use diagnosis::cause::Cause;
 use diagnosis::finding::{Finding, Severity};

@@ -2,10 +2,10 @@
 //!
 //! Each is decided by what the members run, so an interrupted run goes on where it was.
 
-use super::evidence::Halt;
-use super::next_pass::Decision;
-use super::pass::{Pass, Step};
-use super::restore::refused;
+use crate::planner::evidence::Halt;
+use crate::planner::next_pass::Decision;
+use crate::planner::pass::{Pass, Step};
+use crate::planner::restore::refused;
 use crate::playbook::Playbook;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;

@@ -3,9 +3,9 @@
 //! A member calls a peer that has moved from its own address in the new network. etcd refuses the call unless the caller's
 //! certificate has that address, so all certificates get it first. That restarts nothing.
 
-use super::evidence::Halt;
-use super::next_pass::Decision;
-use super::pass::{Pass, Step};
+use crate::planner::evidence::Halt;
+use crate::planner::next_pass::Decision;
+use crate::planner::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use model::desired::config::{peer_url, peer_url_in};
 use model::desired::deployed::deployed_entry;

@@ -1,10 +1,10 @@
 //! The takeover of etcd 3.1 and 3.2, whose data has to be moved by a snapshot.
 
-use super::evidence::{Halt, Origin};
-use super::next_pass::Decision;
-use super::pass::{Pass, Step};
-use super::restore::{pass_for, refused};
-use super::take_over::found;
+use crate::planner::evidence::{Halt, Origin};
+use crate::planner::next_pass::Decision;
+use crate::planner::pass::{Pass, Step};
+use crate::planner::restore::{pass_for, refused};
+use crate::planner::take_over::found;
 use crate::playbook::Playbook;
 use crate::request::TakeOver;
 use diagnosis::cause::Obstacle;

@@ -1,9 +1,9 @@
 //! What a deploy does with the difference of two specs: it refuses some keys, and names the others.
 
-use super::evidence::Halt;
-use super::next_pass::Decision;
-use super::pass::Pass;
-use super::restore::refused;
+use crate::planner::evidence::Halt;
+use crate::planner::next_pass::Decision;
+use crate::planner::pass::Pass;
+use crate::planner::restore::refused;
 use crate::tasks::HostTaskKind;
 use diagnosis::refusal::ChangeObstacle;
 use model::cluster::bootstrap::{Found, has_member};

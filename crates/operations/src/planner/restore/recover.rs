@@ -1,10 +1,10 @@
 //! The restore of a survivor's data.
 
-use super::evidence::{Halt, Origin, Snapshot};
-use super::next_pass::{Decision, Remark};
-use super::repair::own_writes;
-use super::restore::refused;
-use super::side_effects;
+use crate::planner::evidence::{Halt, Origin, Snapshot};
+use crate::planner::next_pass::{Decision, Remark};
+use crate::planner::repair::own_writes;
+use crate::planner::restore::refused;
+use crate::planner::restore::side_effects;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;

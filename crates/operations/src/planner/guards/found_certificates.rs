@@ -1,9 +1,9 @@
 //! The ways to new certificates for adopted members whose own have expired or are lost.
 
-use super::evidence::Halt;
-use super::next_pass::Decision;
-use super::pass::{Edit, Pass};
-use super::restore::refused;
+use crate::planner::evidence::Halt;
+use crate::planner::next_pass::Decision;
+use crate::planner::pass::{Edit, Pass};
+use crate::planner::restore::refused;
 use crate::request::Intent;
 use diagnosis::command::{Command, adopt_again};
 use diagnosis::finding::Finding;

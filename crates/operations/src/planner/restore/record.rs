@@ -1,9 +1,9 @@
 //! The record of a new restore: what its members must serve, and which cluster it replaces.
 
-use super::evidence::{Halt, Snapshot};
-use super::next_pass::{Decision, Remark};
-use super::restore::refused;
-use super::side_effects;
+use crate::planner::evidence::{Halt, Snapshot};
+use crate::planner::next_pass::{Decision, Remark};
+use crate::planner::restore::refused;
+use crate::planner::restore::side_effects;
 use backup::check_version;
 use diagnosis::refusal::{ChangeObstacle, RestoreObstacle};
 use etcd::api::{MemberUrl, Report};
