@@ -2,11 +2,12 @@
 
 use crate::engine::World as _;
 use crate::planner::evidence::{Evidence, Halt, Need};
+use crate::planner::guards::adopted::find_restriction;
 use crate::planner::maintain::processes;
 use crate::planner::next_pass::next_pass;
 use crate::planner::pass::{self, Pass};
 use crate::planner::repair::{findings, without_takeover};
-use crate::planner::take_over::{restriction, with_hint};
+use crate::planner::take_over::with_hint;
 use crate::playbook::{Playbook, Tasks};
 use crate::request::{CertificateAction, Data, Intent, Request, TakeOver};
 use crate::run::site::Site;
@@ -237,7 +238,7 @@ fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Re
         return runnable(&Command::RollbackLastApplied, cluster, evidence);
     }
     let Some(error) = refusal(command, cluster, evidence)? else { return Ok(Ok(command.clone())) };
-    Ok(match (command.taking_over(), restriction(cluster)) {
+    Ok(match (command.taking_over(), find_restriction(cluster)) {
         (Some(other), Some(Restriction::NotTakenOver { .. })) => {
             refusal(&other, cluster, evidence)?.map_or(Ok(other), Err)
         }
@@ -247,7 +248,7 @@ fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Re
 
 /// The step in the place of a refused command. It has the hint of that refusal, unless the hint leads to yet another one.
 fn why_not(lead: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<String, Halt> {
-    if restriction(cluster) == Some(Restriction::ReadOnly) {
+    if find_restriction(cluster) == Some(Restriction::ReadOnly) {
         return Ok("etcd-ha only reads this cluster: correct it with what set it up".to_owned());
     }
     let mut why = with_hint(error);

@@ -1,115 +1,130 @@
 //! What a member gets that is rebuilt or restored: what the cluster runs, since the inventory may be an old copy.
 
-use super::evidence::Snapshot;
-use super::next_pass::{Decision, Remark};
 use super::repair::with_deployed_hosts;
-use crate::request::{Data, Intent};
-use backup::{LATEST, check_version};
-use model::cluster::member_version;
-use model::cluster::restore::Restore;
-use model::cluster::space::quota_in_settings;
-use model::desired::deployed::keep_endpoints;
-use model::host::Installation;
-use model::inventory::{Host, Inventory, KeyChange, MemberSpec};
+use common::words::quoted;
+use model::cluster::health::ClusterHealth;
+use model::cluster::{Cluster, member_version};
+use model::host::{HostFacts, Installation};
+use model::inventory::{Host, Inventory, MemberSpec};
 use semver::Version;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-impl Decision<'_> {
-    /// The versions on the members' hosts, apart from the host `anew`.
-    fn deployed_versions(&self, anew: Option<&str>) -> BTreeSet<Version> {
-        let hosts = self.cluster.observed().filter(|(host, facts)| Some(host.name.as_str()) != anew && !facts.is_new());
-        let versions =
-            hosts.filter(|(_, facts)| !facts.is_retired()).filter_map(|(host, facts)| match facts.installation() {
-                Installation::Foreign { .. } | Installation::ReadOnly { .. } => {
-                    let runs = member_version(&host.name, self.cluster.members.as_deref(), Some(facts))?.version;
-                    etcd::version::supported(&runs).is_ok().then_some(runs)
-                }
-                other => facts.active_version().filter(|_| facts.has_wal() || other != Installation::Layout1),
-            });
-        versions.filter(|version| !etcd::version::is_old(version)).collect()
+/// The user's inventory with the version, the settings and the protocols that the members run.
+pub(super) struct RunningInventory {
+    pub inventory: Inventory,
+    /// Names what differs from the user's inventory, if anything does.
+    pub warning: Option<String>,
+}
+
+/// Replaces the version, the settings and the protocols in the user's inventory, which may be an old copy, with those that the
+/// members run. The files on `rebuilt_host` do not count, since that host may have missed changes.
+pub(super) fn derive_running_inventory(
+    user_inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    rebuilt_host: Option<&str>,
+) -> RunningInventory {
+    let running_version = choose_running_version(&user_inventory.version, cluster, rebuilt_host);
+    let desired = user_inventory.at(running_version);
+    let running = with_deployed_hosts(cluster, desired.clone(), rebuilt_host);
+
+    let mut differences = BTreeSet::new();
+    if running.version != user_inventory.version {
+        differences.insert(format!("etcd {} instead of {}", running.version, user_inventory.version));
     }
-
-    /// The inventory with the version, settings and protocols of the members, and the warning if it has others. The files of the
-    /// host `anew` do not count, since it may have missed changes.
-    pub(crate) fn as_running(&self, written: &Inventory, anew: Option<&str>) -> (Inventory, Option<String>) {
-        let versions = self.deployed_versions(anew);
-        let version = versions.get(&written.version).or(versions.last()).unwrap_or(&written.version).clone();
-        let version = self.cluster.found_version().unwrap_or(version);
-        let version = self.joinable_version(&written.at(version.clone()), anew).unwrap_or(version);
-        let at_version = written.at(version);
-        let running = with_deployed_hosts(self.cluster, at_version.clone(), anew);
-        let mut differences = BTreeSet::new();
-        if running.version != written.version {
-            differences.insert(format!("etcd {} instead of {}", running.version, written.version));
+    for (running_host, desired_host) in running.hosts.iter().zip(&desired.hosts) {
+        let gets_new_member = rebuilt_host.is_none_or(|name| running_host.name == name);
+        if gets_new_member {
+            differences.extend(name_differing_keys(&desired, running_host, desired_host));
         }
-        let hosts =
-            running.hosts.iter().zip(&at_version.hosts).filter(|(host, _)| anew.is_none_or(|name| host.name == name));
-        differences.extend(hosts.flat_map(|(running, written)| differing(&at_version, running, written)));
-        let who = anew.map_or_else(|| "the members get".to_owned(), |name| format!("`{name}` gets"));
-        let warning = differences.into_iter().reduce(|all, next| format!("{all}, {next}")).map(|list| {
-            format!(
-                "the inventory differs from the cluster, and {who} what the cluster runs: {list}. If the inventory is an old copy, \
-                 get the current one; otherwise `etcd-ha deploy` applies it"
-            )
-        });
-        (running, warning)
     }
+    RunningInventory { inventory: running, warning: describe_inventory_differences(differences, rebuilt_host) }
+}
 
-    /// The inventory with which the members get restored data. It has the user's version and settings if the cluster as it runs cannot take the data, or if
-    /// the data is the way back from an upgrade.
-    pub(crate) fn for_data(&mut self, file: Option<&Snapshot>) -> Arc<Inventory> {
-        let written = &self.request.inventory;
-        let (running, warning) = self.as_running(written, None);
-        let is_latest = matches!(&self.request.intent, Intent::Restore { data: Data::Backup { name: Some(name), .. }, .. } if name == LATEST);
-        let needs_written = |file: &Snapshot| {
-            let is_way_back =
-                |from: &Version| from.minor == written.version.minor && from.minor < running.version.minor;
-            (file.before_upgrade_from.as_ref().is_some_and(is_way_back) && !is_latest)
-                || check_version(&file.name, file.version.as_ref(), &running.version).is_err()
-                || running.hosts.iter().any(|host| quota_in_settings(&host.settings) <= file.size)
-        };
-        let least_quota =
-            |inventory: &Inventory| inventory.hosts.iter().map(|host| quota_in_settings(&host.settings)).min();
-        let raises_quota = least_quota(written) > least_quota(&running);
-        // A recovery asks the user before it has a file.
-        let recovers = matches!(&self.request.intent, Intent::Restore { data: Data::Survivor { .. }, .. });
-        let reports = self.cluster.members.iter().flat_map(|members| members.reports());
-        let is_full = recovers && reports.map(|(_, report)| report.status.db_size).min() >= least_quota(&running);
-        if self.request.as_inventory || file.is_some_and(needs_written) || (is_full && raises_quota) {
-            return self.as_written();
+/// Returns a phrase for each inventory key in which two entries of a host differ, such as "its `snapshot-count`".
+fn name_differing_keys(inventory: &Inventory, running_host: &Host, desired_host: &Host) -> Vec<String> {
+    let running_spec = MemberSpec::of(inventory, running_host);
+    let desired_spec = MemberSpec::of(inventory, desired_host);
+    let mut phrases = Vec::new();
+    for change in running_spec.changes_to(&desired_spec) {
+        let key = change.setting().unwrap_or(change.section());
+        phrases.push(format!("its {}", quoted(key)));
+    }
+    phrases
+}
+
+/// Returns the warning that `rebuilt_host`, or else every member, gets what the cluster runs instead of what the inventory says.
+/// `None` if there are no differences.
+fn describe_inventory_differences(differences: BTreeSet<String>, rebuilt_host: Option<&str>) -> Option<String> {
+    if differences.is_empty() {
+        return None;
+    }
+    let who_gets = match rebuilt_host {
+        Some(name) => format!("`{name}` gets"),
+        None => "the members get".to_owned(),
+    };
+    let list = Vec::from_iter(differences).join(", ");
+    Some(format!(
+        "the inventory differs from the cluster, and {who_gets} what the cluster runs: {list}. If the inventory is an old copy, \
+         get the current one; otherwise `etcd-ha deploy` applies it"
+    ))
+}
+
+/// Chooses the version for a rebuilt or restored member: that of an adopted cluster, else the inventory's if a member has it, else
+/// the newest one that a member has. The result is raised if it is too old to join the members that answer.
+fn choose_running_version(inventory_version: &Version, cluster: &Cluster<'_>, rebuilt_host: Option<&str>) -> Version {
+    let deployed_versions = list_deployed_versions(cluster, rebuilt_host);
+    let version = if let Some(adopted_version) = cluster.found_version() {
+        adopted_version
+    } else if deployed_versions.contains(inventory_version) {
+        inventory_version.clone()
+    } else {
+        deployed_versions.last().unwrap_or(inventory_version).clone()
+    };
+    find_later_version_needed_to_join(cluster, &version, rebuilt_host).unwrap_or(version)
+}
+
+/// Returns the versions of etcd on the hosts with a member, apart from `ignored_host` and from versions too old to install.
+fn list_deployed_versions(cluster: &Cluster<'_>, ignored_host: Option<&str>) -> BTreeSet<Version> {
+    let mut versions = BTreeSet::new();
+    for (host, facts) in cluster.observed() {
+        if ignored_host == Some(host.name.as_str()) || facts.is_new() || facts.is_retired() {
+            continue;
         }
-        let unless =
-            if raises_quota { ". The inventory also applies if the data exceeds the cluster's quota" } else { "" };
-        self.remarks.extend(
-            warning.as_ref().map(|warning| Remark::Warning(format!("{warning}, as does `--as-inventory`{unless}"))),
-        );
-        if warning.is_some() || running.hosts != written.hosts { Arc::new(running) } else { written.clone() }
+        versions.extend(find_deployed_version(cluster.members.as_deref(), host, facts));
     }
+    versions.retain(|version| !etcd::version::is_old(version));
+    versions
+}
 
-    /// The inventory of a restore that is new, or that an earlier run has begun.
-    pub(crate) fn for_restore(&mut self, restore: &Restore) -> Arc<Inventory> {
-        let file = self.evidence.snapshot.as_ref().map(|(_, file)| file).filter(|_| restore.file.is_some());
-        let is_as_running = self.as_running(&self.request.inventory, None).0.version == restore.record.version;
-        if is_as_running { self.for_data(file) } else { self.as_written() }
-    }
-
-    /// The user's inventory. Its protocols could let clients back in, so they apply only on request.
-    fn as_written(&self) -> Arc<Inventory> {
-        let mut inventory = self.request.inventory.clone();
-        let running = self.as_running(&inventory, None).0;
-        for (index, host) in running.hosts.into_iter().enumerate().filter(|_| !self.request.as_inventory) {
-            let own = &mut Arc::make_mut(&mut inventory).hosts[index];
-            keep_endpoints(own, &host);
-            (own.tls, own.local_plaintext) = (host.tls, host.local_plaintext);
+/// Returns the version of etcd on a host. An installation by another tool counts only if etcd-ha supports its version, and one in
+/// etcd-ha's first file layout only if it has data.
+fn find_deployed_version(health: Option<&ClusterHealth>, host: &Host, facts: &HostFacts) -> Option<Version> {
+    match facts.installation() {
+        Installation::Foreign { .. } | Installation::ReadOnly { .. } => {
+            let version = member_version(&host.name, health, Some(facts))?.version;
+            if etcd::version::supported(&version).is_ok() { Some(version) } else { None }
         }
-        inventory
+        Installation::Layout1 if !facts.has_wal() => None,
+        _ => facts.active_version(),
     }
 }
 
-/// The keys of the inventory that have other values.
-fn differing(inventory: &Inventory, one: &Host, other: &Host) -> Vec<String> {
-    let changes = MemberSpec::of(inventory, one).changes_to(&MemberSpec::of(inventory, other));
-    let name = |change: &KeyChange| common::words::quoted(change.setting().unwrap_or(change.section()));
-    changes.iter().map(|change| format!("its {}", name(change))).collect()
+/// A new member cannot join with an earlier minor version than all others run. Returns the oldest version of the members that
+/// answer, apart from `rebuilt_host`, if `planned_version` is too old for them. `None` if it can join.
+pub(super) fn find_later_version_needed_to_join(
+    cluster: &Cluster<'_>,
+    planned_version: &Version,
+    rebuilt_host: Option<&str>,
+) -> Option<Version> {
+    let health = cluster.members.as_ref()?;
+    let other_members = health.reports().filter(|(probe, _)| Some(probe.host.as_str()) != rebuilt_host);
+    let other_versions = other_members.filter_map(|(_, report)| report.status.version.parse::<Version>().ok());
+    let oldest_version = other_versions.min()?;
+    if oldest_version.minor > planned_version.minor { Some(oldest_version) } else { None }
+}
+
+/// Whether the members have different versions, as in the middle of an upgrade.
+pub(super) fn has_mixed_versions(cluster: &Cluster<'_>) -> bool {
+    let distinct_versions: BTreeSet<Version> = cluster.versions().into_iter().map(|member| member.version).collect();
+    distinct_versions.len() > 1
 }

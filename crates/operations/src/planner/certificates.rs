@@ -1,380 +1,187 @@
 //! The passes of `certs renew`, `revoke` and `rotate-ca`. One changes the PKI folder, and the next brings that to the members.
-//!
-//! A stage of a rotation begins only after a pass of the same run has brought all members to the one before. So every member's
-//! certificates are always of a CA that all others trust, wherever a run was interrupted.
 
-use super::evidence::Halt;
-use super::next_pass::{Decision, Remark};
-use super::pass::{Edit, Pass, Step};
-use super::repair::deployed;
-use super::restore::refused;
-use super::take_over::found;
+mod checks;
+mod rollout;
+mod rotation;
+
+use self::checks::{
+    check_pki_folder_for_action, is_blocked_by_expiry, require_pki_folder_of_members, require_settled_cluster,
+};
+use self::rollout::{Rollout, build_rollout_inventory, plan_pki_change_or_rollout, plan_rollout};
+use self::rotation::{
+    announce_outage_of_rotation, plan_abort_of_rotation, plan_finish_of_rotation, plan_start_of_rotation,
+    skip_unremovable_dead_members,
+};
+use super::evidence::{Evidence, Halt, refused};
+use super::guards::adopted::{find_foreign_hosts, refuse_guessed_settings, require_replaceable_unit};
+use super::next_pass::Remark;
+use super::pass::{Pass, Step};
+use super::take_over::plan_remaining_takeover;
 use crate::files::is_client_of_etcd_ha;
 use crate::playbook::Playbook;
-use crate::request::CertificateAction;
-use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
+use crate::request::{CertificateAction, Request};
+use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit};
 use diagnosis::cause::Obstacle;
-use diagnosis::refusal::{CertificateObstacle, REMOVE_CERTIFICATES};
-use diagnosis::rules::{expired_certificates_hide_quorum, is_renewable};
-use hosts::fleet::TaskError;
-use model::cluster::{Fact, LocalPki};
-use model::desired::config::{peer_url, peer_url_in};
-use model::desired::sha256;
-use model::host::{HostFacts, Installation};
-use model::inventory::{ClientCertificates, Host, Inventory, without_certificates};
+use diagnosis::refusal::CertificateObstacle;
+use diagnosis::rules::is_renewable;
+use model::cluster::Cluster;
+use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{PkiError, Stage};
-use semver::Version;
 use std::sync::Arc;
 
-/// The members as they were deployed, and what the user allows for them.
-struct Members {
-    inventory: Arc<Inventory>,
+/// Plans the next passes of a `certs` command: a renewal, a revocation, or a step in the rotation of the CA. With `allow_outage`,
+/// all members may restart at once if they cannot do so one by one.
+pub(super) fn plan_certificates(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    action: &CertificateAction,
     allow_outage: bool,
-    /// Whether members that are dead are left out.
-    is_partial: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
+    let inventory = &request.inventory;
+    check_pki_folder_for_action(inventory, cluster, evidence, action)?;
+    if let Some(pass) = prepare_adopted_members(request, cluster, evidence, action, allow_outage, remarks)? {
+        return Ok(vec![pass]);
+    }
+    require_settled_cluster(cluster)?;
+    let mut rollout = Rollout { inventory: build_rollout_inventory(cluster)?, allow_outage, skips_dead_members: false };
+    if matches!(action, Rotate | Supersede) && allow_outage {
+        skip_unremovable_dead_members(cluster, &mut rollout, remarks);
+        if request.dry_run {
+            announce_outage_of_rotation(cluster, remarks);
+        }
+    }
+    check_new_certificates_against_settings(cluster, &rollout.inventory, action, remarks)?;
+    match action {
+        Renew { ca } => Ok(vec![plan_renewal(cluster, evidence, &rollout, *ca)?]),
+        Revoke(client) => Ok(vec![plan_revocation(inventory, cluster, evidence, &rollout, client, remarks)?]),
+        Rotate | Supersede => plan_start_of_rotation(inventory, cluster, evidence, rollout),
+        Finish => plan_finish_of_rotation(inventory, cluster, evidence, rollout, remarks),
+        Abort => plan_abort_of_rotation(inventory, cluster, evidence, rollout, remarks),
+    }
 }
 
-pub(crate) fn change_folder(inventory: &Arc<Inventory>, change: ChangePki) -> Pass {
+/// Plans the pass that makes one change in the PKI folder on this machine. The next pass depends on the new files, so the planner
+/// is called again, except after the end of a rotation.
+pub(super) fn plan_pki_folder_change(inventory: &Arc<Inventory>, change: ChangePki) -> Pass {
     let playbook = Playbook::of_task("Change the PKI folder", ControllerTaskKind::ChangePki(change.clone()));
     let decides_again = change != ChangePki::EndRotation;
     Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, inventory) }
 }
 
-impl Decision<'_> {
-    pub(crate) fn certificates(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Vec<Pass>, Halt> {
-        use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
-        if matches!(action, Rotate | Renew { .. } | Finish | Abort) && self.cluster.local.rotation.is_none() {
-            self.require_no_other_rotation()?;
+/// Plans the pass that members set up by another tool need before a `certs` action, if any. A renewal first renews their own
+/// certificate files, which they need to serve. Then, and for all other actions, they are taken over: they get etcd-ha's unit.
+fn prepare_adopted_members(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    action: &CertificateAction,
+    allow_outage: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<Pass>, Halt> {
+    let is_renewal = matches!(action, CertificateAction::Renew { .. });
+    let renews_only_members = *action == CertificateAction::Renew { ca: false };
+    let own_files_are_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
+    if is_renewal && !own_files_are_renewed {
+        if renews_only_members && is_renewable(cluster) {
+            return Ok(Some(plan_pki_folder_change(&request.inventory, ChangePki::RenewFound)));
         }
-        if *action != Abort
-            && self
-                .cluster
-                .local
-                .pki
-                .as_ref()
-                .is_known_and(|pki| self.cluster.observed().any(|(_, facts)| pki.is_aborted_on(facts)))
-        {
-            self.require_own_folder()?;
-        }
-        let action = if *action == Supersede { &Rotate } else { action };
-        if *action == Rotate && self.cluster.local.rotation.is_none() {
-            self.require_known_ca()?;
-        }
-        if let Some(pass) = self.for_adopted(action, allow_outage)? {
-            return Ok(vec![pass]);
-        }
-        let mut members = Members { inventory: self.all_members()?, allow_outage, is_partial: false };
-        // Only the new admin certificate can remove a dead member then.
-        let is_ahead = self.cluster.local.rotation == Some(Stage::Clients) && self.are_mute();
-        if *action == Rotate && allow_outage && (self.cannot_remove() || is_ahead) {
-            let hosts = &mut Arc::make_mut(&mut members.inventory).hosts;
-            for Host { name, .. } in
-                hosts.extract_if(.., |host| !self.cluster.node(host).facts().is_known_and(HostFacts::has_data))
-            {
-                let warning = format!(
-                    "`{name}` does not get the new CA; afterwards, use `etcd-ha replace {name}` or `etcd-ha remove {name}`"
-                );
-                self.remarks.push(Remark::Warning(warning));
-                members.is_partial = true;
-            }
-        }
-        if *action == Rotate && self.request.dry_run && matches!(self.needs_outage(&members), Ok(true)) {
-            let has_expired = expired_certificates_hide_quorum(self.cluster) || self.cluster.expired_ca().is_some();
-            let then =
-                if has_expired { " They then trust only the new CA, so all clients need new files." } else { "" };
-            self.remarks.push(Remark::Note(format!(
-                "All members restart at once, and no client is served for some seconds.{then}\n"
-            )));
-        }
-        let issued = match (action, self.cluster.local.rotation) {
-            (Renew { .. }, None) => Some(Issued::ByRenewal),
-            (Rotate, None) | (Finish, Some(Stage::Clients)) => Some(Issued::ByRotation),
-            _ => None,
-        };
-        if let Some(issued) = issued {
-            self.remarks
-                .extend(require_tls_fit(self.cluster, &members.inventory, issued)?.into_iter().map(Remark::Warning));
-        }
-        match (action, self.cluster.local.rotation) {
-            (Renew { .. }, Some(_)) => Err(PkiError::Rotating.into()),
-            (Revoke(name), Some(_)) if is_client_of_etcd_ha(&self.request.inventory, name) => {
-                Err(PkiError::Rotating.into())
-            }
-            (Renew { ca }, None) => self.renew(&members, *ca),
-            (Revoke(name), _) => {
-                self.require_revocable(&members.inventory)?;
-                self.require_own_folder()?;
-                self.change_and_apply(&members, ChangePki::Revoke(name.clone()))
-            }
-            (Rotate | Supersede, None) => self.change_and_apply(&members, ChangePki::Enter(Stage::Trust)),
-            (Finish | Abort, None) => {
-                self.remarks.push(Remark::Note("No rotation of the CA is under way.\n".to_owned()));
-                Ok(Vec::new())
-            }
-            (Rotate | Finish, Some(Stage::Abort)) => Err(Obstacle::Aborting.into()),
-            (Finish, Some(Stage::Trust)) => Err(Obstacle::ClientFilesMissing.into()),
-            (Abort, Some(Stage::Switch | Stage::Drop)) => Err(Obstacle::Switching.into()),
-            (Abort, Some(_)) if !self.has_changed(&ChangePki::Enter(Stage::Abort)) => {
-                self.change_and_apply(&members, ChangePki::Enter(Stage::Abort))
-            }
-            (_, Some(stage)) => self.rotate(members, stage, *action == Finish),
+        // The renewal will be refused for adopted members, so they are not taken over for it.
+        return Ok(None);
+    }
+    if renews_only_members || !is_blocked_by_expiry(cluster) {
+        return plan_remaining_takeover(request, cluster, evidence, remarks);
+    }
+    // With expired certificates, members cannot restart one by one. The outage for the new CA takes all over at once.
+    if allow_outage {
+        for (host, facts) in find_foreign_hosts(cluster) {
+            refuse_guessed_settings(cluster.inventory, host, facts)?;
+            require_replaceable_unit(host, facts, remarks)?;
         }
     }
+    Ok(None)
+}
 
-    /// The pass that adopted members need first: the renewal of their own files, which they need to serve, and then their takeover.
-    fn for_adopted(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Option<Pass>, Halt> {
-        let renews = *action == CertificateAction::Renew { ca: false };
-        if renews && is_renewable(self.cluster) && !self.has_changed(&ChangePki::RenewFound) {
-            return Ok(Some(change_folder(&self.request.inventory, ChangePki::RenewFound)));
-        }
-        let is_shut = expired_certificates_hide_quorum(self.cluster) || self.cluster.expired_ca().is_some();
-        let is_refused = matches!(action, CertificateAction::Renew { .. }) && !self.has_changed(&ChangePki::RenewFound);
-        if !is_refused && (!is_shut || renews) {
-            return self.take_over_rest();
-        }
-        // The outage of a new CA takes all members over at once.
-        for (host, facts) in found(self.cluster).into_iter().filter(|_| allow_outage && !is_refused) {
-            self.require_same_unit(host, facts)?;
-        }
-        Ok(None)
-    }
+/// If the action issues new certificates for the members, checks that those will fit the members' TLS settings. A conflict that
+/// exists already is only a warning.
+fn check_new_certificates_against_settings(
+    cluster: &Cluster<'_>,
+    inventory: &Inventory,
+    action: &CertificateAction,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let new_certificates = match (action, cluster.local.rotation) {
+        (CertificateAction::Renew { .. }, None) => Issued::ByRenewal,
+        (CertificateAction::Rotate | CertificateAction::Supersede, None) => Issued::ByRotation,
+        (CertificateAction::Finish, Some(Stage::Clients)) => Issued::ByRotation,
+        _ => return Ok(()),
+    };
+    let warnings = require_tls_fit(cluster, inventory, new_certificates)?;
+    remarks.extend(warnings.into_iter().map(Remark::Warning));
+    Ok(())
+}
 
-    fn require_no_other_rotation(&self) -> Result<(), Halt> {
-        match self.cluster.local.pki.as_ref().required() {
-            Ok(pki) if self.cluster.has_other_rotation(pki) => {
-                Err(Obstacle::OtherRotation { since: pki.since() }.into())
-            }
-            _ => Ok(()),
-        }
+/// Plans the next pass of `certs renew`, which gives the members new certificates and, with `extends_ca`, extends the CA first.
+/// Refuses during a rotation of the CA, and for certificates that etcd-ha does not issue.
+fn plan_renewal(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout, extends_ca: bool) -> Result<Pass, Halt> {
+    if cluster.local.rotation.is_some() {
+        return Err(PkiError::Rotating.into());
     }
+    let hosts = &rollout.inventory.hosts;
+    let all_are_external = hosts.iter().all(|host| host.tls.files.is_some());
+    if all_are_external && evidence.has_changed_pki(&ChangePki::RenewFound) {
+        // This run has renewed the external files on the hosts, and the members only have to load them.
+        return plan_rollout(cluster, evidence, rollout);
+    }
+    // A host with external certificates would not get the extended CA.
+    if all_are_external || (extends_ca && has_external_certificates(&rollout.inventory)) {
+        return Err(Obstacle::ExternalCertificates.into());
+    }
+    if extends_ca {
+        return plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::RenewCa);
+    }
+    if let Some(expired_ca) = cluster.expired_ca() {
+        return Err(expired_ca.into());
+    }
+    require_pki_folder_of_members(cluster, evidence)?;
+    plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::RenewMembers)
+}
 
-    /// Refuses a folder with a CA of its own that the members have dropped, or never had.
-    fn require_known_ca(&self) -> Result<(), Halt> {
-        let settings = &self.request.inventory.pki;
-        let is_own = |pki: &&LocalPki| !pki.new_ca && !pki.ca.is_empty() && settings.external_ca.is_none();
-        let Some(pki) = self.cluster.unfit_folder().filter(is_own) else { return Ok(()) };
-        if !self.cluster.trusts_none_of(&pki.ca) {
-            return Ok(());
-        }
-        Err(refused(CertificateObstacle::NotTrusted { ca: settings.ca_files().certificate, since: pki.since() }))
-    }
+/// Whether any host names its own certificate files, which etcd-ha does not issue.
+fn has_external_certificates(inventory: &Inventory) -> bool {
+    inventory.hosts.iter().any(|host| host.tls.files.is_some())
+}
 
-    /// Whether etcd's authentication keeps this machine out.
-    fn is_denied(&self) -> bool {
-        self.cluster.members.as_ref().is_some_and(|members| members.denial().is_some())
+/// Plans the next pass of `certs revoke`. A certificate that etcd-ha itself uses cannot be revoked during a rotation of the CA.
+fn plan_revocation(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    rollout: &Rollout,
+    client: &pki::ClientName,
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    if cluster.local.rotation.is_some() && is_client_of_etcd_ha(inventory, client) {
+        return Err(PkiError::Rotating.into());
     }
+    require_effective_revocation(&rollout.inventory.hosts, remarks)?;
+    require_pki_folder_of_members(cluster, evidence)?;
+    plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::Revoke(client.clone()))
+}
 
-    /// Whether only a new CA lets this machine change the member list.
-    fn cannot_remove(&self) -> bool {
-        self.is_denied() || expired_certificates_hide_quorum(self.cluster) || self.cluster.expired_ca().is_some()
+/// Refuses a revocation that a member would ignore, because it uses another revocation list or checks no client certificates.
+/// Warns if the revoked client could still connect without TLS.
+fn require_effective_revocation(hosts: &[Host], remarks: &mut Vec<Remark>) -> Result<(), Halt> {
+    for host in hosts {
+        no_other_list(host)?;
+        if !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore {
+            return Err(refused(CertificateObstacle::NoClientCertificates { host: host.name.clone() }));
+        }
     }
-
-    fn has_changed(&self, change: &ChangePki) -> bool {
-        self.evidence.done.contains(&Step::ChangePki(change.clone()))
+    if hosts.iter().any(|host| host.tls.serves_http()) {
+        remarks.push(Remark::Warning("the members also serve every client without TLS".to_owned()));
     }
-
-    /// Checks that the members can get a change, makes it in the folder, and then brings it to them.
-    fn change_and_apply(&self, members: &Members, change: ChangePki) -> Result<Vec<Pass>, Halt> {
-        if self.has_changed(&change) {
-            return Ok(vec![self.apply(members)?]);
-        }
-        let is_aborted = |pki: &LocalPki| self.with_data().all(|facts| pki.is_aborted_on(facts));
-        if change != ChangePki::RenewMembers && !self.cluster.local.pki.as_ref().is_known_and(is_aborted) {
-            self.require_every_member(members)?;
-            self.needs_outage(members)?;
-        }
-        Ok(vec![change_folder(&members.inventory, change)])
-    }
-
-    fn renew(&self, members: &Members, with_ca: bool) -> Result<Vec<Pass>, Halt> {
-        let external = members.inventory.hosts.iter().filter(|host| host.tls.files.is_some()).count();
-        if external == members.inventory.hosts.len() && self.has_changed(&ChangePki::RenewFound) {
-            return Ok(vec![self.apply(members)?]);
-        }
-        // A CA from elsewhere would stay as it is on those hosts.
-        if external == members.inventory.hosts.len() || (with_ca && external > 0) {
-            return Err(Obstacle::ExternalCertificates.into());
-        }
-        if with_ca {
-            return self.change_and_apply(members, ChangePki::RenewCa);
-        }
-        if let Some(expired) = self.cluster.expired_ca() {
-            return Err(expired.into());
-        }
-        self.require_own_folder()?;
-        self.change_and_apply(members, ChangePki::RenewMembers)
-    }
-
-    pub(crate) fn pki(&self) -> Result<&LocalPki, Halt> {
-        self.evidence.require_pki()?;
-        Ok(self.cluster.local.pki.as_ref().required().map_err(TaskError::from)?)
-    }
-
-    /// Requires that the PKI folder is that of the members, before anything is written into it.
-    fn require_own_folder(&self) -> Result<(), Halt> {
-        let pki = self.pki()?;
-        self.cluster
-            .observed()
-            .try_for_each(|(host, facts)| same_trust(host, facts, &pki.ca, pki))
-            .map_err(Halt::Refused)
-    }
-
-    /// The passes that complete a stage, and the beginning of the next one.
-    fn rotate(&self, members: Members, stage: Stage, finishes: bool) -> Result<Vec<Pass>, Halt> {
-        self.require_every_member(&members)?;
-        // No client works with expired certificates, so there is nothing to wait for in between.
-        let has_expired = self.cluster.expired_ca().is_some() || expired_certificates_hide_quorum(self.cluster);
-        let next = match stage {
-            Stage::Trust => ChangePki::Enter(Stage::Clients),
-            Stage::Clients if finishes || has_expired => ChangePki::Enter(Stage::Switch),
-            Stage::Clients => return Ok(vec![self.apply(&members)?]),
-            Stage::Switch => ChangePki::Enter(Stage::Drop),
-            Stage::Drop | Stage::Abort => ChangePki::EndRotation,
-        };
-        // Members that cannot be asked become healthy only for the new admin certificate.
-        let is_early = (has_expired && next != ChangePki::EndRotation) || (stage == Stage::Trust && self.are_mute());
-        if is_early {
-            self.needs_outage(&members)?;
-            return Ok(vec![change_folder(&members.inventory, next)]);
-        }
-        let (members, edit) = if stage == Stage::Drop { self.with_issued(members)? } else { (members, None) };
-        Ok(vec![Pass { edit, ..self.apply(&members)? }, change_folder(&members.inventory, next)])
-    }
-
-    /// The members without certificates from elsewhere, and the same change of the inventory's file.
-    fn with_issued(&self, members: Members) -> Result<(Members, Option<Edit>), Halt> {
-        let written = &self.request.inventory;
-        let has_none = |inventory: &Inventory| inventory.hosts.iter().all(|host| host.tls.files.is_none());
-        if has_none(written) {
-            return Ok((members, None));
-        }
-        let by_hand = REMOVE_CERTIFICATES.to_owned();
-        let new = without_certificates(written.written(), |_| true)
-            .filter(|new| written.edited(new).is_ok_and(|new| has_none(&new)));
-        let Some(new) = new else {
-            return Err(refused(CertificateObstacle::InventoryNamesOthers));
-        };
-        let mut inventory = Inventory::clone(&members.inventory);
-        inventory.hosts.iter_mut().for_each(|host| host.tls.files = None);
-        let notes = vec![format!("removed `certificates` from {}: etcd-ha issues them now", written.path.display())];
-        let edit = Edit { old: written.written().to_owned(), new, by_hand, notes };
-        Ok((Members { inventory: Arc::new(inventory), ..members }, Some(edit)))
-    }
-
-    /// The pass that gives the members what the PKI folder has for them.
-    fn apply(&self, members: &Members) -> Result<Pass, Halt> {
-        let pki = self.pki()?;
-        let must_restart = self.with_data().any(|facts| {
-            let has_ca = facts.trusted_ca() == Some(&sha256(&pki.ca));
-            let is_external = !pki.is_rotating && !facts.tls.sources.is_empty();
-            !(has_ca || is_external) || facts.tls.revoked != pki.revoked || (facts.unit.runs() && !facts.runs_active())
-        });
-        let name = if must_restart && self.needs_outage(members)? { "certs-outage" } else { "certs" };
-        let has_job =
-            members.inventory.backup.client.is_some() && self.with_data().any(|facts| facts.backups.timer.is_some());
-        let playbook = if has_job { Playbook::built_in(name)? } else { Playbook::built_in(name)?.without_backup_job() };
-        let playbook = if members.is_partial { playbook.without_health() } else { playbook };
-        Ok(Pass::new(Step::Certificates, playbook, &members.inventory).within(&[]))
-    }
-
-    fn with_data(&self) -> impl Iterator<Item = &HostFacts> {
-        self.cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal())
-    }
-
-    /// Whether all members run, but no quorum of them answers this controller.
-    fn are_mute(&self) -> bool {
-        let answers = self.cluster.members.as_ref().is_some_and(|members| members.has_quorum());
-        self.is_denied() || (!answers && self.with_data().all(|facts| facts.unit.ready()))
-    }
-
-    /// Whether the members can only restart all at once. Refuses that unless the user allows it.
-    fn needs_outage(&self, members: &Members) -> Result<bool, Halt> {
-        let why = match self.cluster.require_valid_ca() {
-            Err(expired) => expired.to_string(),
-            Ok(()) if expired_certificates_hide_quorum(self.cluster) => "their certificates have expired".to_owned(),
-            Ok(()) if self.is_denied() => "they take this machine for no user of etcd".to_owned(),
-            Ok(()) if self.are_mute() => "the members run, but no quorum of them answers".to_owned(),
-            Ok(()) if self.with_data().map(|facts| facts.unit.ready()).eq([true, true]) => {
-                "two members cannot spare one".to_owned()
-            }
-            Ok(()) => return Ok(false),
-        };
-        if members.allow_outage {
-            return Ok(true);
-        }
-        Err(refused(CertificateObstacle::NeedsOutage { why: why.to_string() }))
-    }
-
-    /// The inventory of the members as they are, if nothing else has to be completed first.
-    fn all_members(&self) -> Result<Arc<Inventory>, Halt> {
-        let cluster = self.cluster;
-        if let Some(unfinished) = cluster.unfinished_restore() {
-            return Err(unfinished.into());
-        }
-        if self.with_data().next().is_none() {
-            cluster.nodes().try_for_each(|node| node.facts().required().map(drop)).map_err(TaskError::from)?;
-            return Err(Obstacle::NoMembers.into());
-        }
-        let versions = cluster.versions();
-        if versions.iter().any(|member| member.version != versions[0].version) {
-            let newest = versions.iter().map(|member| &member.version).max().unwrap_or(&cluster.inventory.version);
-            let is_ahead = *newest > cluster.inventory.version;
-            return Err(Obstacle::VersionsDiffer { newest: newest.clone(), is_ahead }.into());
-        }
-        let mut inventory = deployed(cluster, None);
-        for host in &mut inventory.hosts {
-            let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
-            // A newer etcd-ha may have another unit, which would need a restart.
-            let staged = facts.generation().and_then(|active| active.sha256("etcd.service"));
-            host.kept_unit = facts.service.unit_text.clone().filter(|text| staged == Some(&sha256(text)));
-            if facts.installation() == Installation::Layout1 {
-                return Err(Obstacle::OldLayout { host: host.name.clone() }.into());
-            }
-            if facts.config.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host)) {
-                return Err(Obstacle::AddressPending { host: host.name.clone() }.into());
-            }
-        }
-        if !inventory.hosts.iter().any(|host| host.tls.has_certificates()) {
-            return Err(Obstacle::NoCertificates.into());
-        }
-        Ok(Arc::new(inventory))
-    }
-
-    /// Requires that a change of trust reaches every member, and that no undo can lead to files from before.
-    fn require_every_member(&self, members: &Members) -> Result<(), Halt> {
-        for host in &members.inventory.hosts {
-            if !self.cluster.node(host).is_observed() {
-                return Err(Obstacle::HostWouldMissChange {
-                    host: host.name.clone(),
-                    can_remove: !self.cannot_remove(),
-                }
-                .into());
-            }
-        }
-        if let Some(other) = self.cluster.members.iter().flat_map(|members| members.unknown_members()).next() {
-            return Err(Obstacle::OutsiderWouldMissChange { name: other.name.clone() }.into());
-        }
-        let returns_to_old_unit = |facts: &HostFacts| {
-            let restore = facts.restores.last.as_ref().filter(|restore| restore.has_old);
-            let old = restore.and_then(|restore| restore.old_release.parse::<Version>().ok());
-            old.is_some_and(|old| old.minor < etcd::version::oldest().minor)
-        };
-        if self.with_data().any(returns_to_old_unit) {
-            return Err(Obstacle::UndoWouldTrustOld.into());
-        }
-        Ok(())
-    }
-
-    fn require_revocable(&mut self, inventory: &Inventory) -> Result<(), Halt> {
-        for host in &inventory.hosts {
-            no_other_list(host).map_err(Halt::Refused)?;
-            if !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore {
-                return Err(refused(CertificateObstacle::NoClientCertificates { host: host.name.clone() }));
-            }
-        }
-        if inventory.hosts.iter().any(|host| host.tls.serves_http()) {
-            self.remarks.push(Remark::Warning("the members also serve every client without TLS".to_owned()));
-        }
-        Ok(())
-    }
+    Ok(())
 }

@@ -1,81 +1,138 @@
 //! The passes of a deploy: lost members leave, stopovers lead to the inventory's version, and members that serve leave last.
 
-pub(crate) mod move_old;
-pub(crate) mod peer_addresses;
-pub(crate) mod transitions;
+pub(super) mod completion;
+pub(super) mod move_old;
+pub(super) mod peer_addresses;
+mod transitions;
 
-use super::evidence::Halt;
-use super::membership::leave;
-use super::next_pass::Decision;
+use self::move_old::plan_migration_of_old_etcd;
+use self::transitions::plan_transitions;
+use super::evidence::{Evidence, Halt};
+use super::membership::plan_leave;
+use super::next_pass::Remark;
 use super::pass::{Pass, Step};
+use super::take_over::{has_agreed_to_takeover, is_takeover_an_outage, require_takeover_outage_allowed};
 use crate::playbook::Playbook;
-use crate::request::NamedHost;
+use crate::request::{NamedHost, Request};
 use common::words::ValueProblem;
 use hosts::fleet::TaskError;
+use model::cluster::Cluster;
 use model::cluster::health::UnknownHost;
-use model::desired::stopovers::{Stopover, stopovers};
-use model::desired::upgrade::{Choice, stopover_candidates};
+use model::desired::stopovers::stopovers;
+use model::desired::upgrade::{Candidates, Choice, stopover_candidates};
+use model::inventory::Inventory;
+use semver::Version;
+use std::sync::Arc;
 
-impl Decision<'_> {
-    /// Lost members leave first, since etcd adds none while a voter is down. Those that serve leave last, so that the cluster can
-    /// spare a member all the time.
-    pub(crate) fn deploy(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, Halt> {
-        let (inventory, done) = (&self.request.inventory, &self.evidence.done);
-        let members = self.cluster.members.as_deref().filter(|_| prune);
-        let mut unknown = members.map(|members| members.unknown_hosts()).unwrap_or_default();
-        unknown.retain(|host| !done.contains(&Step::Leave(host.name.clone())));
-        let is_deployed = done.contains(&Step::Deploy);
-        let (last, first): (Vec<_>, Vec<_>) = unknown.into_iter().partition(|host| host.serves || is_deployed);
-        let leaving = |hosts: Vec<UnknownHost>| -> Result<Vec<Pass>, Halt> {
-            let pass = |UnknownHost { name, address, serves }| {
-                // The deploy repairs the others, and checks their health.
-                let playbook =
-                    if serves { Playbook::built_in("remove")? } else { Playbook::built_in("remove")?.without_health() };
-                leave(inventory, &NamedHost { name, address: Some(address) }, playbook)
-            };
-            hosts.into_iter().map(pass).collect()
-        };
-        let mut passes = leaving(first)?;
-        // Whether a takeover is an outage depends on the number of members that stay.
-        if self.takes_over()
-            && let Some(last) = passes.last_mut()
-        {
-            last.decides_again = true;
-        }
-        if !is_deployed {
-            passes.extend(self.transitions(playbook)?);
-            passes.extend(self.versions(playbook, upgrade, prune)?);
-        }
-        // The first of them is the takeover.
-        if let Some(first) = passes.iter_mut().find(|pass| pass.version().is_some()).filter(|_| self.takes_over()) {
-            first.outage |= self.takeover_is_outage()?;
-        }
-        passes.extend(leaving(last)?);
-        Ok(passes)
-    }
+/// What the user has chosen for a deploy.
+pub(super) struct DeployOptions<'a> {
+    pub playbook: &'a Playbook,
+    pub upgrade: &'a Choice,
+    /// Whether the members that the inventory lacks leave the cluster.
+    pub prune: bool,
+}
 
-    /// A pass for each version on the way to the inventory's.
-    fn versions(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, Halt> {
-        let (desired, limit) = (&self.request.inventory, &self.request.limit);
-        let members = self.cluster.versions();
-        let unnamed = stopover_candidates(&members, &desired.version, upgrade);
-        let mut upgrade = upgrade.clone();
-        for candidates in &unnamed {
-            upgrade.via.push(self.evidence.release(candidates)?);
-        }
-        let route = stopovers(desired, limit, &upgrade, &members).map_err(TaskError::refused)?;
-        let pass = |(inventory, mut warnings): Stopover| {
-            let version = &inventory.version;
-            if let Some(candidates) = unnamed.iter().find(|candidates| candidates.fallbacks.contains(version)) {
-                warnings.extend(candidates.warning(version));
-            }
-            let step = if *version == desired.version { Step::Deploy } else { Step::Stopover(version.clone()) };
-            if self.evidence.done.contains(&step) {
-                return Err(ValueProblem::new(format!("not all members run etcd {version} yet")).into());
-            }
-            let decides_again = prune || step != Step::Deploy;
-            Ok(Pass { decides_again, warnings, ..Pass::new(step, playbook.clone(), &inventory).within(limit) })
-        };
-        Ok(route.into_iter().map(pass).collect::<Result<_, TaskError>>()?)
+/// Plans the passes that bring the cluster to what the inventory says.
+///
+/// With `--prune`, surplus members that are down leave first, since etcd adds no member while a voter is down. Those that serve
+/// leave last, so that the cluster can spare a member all the time.
+pub(super) fn plan_deploy(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    options: &DeployOptions<'_>,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    if let Some(migration) = plan_migration_of_old_etcd(request, cluster, evidence, remarks)? {
+        return Ok(vec![migration]);
     }
+    let surplus_members = if options.prune { find_surplus_members(cluster, &evidence.done) } else { Vec::new() };
+    if evidence.done.contains(&Step::Deploy) {
+        return plan_pruning(&request.inventory, surplus_members);
+    }
+    let (serving_surplus, dead_surplus) = surplus_members.into_iter().partition(|member| member.serves);
+    let takes_over = has_agreed_to_takeover(request.take_over, evidence);
+
+    let mut passes = plan_pruning(&request.inventory, dead_surplus)?;
+    // Whether a takeover is an outage depends on the number of members that stay.
+    if takes_over && let Some(last_removal) = passes.last_mut() {
+        last_removal.decides_again = true;
+    }
+    passes.extend(plan_transitions(request, cluster, evidence, options.playbook)?);
+    passes.extend(plan_upgrade_path(request, cluster, evidence, options)?);
+    // The first pass that deploys a version also takes the members over.
+    if takes_over && let Some(takeover) = passes.iter_mut().find(|pass| pass.version().is_some()) {
+        require_takeover_outage_allowed(request.take_over, cluster)?;
+        takeover.outage |= is_takeover_an_outage(cluster);
+    }
+    passes.extend(plan_pruning(&request.inventory, serving_surplus)?);
+    Ok(passes)
+}
+
+/// Returns the members that the inventory lacks, and that this run has not removed yet.
+fn find_surplus_members(cluster: &Cluster<'_>, done_steps: &[Step]) -> Vec<UnknownHost> {
+    let Some(health) = &cluster.members else { return Vec::new() };
+    let mut surplus_members = health.unknown_hosts();
+    surplus_members.retain(|member| !done_steps.contains(&Step::Leave(member.name.clone())));
+    surplus_members
+}
+
+/// Plans one pass for each of the members that the inventory lacks, in which that member leaves the cluster.
+fn plan_pruning(inventory: &Arc<Inventory>, surplus_members: Vec<UnknownHost>) -> Result<Vec<Pass>, Halt> {
+    let mut passes = Vec::new();
+    for member in surplus_members {
+        let mut playbook = Playbook::built_in("remove")?;
+        if !member.serves {
+            // The deploy that follows repairs the other members, and checks their health.
+            playbook = playbook.without_health();
+        }
+        let host = NamedHost { name: member.name, address: Some(member.address) };
+        passes.push(plan_leave(inventory, &host, playbook)?);
+    }
+    Ok(passes)
+}
+
+/// Plans a pass for each version on the way to the inventory's version. etcd cannot skip a minor version, so the way may have
+/// versions in between: the stopovers.
+fn plan_upgrade_path(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    options: &DeployOptions<'_>,
+) -> Result<Vec<Pass>, Halt> {
+    let desired_version = &request.inventory.version;
+    let member_versions = cluster.versions();
+
+    // Choose a release for each stopover that the user has not named.
+    let open_stopovers = stopover_candidates(&member_versions, desired_version, options.upgrade);
+    let mut upgrade = options.upgrade.clone();
+    for candidates in &open_stopovers {
+        upgrade.via.push(evidence.release(candidates)?);
+    }
+    let upgrade_path =
+        stopovers(&request.inventory, &request.limit, &upgrade, &member_versions).map_err(TaskError::refused)?;
+
+    let mut passes = Vec::new();
+    for (inventory, warnings) in upgrade_path {
+        let version = &inventory.version;
+        let is_stopover = version != desired_version;
+        let step = if is_stopover { Step::Stopover(version.clone()) } else { Step::Deploy };
+        // A pass that is due again after it has run would repeat forever.
+        if evidence.done.contains(&step) {
+            let problem = ValueProblem::new(format!("not all members run etcd {version} yet"));
+            return Err(Halt::Refused(problem.into()));
+        }
+        let mut pass = Pass::new(step, options.playbook.clone(), &inventory).within(&request.limit);
+        pass.decides_again = options.prune || is_stopover;
+        pass.warnings = warnings;
+        pass.warnings.extend(describe_fallback_release(&open_stopovers, version));
+        passes.push(pass);
+    }
+    Ok(passes)
+}
+
+/// Returns a warning if `version` stands in for a preferred release that the user's source lacks.
+fn describe_fallback_release(stopovers: &[Candidates], version: &Version) -> Option<String> {
+    let candidates = stopovers.iter().find(|candidates| candidates.fallbacks.contains(version))?;
+    candidates.warning(version)
 }

@@ -1,6 +1,7 @@
 //! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
 
 use super::pass::Step;
+use crate::tasks::ChangePki;
 use backup::{PutBack, Wanted};
 use common::error::Explain;
 use diagnosis::cause::Obstacle;
@@ -36,6 +37,11 @@ impl From<TaskError> for Halt {
     fn from(error: TaskError) -> Self {
         Self::Refused(error)
     }
+}
+
+/// Ends the planning with this refusal.
+pub(super) fn refused(refusal: impl Into<Refusal>) -> Halt {
+    Halt::Refused(TaskError::refused(refusal))
 }
 
 /// Lets `?` turn these errors into a [`Halt`].
@@ -212,10 +218,27 @@ impl Evidence {
         or_ask(known, || Need::OwnWrites(suspect.into()))
     }
 
-    /// Requires that the members were compared by hash and, with `members`, that they can be asked.
-    pub(crate) fn require_hashes(&self, members: bool) -> Result<(), Halt> {
-        let needs = Needs { hashes: true, members: members || self.needs.members, ..self.needs };
-        or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
+    /// Requires that observations compare the members' data by hash.
+    pub(crate) fn require_hashes(&self) -> Result<(), Halt> {
+        self.require_observation(Needs { hashes: true, ..self.needs })
+    }
+
+    /// Requires that observations ask the members, even if no host shows a unit for them, and compare their data by hash.
+    pub(crate) fn require_members_and_hashes(&self) -> Result<(), Halt> {
+        self.require_observation(Needs { hashes: true, members: true, ..self.needs })
+    }
+
+    /// Has the run observe the cluster again with `needs`, unless that is what observations include already.
+    fn require_observation(&self, needs: Needs) -> Result<(), Halt> {
+        if needs != self.needs {
+            return Err(Halt::Needs(Need::Observation(needs)));
+        }
+        Ok(())
+    }
+
+    /// Whether an earlier pass of this run has made this change in the PKI folder.
+    pub(crate) fn has_changed_pki(&self, change: &ChangePki) -> bool {
+        self.done.contains(&Step::ChangePki(change.clone()))
     }
 
     pub(crate) fn failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {

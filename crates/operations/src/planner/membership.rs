@@ -1,237 +1,148 @@
 //! The passes in which members leave, join, or move to another host.
 
-use super::evidence::Halt;
-use super::guards::found_certificates::can_issue;
-use super::next_pass::Decision;
+mod remove;
+mod replace;
+
+use self::remove::plan_removal_pass;
+use self::replace::{plan_move_to_host, plan_replacement_in_place};
+use super::deploy::move_old::require_rolling_changes_possible;
+use super::evidence::{Evidence, Halt};
+use super::guards::adopted::{check_takeover_of_hosts, find_foreign_hosts};
+use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
-use super::repair::{dispute, suspicion};
-use super::take_over::found;
+use super::take_over::{has_agreed_to_takeover, plan_remaining_takeover};
 use crate::playbook::Playbook;
-use crate::request::NamedHost;
+use crate::request::{NamedHost, Request, TakeOver};
 use common::error::ExitStatus;
-use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
-use model::cluster::bootstrap::Found;
-use model::cluster::health::{ClusterHealth, MemberHealth};
-use model::cluster::left_out::left_out;
-use model::cluster::own_writes::Suspicion;
-use model::cluster::replacement::{Order, Refused, Replacement};
-use model::host::OtherHost;
-use model::inventory::{Host, Inventory, NoSuchHost, with_address, with_host, without_certificates, without_host};
-use std::slice;
+use model::cluster::Cluster;
+use model::inventory::{Host, Inventory, NoSuchHost, with_host, without_host};
 use std::sync::Arc;
 
-/// The pass in which a member leaves. A host that the inventory lacks gets the settings that all hosts have.
-pub(crate) fn leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook: Playbook) -> Result<Pass, Halt> {
-    let name = &host.name;
-    let inventory = match (inventory.host(name), &host.address) {
-        (Some(known), Some(address)) if known.address != *address => {
-            let problem = format!("`{name}` has the address {} in the inventory", known.address);
-            let hint = "to remove another member with that name, use its ID as the name: `etcd-ha etcdctl member list` shows it";
-            return Err(TaskError::problem(ExitStatus::Usage, problem, hint).into());
-        }
-        (Some(_), _) => inventory.clone(),
-        (None, address) => {
-            let text = address.as_ref().and_then(|address| with_host(inventory.written(), name, address));
-            Arc::new(inventory.edited(&text.ok_or_else(|| NoSuchHost::among(inventory, name))?)?)
-        }
+/// Plans `etcd-ha remove`: the member leaves, and then adopted members are taken over if the user wants that. With `forget`, the
+/// cluster only stops looking for a host that a restore has left out.
+pub(super) fn plan_remove(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &NamedHost,
+    forget: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    let is_removed = !evidence.done.is_empty();
+    if is_removed {
+        return Ok(Vec::from_iter(plan_remaining_takeover(request, cluster, evidence, remarks)?));
+    }
+    let mut passes = vec![plan_removal_pass(&request.inventory, cluster, evidence, host, forget)?];
+    check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
+    schedule_takeover_of_other_members(request.take_over, cluster, evidence, &mut passes);
+    Ok(passes)
+}
+
+/// Plans `etcd-ha replace`: a new member takes the place of the one on the host `old_name`, on `new_host` or else on the same host.
+/// Then adopted members are taken over if the user wants that.
+pub(super) fn plan_replace(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    old_name: &str,
+    new_host: Option<&NamedHost>,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    let is_replaced = !evidence.done.is_empty();
+    if is_replaced {
+        return Ok(Vec::from_iter(plan_remaining_takeover(request, cluster, evidence, remarks)?));
+    }
+    let mut passes = match new_host {
+        Some(new_host) => plan_move_to_host(&request.inventory, cluster, evidence, old_name, new_host)?,
+        None => plan_replacement_in_place(&request.inventory, cluster, evidence, old_name)?,
     };
-    let mut pass = Pass::new(Step::Leave(name.clone()), playbook, &inventory).on(name);
-    pass.scope.leaving = Some(name.clone());
+    check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
+    schedule_takeover_of_other_members(request.take_over, cluster, evidence, &mut passes);
+    Ok(passes)
+}
+
+/// Checks passes in which members of an adopted cluster join or leave. They change the files of another tool on those hosts, so
+/// they need a takeover there.
+fn check_adopted_hosts_in_member_change(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &[Pass],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let sets_up_member = passes.iter().any(|pass| pass.playbook.stages_config());
+    if sets_up_member {
+        require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
+    }
+    let mut changed_names = Vec::new();
+    for pass in passes {
+        if let Step::Leave(name) | Step::Join(name) | Step::Prepare(name) = &pass.step {
+            changed_names.push(name.clone());
+        }
+    }
+    let mut hosts_to_take_over = find_foreign_hosts(cluster);
+    hosts_to_take_over.retain(|(host, _)| changed_names.contains(&host.name));
+    check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
+}
+
+/// Has the planner called again after the last pass, if the user wants a takeover and the passes leave an adopted host untouched.
+/// That call then plans the takeover.
+fn schedule_takeover_of_other_members(
+    take_over: TakeOver,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut [Pass],
+) {
+    if !has_agreed_to_takeover(take_over, evidence) {
+        return;
+    }
+    let is_untouched = |host: &Host| passes.iter().all(|pass| !pass.limit.contains(&host.name));
+    let has_untouched_host = find_foreign_hosts(cluster).iter().any(|(host, _)| is_untouched(host));
+    if has_untouched_host && let Some(last_pass) = passes.last_mut() {
+        last_pass.decides_again = true;
+    }
+}
+
+/// Plans the pass in which the host's member leaves the cluster by `playbook`. The inventory may lack the host.
+pub(super) fn plan_leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook: Playbook) -> Result<Pass, Halt> {
+    let inventory = include_leaving_host(inventory, host)?;
+    let mut pass = Pass::new(Step::Leave(host.name.clone()), playbook, &inventory).on(&host.name);
+    pass.scope.leaving = Some(host.name.clone());
     Ok(pass)
 }
 
-/// The part of a join that checks the host and gives it its files.
-fn preparation(join: &Pass, host: &str) -> Pass {
-    Pass { step: Step::Prepare(host.to_owned()), playbook: join.playbook.clone().preparation(), ..join.clone() }
+/// Returns an inventory that has the host whose member leaves, so that the run can connect to it. A missing host is added by its
+/// address, with the settings that all hosts have. Refuses an address that contradicts the inventory.
+fn include_leaving_host(inventory: &Arc<Inventory>, host: &NamedHost) -> Result<Arc<Inventory>, Halt> {
+    let name = &host.name;
+    if let Some(entry) = inventory.host(name) {
+        if host.address.as_ref().is_some_and(|address| *address != entry.address) {
+            let problem = format!("`{name}` has the address {} in the inventory", entry.address);
+            let hint = "to remove another member with that name, use its ID as the name: `etcd-ha etcdctl member list` shows it";
+            return Err(TaskError::problem(ExitStatus::Usage, problem, hint).into());
+        }
+        return Ok(inventory.clone());
+    }
+    let extended_text = host.address.as_ref().and_then(|address| with_host(inventory.written(), name, address));
+    let Some(extended_text) = extended_text else { return Err(NoSuchHost::among(inventory, name).into()) };
+    Ok(Arc::new(inventory.edited(&extended_text)?))
 }
 
-/// The change of the inventory after a member has left.
-fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
-    let done = match without_host(&new, name) {
-        Some(_) => format!("changed the address of {name} in"),
-        None => format!("removed {name} from"),
+/// Builds the edit that gives the inventory's file `new_text` after the member of the host `name` has left. If the new text still
+/// has that host, the host has only moved to another address.
+fn build_edit_after_leave(inventory: &Inventory, name: &str, new_text: String) -> Edit {
+    let path = inventory.path.display();
+    let still_has_host = without_host(&new_text, name).is_some();
+    let note = if still_has_host {
+        format!("changed the address of {name} in {path}")
+    } else {
+        format!("removed {name} from {path}")
     };
     Edit {
         old: inventory.written().to_owned(),
-        new,
+        new: new_text,
         by_hand: format!("remove `{name}` from its `hosts` by hand"),
-        notes: vec![format!("{done} {}", inventory.path.display())],
-    }
-}
-
-impl Decision<'_> {
-    /// The version of the members that stay when the host `anew` gets a new one, if the inventory's is too old to join them.
-    pub(crate) fn joinable_version(&self, inventory: &Inventory, anew: Option<&str>) -> Option<semver::Version> {
-        let reports = self.cluster.members.iter().flat_map(|members| members.reports());
-        let staying = reports.filter(|(probe, _)| Some(probe.host.as_str()) != anew);
-        staying
-            .filter_map(|(_, report)| report.status.version.parse::<semver::Version>().ok())
-            .min()
-            .filter(|oldest| oldest.minor > inventory.version.minor)
-    }
-
-    /// The passes that `change` decides on, and then the takeover of the other members, if the user wants that.
-    pub(crate) fn change_members(
-        &mut self,
-        change: impl FnOnce(&Self) -> Result<Vec<Pass>, Halt>,
-    ) -> Result<Vec<Pass>, Halt> {
-        let Some(last) = self.evidence.done.last() else {
-            let mut passes = change(self)?;
-            if passes.iter().any(|pass| pass.playbook.stages_config()) {
-                self.require_rolling()?;
-            }
-            self.require_takeover_for(&passes)?;
-            let others =
-                found(self.cluster).iter().any(|(host, _)| passes.iter().all(|pass| !pass.limit.contains(&host.name)));
-            if let Some(last) = passes.last_mut().filter(|_| self.takes_over() && others) {
-                last.decides_again = true;
-            }
-            return Ok(passes);
-        };
-        Ok(if *last == Step::TakeOver { Vec::new() } else { Vec::from_iter(self.take_over_rest()?) })
-    }
-
-    /// The pass in which a host gets a new member. It may have data of one that was removed.
-    fn join(&self, inventory: &Inventory, name: &str) -> Result<Pass, Halt> {
-        let (inventory, warning) = self.as_running(inventory, Some(name));
-        let pass = Pass::new(Step::Join(name.to_owned()), Playbook::built_in("replace")?, &Arc::new(inventory));
-        Ok(Pass { warnings: Vec::from_iter(warning), ..pass.on(name) })
-    }
-
-    pub(crate) fn remove(&self, host: &NamedHost, forget: bool) -> Result<Pass, Halt> {
-        let (inventory, name) = (&self.request.inventory, &host.name);
-        let is_meant = |other: &OtherHost| {
-            let named = host.address.as_ref().map_or(other.name == *name, |address| other.address == *address);
-            named && inventory.host(name).is_none()
-        };
-        let left_out = left_out(inventory, self.cluster.observed().map(|(_, facts)| facts)).into_iter().find(is_meant);
-        if forget {
-            let Some(other) = &left_out else {
-                let problem = format!("no restore has left out `{name}`");
-                return Err(TaskError::problem(ExitStatus::Usage, problem, "run the command without `--forget`").into());
-            };
-            if !self.evidence.answering(slice::from_ref(other))?.is_empty() {
-                return Err(TaskError::refused(RestoreObstacle::ForgottenAnswers { host: name.clone() }).into());
-            }
-        }
-        let host =
-            NamedHost { name: name.clone(), address: left_out.map(|other| other.address).or(host.address.clone()) };
-        // A similar name would be that of a member that the user wants to keep.
-        if host.address.is_none() && inventory.host(name).is_none() {
-            let hint =
-                format!("for a host that has left the inventory, add its address: `etcd-ha remove {name}=ADDRESS`");
-            return Err(
-                TaskError::problem(ExitStatus::Usage, NoSuchHost::among(inventory, name).to_string(), hint).into()
-            );
-        }
-        let pass = leave(inventory, &host, Playbook::built_in(if forget { "remove-forget" } else { "remove" })?)?;
-        Ok(Pass {
-            edit: without_host(inventory.written(), name).map(|new| after_leaving(inventory, name, new)),
-            ..pass
-        })
-    }
-
-    /// Whether the host's member looks intact, but must not start: it may have writes that the others lack.
-    fn must_not_start(&self, name: &str) -> Result<bool, Halt> {
-        let Some(host) = self.request.inventory.host(name) else { return Ok(false) };
-        Ok(suspicion(self.cluster, host) != Some(Suspicion::Differs)
-            && dispute(self.cluster, self.evidence, host)?.is_some())
-    }
-
-    fn replace_in_place(&self, name: &str) -> Result<Vec<Pass>, Halt> {
-        let inventory = &self.request.inventory;
-        let join = self.join(inventory, name)?;
-        if !self.must_not_start(name)? {
-            return Ok(vec![join]);
-        }
-        // The join refuses a host with intact data, so the member leaves first.
-        let mut prepare = preparation(&join, name);
-        prepare.playbook = prepare.playbook.accepting_intact_data();
-        let host = NamedHost { name: name.to_owned(), address: None };
-        Ok(vec![prepare, leave(inventory, &host, Playbook::built_in("remove")?.without_health())?, join])
-    }
-
-    /// If the old member serves, it leaves last, so that the cluster can spare a member all the time.
-    pub(crate) fn replace(&self, old: &str, with: Option<&NamedHost>) -> Result<Vec<Pass>, Halt> {
-        let inventory = &self.request.inventory;
-        let Some(new) = with else { return self.replace_in_place(old) };
-        let (text, is_known) = (inventory.written(), inventory.host(&new.name).is_some());
-        if !is_known && new.address.is_none() {
-            return Err(Refused::NoAddress(new.name.clone()).into());
-        }
-        self.evidence.require_hashes(true)?;
-        let members = self.cluster.members.as_deref().ok_or_else(|| Refused::NoHost(old.to_owned()))?;
-        let order = self.replacement(old, new, members)?.order(inventory, members)?;
-        let with_new = match &new.address {
-            _ if order == Order::JoinOnly => return Ok(vec![self.join(inventory, &new.name)?]),
-            Some(address) if !is_known => with_host(text, &new.name, address),
-            Some(address) if new.name == old => with_address(text, old, address).map(|moved| {
-                // The old host's certificates are gone with it, and name its address.
-                let is_issued = inventory.host(old).is_some_and(|host| can_issue(self.cluster, host));
-                without_certificates(&moved, |name| is_issued && name == old).unwrap_or(moved)
-            }),
-            _ => Some(text.to_owned()),
-        };
-        let with_new = with_new.ok_or(Refused::NoPlace)?;
-        let has_both = inventory.host(old).is_some() && new.name != old;
-        let moved = if has_both { without_host(&with_new, old).ok_or(Refused::NoPlace)? } else { with_new.clone() };
-        let after = Arc::new(inventory.edited(&moved)?);
-        self.require_other_data(old, after.host(&new.name).ok_or(Refused::NoPlace)?, members)?;
-        // The user may have taken the old host out of the inventory already.
-        let address = members.unknown_hosts().into_iter().find(|host| host.name == old).map(|host| host.address);
-        let leave_from = |inventory: &Arc<Inventory>, playbook| -> Result<Pass, Halt> {
-            let pass = leave(inventory, &NamedHost { name: old.to_owned(), address: address.clone() }, playbook)?;
-            Ok(Pass { edit: Some(after_leaving(inventory, old, moved.clone())), ..pass })
-        };
-        if order == Order::JoinFirst {
-            let both = Arc::new(inventory.edited(&with_new)?);
-            let by_hand = format!("add `{}` to its `hosts` by hand", new.name);
-            let edit =
-                (with_new != text).then(|| Edit { old: text.to_owned(), new: with_new, by_hand, notes: Vec::new() });
-            return Ok(vec![
-                Pass { edit, ..self.join(&both, &new.name)? },
-                leave_from(&both, Playbook::built_in("remove")?)?,
-            ]);
-        }
-        let join = self.join(&after, &new.name)?;
-        let prepare = preparation(&join, &new.name);
-        Ok(vec![prepare, leave_from(inventory, Playbook::built_in("remove")?.without_health())?, join])
-    }
-
-    /// What is known of the old member.
-    fn replacement<'r>(
-        &self,
-        old: &'r str,
-        new: &'r NamedHost,
-        members: &ClusterHealth,
-    ) -> Result<Replacement<'r>, Halt> {
-        let is_wrong = members.has_wrong_data(old);
-        let host = self.request.inventory.host(old).filter(|_| !is_wrong);
-        let serves = match host {
-            Some(_) if members.member(old).is_some_and(MemberHealth::serves) => true,
-            // This machine may be the only one that cannot reach it, or the only one that can.
-            Some(host) => self
-                .evidence
-                .answering(&[OtherHost::of(host)])?
-                .iter()
-                .any(|(_, report)| report.is_none_or(|report| report.status.leader.is_some())),
-            None => members.unknown_hosts().iter().any(|host| host.name == old && host.serves),
-        };
-        let stopped = host
-            .zip(self.cluster.facts.of(old).required().ok())
-            .is_some_and(|(host, facts)| facts.has_wal() && facts.unit.stopped() && !Found::on(host, facts).is_lost());
-        let stopped = stopped && !self.must_not_start(old)?;
-        Ok(Replacement { old, name: &new.name, address: new.address.as_deref(), serves, stopped })
-    }
-
-    /// Fails if the new host is the old one under another address, or a clone of it.
-    fn require_other_data(&self, old: &str, new: &Host, members: &ClusterHealth) -> Result<(), Halt> {
-        let reached = self.evidence.reached(slice::from_ref(new))?;
-        let there = reached.first().and_then(|(host, facts)| Found::on(host, facts).wal).map(|wal| wal.member);
-        if members.list().iter().any(|member| member.name == old && Some(member.id) == there) {
-            return Err(Refused::SameData(old.to_owned()).into());
-        }
-        Ok(())
+        notes: vec![note],
     }
 }

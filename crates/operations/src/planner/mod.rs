@@ -1,16 +1,21 @@
 //! The planner: pure functions that decide which passes lead from the observed cluster to a request.
+//!
+//! `next_pass.rs` lists the steps. Each intent has a file, with a folder for its parts, and `guards/` has what several intents require.
+//! A function that takes the `Evidence` may end the planning with a question, and one that takes `remarks` may tell the user
+//! something, so the order of such calls is visible to the user.
 
-pub(crate) mod as_running;
-pub(crate) mod certificates;
-pub(crate) mod deploy;
+mod as_running;
+mod certificates;
+mod deploy;
 pub(crate) mod evidence;
 pub(crate) mod guards;
 pub(crate) mod maintain;
-pub(crate) mod membership;
+mod membership;
 pub(crate) mod next_pass;
 pub(crate) mod pass;
-pub(crate) mod put_back;
+mod put_back;
 pub(crate) mod repair;
-pub(crate) mod restore;
-pub(crate) mod rollback;
+mod restore;
+mod rollback;
+mod single_playbook;
 pub(crate) mod take_over;

@@ -1,12 +1,28 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
+use super::certificates::plan_certificates;
+use super::deploy::completion::complete_deploy_passes;
+use super::deploy::{DeployOptions, plan_deploy};
 use super::evidence::{Evidence, Halt};
-use super::guards::own_writes::require_one_cluster;
+use super::guards::adopted::check_request_on_adopted_cluster;
+use super::guards::clients::{protect_clients_of_leaving_members, warn_of_patroni_before_upgrade};
+use super::guards::credentials::{
+    keep_certificates_if_pki_is_unfit, refuse_change_of_frozen_pki, refuse_restarts_with_expired_ca,
+    require_etcd_login, withhold_refused_password,
+};
+use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
+use super::guards::found_certificates::reissue_lost_certificates;
+use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
 use super::maintain::maintain;
-use super::pass::{Pass, Step};
-use crate::playbook::{Playbook, Tasks};
+use super::membership::{plan_remove, plan_replace};
+use super::pass::Pass;
+use super::put_back::plan_put_back;
+use super::repair::plan_repair;
+use super::restore::plan_restore;
+use super::rollback::plan_rollback;
+use super::single_playbook::{plan_destroy, plan_playbook, plan_stop};
+use super::take_over::announce_following_takeover;
 use crate::request::{Intent, Request};
-use crate::tasks::{ControllerTaskKind, HostTaskKind};
 use backup::PutBack;
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
@@ -36,19 +52,14 @@ pub enum Remark {
 /// [`next_pass`], or a mutant of the simulation.
 pub type NextPassFn = fn(&Request, &Cluster<'_>, &Evidence) -> Next;
 
-/// The input of a decision, and its remarks so far.
-pub(crate) struct Decision<'a> {
-    pub request: &'a Request,
-    pub cluster: &'a Cluster<'a>,
-    pub evidence: &'a Evidence,
-    pub remarks: Vec<Remark>,
-}
-
-/// A pure function. `cluster` was observed through the request's inventory.
+/// Plans the passes (runs of a playbook) that fulfil the request. `cluster` was observed through the request's inventory.
+///
+/// This is a pure function. If it lacks a fact, it ends with [`Halt::Needs`]; the caller adds the fact to `evidence`, and calls again.
 #[must_use]
 pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
-    let mut decision = Decision { request, cluster, evidence, remarks: Vec::new() };
-    Next { passes: decision.passes(), remarks: decision.remarks }
+    let mut remarks = Vec::new();
+    let passes = plan_request(request, cluster, evidence, &mut remarks);
+    Next { passes, remarks }
 }
 
 /// Refuses changes to a cluster whose minor version is later than all known ones.
@@ -63,86 +74,70 @@ pub fn require_known_version(version: &Version) -> Result<(), TaskError> {
     Err(TaskError::problem(ExitStatus::Usage, format!("etcd {version} is not supported"), hint))
 }
 
-/// Leaves the files that settings name to the user's own tasks, if the passes have any.
-fn allow_for_own_tasks(passes: &mut [Pass]) {
-    let may_write = |task: &HostTaskKind| matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_));
-    let has_own_tasks = passes.iter().any(|pass| pass.playbook.has_task(may_write));
-    for task in passes.iter_mut().flat_map(|pass| pass.playbook.host_tasks_mut()) {
-        if let HostTaskKind::Preflight(preflight) = task {
-            preflight.files_may_follow = has_own_tasks;
-        }
+/// Checks the request, plans its passes, and checks and completes those. The order decides which refusal the user sees.
+fn plan_request(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    let Request { inventory, intent, .. } = request;
+
+    // Check the request.
+    require_known_version(&inventory.version)?;
+    refuse_edits_that_hide_members(&inventory.cluster, cluster)?;
+    require_one_cluster(intent, cluster)?;
+    let restriction = check_request_on_adopted_cluster(request, cluster, evidence, remarks)?;
+    refuse_restarts_with_expired_ca(intent, cluster)?;
+    require_etcd_login(intent, cluster, &evidence.done)?;
+    refuse_change_of_frozen_pki(intent, cluster, evidence)?;
+    report_own_writes_before_data_loss(intent, cluster, evidence, remarks)?;
+
+    let mut passes = plan_intent(request, cluster, evidence, remarks)?;
+
+    // Check what the passes would do.
+    refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
+    protect_own_writes(request, cluster, evidence, &passes, remarks)?;
+    protect_clients_of_leaving_members(request, cluster, evidence, &passes, remarks)?;
+    warn_of_patroni_before_upgrade(request, cluster, evidence, remarks)?;
+
+    // Complete the passes.
+    complete_deploy_passes(request, cluster, evidence, &mut passes, remarks)?;
+    announce_following_takeover(request.take_over, cluster, evidence, &passes, remarks);
+    reissue_lost_certificates(request, cluster, &mut passes)?;
+    withhold_refused_password(cluster, &mut passes);
+    keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
+    for pass in &mut passes {
+        pass.restriction.clone_from(&restriction);
     }
+    Ok(passes)
 }
 
-/// Tells the tasks that this run removes the members that the inventory lacks, so that no warning advises that.
-fn announce_pruning(passes: &mut [Pass]) {
-    for play in passes.iter_mut().flat_map(|pass| &mut pass.playbook.plays) {
-        let Tasks::Controller(tasks) = &mut play.tasks else { continue };
-        for named in tasks {
-            if let ControllerTaskKind::CompareMembers(comparison) = &mut named.task {
-                comparison.is_pruning = true;
-            }
+/// Calls the planner of the request's intent, and returns its passes in the order in which they run.
+fn plan_intent(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    let passes = match &request.intent {
+        Intent::Playbook(playbook) => vec![plan_playbook(request, playbook.clone())],
+        Intent::Stop => vec![plan_stop(request)?],
+        Intent::Destroy { data } => vec![plan_destroy(request, *data)?],
+        Intent::Maintain => vec![maintain(request, cluster)?],
+        Intent::PutBack(wanted) => plan_put_back(request, cluster, evidence, wanted, remarks)?,
+        Intent::Deploy { playbook, upgrade, prune } => {
+            let options = DeployOptions { playbook, upgrade, prune: *prune };
+            plan_deploy(request, cluster, evidence, &options, remarks)?
         }
-    }
-}
-
-impl Decision<'_> {
-    fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
-        let Request { inventory, limit, intent, .. } = self.request;
-        require_known_version(&inventory.version)?;
-        self.require_own_members()?;
-        require_one_cluster(intent, self.cluster)?;
-        let restriction = self.require_managed()?;
-        if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
-            self.cluster.require_valid_ca()?;
+        Intent::Rollback { last_applied } => plan_rollback(request, cluster, evidence, *last_applied, remarks)?,
+        Intent::Remove { host, forget } => plan_remove(request, cluster, evidence, host, *forget, remarks)?,
+        Intent::Replace { host, with } => plan_replace(request, cluster, evidence, host, with.as_ref(), remarks)?,
+        Intent::Repair => vec![plan_repair(request, cluster, evidence, remarks)?],
+        Intent::Certificates { action, allow_outage } => {
+            plan_certificates(request, cluster, evidence, action, *allow_outage, remarks)?
         }
-        self.require_login()?;
-        self.require_same_folder()?;
-        self.warn_of_own_writes()?;
-        let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
-        let mut passes = match intent {
-            Intent::Playbook(playbook) => vec![play(playbook.clone())],
-            Intent::Rollback { last_applied } => self.rollback(*last_applied)?,
-            Intent::Maintain => vec![maintain(self.request, self.cluster)?],
-            Intent::PutBack(wanted) => Vec::from_iter(self.put_back(wanted)?),
-            Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
-            Intent::Destroy { data } => {
-                vec![Pass { outage: true, ..play(Playbook::built_in(if *data { "destroy-data" } else { "destroy" })?) }]
-            }
-            Intent::Deploy { playbook, upgrade, prune } => match self.move_old()? {
-                Some(passes) => passes,
-                None => self.deploy(playbook, upgrade, *prune)?,
-            },
-            Intent::Remove { host, forget } => {
-                self.change_members(|decision| Ok(vec![decision.remove(host, *forget)?]))?
-            }
-            Intent::Replace { host, with } => self.change_members(|decision| decision.replace(host, with.as_ref()))?,
-            Intent::Repair => vec![self.repair()?],
-            Intent::Certificates { action, allow_outage } => self.certificates(action, *allow_outage)?,
-            Intent::Restore { data, without } => vec![self.restore(data, without)?],
-        };
-        self.require_same_cluster(&passes)?;
-        self.spare_own_writes(&passes)?;
-        if matches!(intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
-            self.spare_clients(&passes)?;
-        }
-        if matches!(intent, Intent::Deploy { .. }) {
-            self.warn_of_patroni()?;
-        }
-        if matches!(intent, Intent::Deploy { .. } | Intent::Playbook(_)) {
-            self.plan_deploy(&mut passes)?;
-            self.prepare_moves(&mut passes)?;
-            allow_for_own_tasks(&mut passes);
-        }
-        if matches!(intent, Intent::Deploy { prune: true, .. }) {
-            announce_pruning(&mut passes);
-        }
-        self.announce_takeover(&passes);
-        let passes = self.with_missing_certificates(passes)?;
-        Ok(self
-            .fit_controller(passes)?
-            .into_iter()
-            .map(|pass| Pass { restriction: restriction.clone(), ..pass })
-            .collect())
-    }
+        Intent::Restore { data, without } => vec![plan_restore(request, cluster, evidence, data, without, remarks)?],
+    };
+    Ok(passes)
 }

@@ -1,7 +1,7 @@
 //! One run of a playbook, on the way to a request.
 
 use crate::playbook::Playbook;
-use crate::tasks::ChangePki;
+use crate::tasks::{ChangePki, HostTaskKind};
 use diagnosis::remedy::Fix;
 use model::cluster::Restriction;
 use model::cluster::offer::ClientEffect;
@@ -162,6 +162,17 @@ impl Pass {
     pub(crate) fn entry_for(&self, host: &Host) -> Option<&Host> {
         let entry = self.scope.inventory.hosts.iter().find(|entry| entry.is_at_place_of(host))?;
         (self.limit.is_empty() || self.limit.contains(&entry.name)).then_some(entry)
+    }
+
+    /// The hosts that the pass may change. An empty limit means all hosts of its inventory.
+    pub(super) fn hosts_within_limit(&self) -> impl Iterator<Item = &Host> {
+        self.scope.inventory.hosts.iter().filter(|host| self.limit.is_empty() || self.limit.contains(&host.name))
+    }
+
+    /// Whether the pass activates the files of its inventory on the members, other than as part of a restore.
+    pub(super) fn applies_inventory(&self) -> bool {
+        let activates_files = self.playbook.has_task(|task| matches!(task, HostTaskKind::Activate(_)));
+        activates_files && self.scope.restore.is_none()
     }
 
     /// Whether it restores the cluster on other hosts than before.

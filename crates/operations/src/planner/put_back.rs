@@ -1,24 +1,32 @@
 //! The pass of `backup put-back`.
 
-use super::evidence::Halt;
-use super::next_pass::{Decision, Remark};
+use super::evidence::{Evidence, Halt};
+use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::playbook::Playbook;
+use crate::request::Request;
 use crate::tasks::{ControllerTaskKind, WriteKeys};
 use backup::Wanted;
+use model::cluster::Cluster;
 
-impl Decision<'_> {
-    /// `None` if there is nothing to write.
-    pub(crate) fn put_back(&mut self, wanted: &Wanted) -> Result<Option<Pass>, Halt> {
-        if let Some(unfinished) = self.cluster.unfinished_restore() {
-            return Err(unfinished.into());
-        }
-        let Some(planned) = self.evidence.put_back(wanted, self.request.dry_run)? else { return Ok(None) };
-        let playbook =
-            Playbook::of_task("Put keys back", ControllerTaskKind::WriteKeys(WriteKeys(planned.writes.clone())));
-        let pass =
-            (!planned.plan.transactions.is_empty()).then(|| Pass::new(Step::Play, playbook, &self.request.inventory));
-        self.remarks.push(Remark::PutBack(planned));
-        Ok(pass)
+/// Plans writing the wanted keys of a backup into the running cluster, and tells the user what becomes of each key.
+/// Returns no pass if there is nothing to write.
+pub(super) fn plan_put_back(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    wanted_keys: &Wanted,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    if let Some(unfinished_restore) = cluster.unfinished_restore() {
+        return Err(unfinished_restore.into());
     }
+    let Some(put_back) = evidence.put_back(wanted_keys, request.dry_run)? else { return Ok(Vec::new()) };
+    remarks.push(Remark::PutBack(put_back.clone()));
+    if put_back.plan.transactions.is_empty() {
+        return Ok(Vec::new());
+    }
+    let task = ControllerTaskKind::WriteKeys(WriteKeys(put_back.writes.clone()));
+    let playbook = Playbook::of_task("Put keys back", task);
+    Ok(vec![Pass::new(Step::Play, playbook, &request.inventory)])
 }

@@ -2,23 +2,29 @@
 //!
 //! A host that still has the files of its earlier spec activates those, so the controller needs no release and no CA key.
 
+mod earlier_inventory;
 mod remarks;
 
-use super::evidence::Halt;
-use super::next_pass::{Decision, Remark};
+use self::earlier_inventory::build_earlier_inventory;
+use self::remarks::{
+    announce_clean_up, announce_undo, find_silent_hosts, offer_last_applied, warn_of_kept_edit, warn_of_silent_host,
+};
+use super::deploy::peer_addresses::insert_peer_address_passes;
+use super::evidence::{Evidence, Halt, refused};
+use super::guards::client_effects::{check_client_effects, check_client_effects_of_deploy, list_offer_changes};
+use super::next_pass::Remark;
 use super::pass::{Pass, Step};
-use super::restore::refused;
 use crate::playbook::{Playbook, Tasks};
+use crate::request::Request;
 use crate::tasks::HostTaskKind;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;
 use model::cluster::last_deploy::{HostRollback, RollbackScope};
 use model::cluster::offer::{Offer, listeners};
 use model::desired::config::values;
-use model::desired::deployed::deployed_entry;
 use model::desired::next_record::{Occasion, present_state, reaches_beyond_files};
 use model::host::{Deployed, HostFacts, Undo};
-use model::inventory::{ClientNetworks, Host, Inventory, KeyChange, MemberSpec};
+use model::inventory::{Host, Inventory, KeyChange, MemberSpec};
 use std::sync::Arc;
 
 /// One observed host.
@@ -110,139 +116,162 @@ fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) 
     key_changes
 }
 
-impl Decision<'_> {
-    /// With `last_applied`, a later deploy that has changed no member does not count.
-    pub(crate) fn rollback(&mut self, last_applied: bool) -> Result<Vec<Pass>, Halt> {
-        let cluster = self.cluster;
-        let limit = &self.request.limit;
-        let applied_deploy = cluster.deploy_to_undo();
-        let applied_scope =
-            applied_deploy.map_or(RollbackScope::LastChanges, |deploy| RollbackScope::Deploy(deploy.number));
-        let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(self.evidence.failed_deploys()?);
-        let scope = if only_cleans_up { RollbackScope::CleanUp } else { applied_scope };
+/// Plans the return to the members' settings from before the last deploy. If that deploy has failed before it changed any member,
+/// this only cleans up after it, unless `last_applied` asks to undo the last deploy that did change one.
+pub(super) fn plan_rollback(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    last_applied: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(evidence.failed_deploys()?);
+    let scope = if only_cleans_up { RollbackScope::CleanUp } else { find_scope_of_last_applied_change(cluster) };
+    let members = select_members(cluster, &request.limit, scope);
+    members.iter().try_for_each(require_addresses)?;
 
-        let members = select_members(cluster, limit, scope);
-        members.iter().try_for_each(require_addresses)?;
-        let needs_new_files = members.iter().any(|member| matches!(member.rollback, HostRollback::NewFiles(_)));
-        let mut pass = if needs_new_files {
-            self.with_new_files(&members, scope)?
-        } else {
-            self.with_kept_files(&members, scope)?
-        };
-        pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&Occasion::Rollback));
-        pass.key_changes = list_key_changes(cluster.inventory, &members, &pass);
+    let needs_new_files = members.iter().any(|member| matches!(member.rollback, HostRollback::NewFiles(_)));
+    let mut pass = if needs_new_files {
+        plan_rollback_with_new_files(request, cluster, evidence, &members, scope, remarks)?
+    } else {
+        plan_rollback_to_kept_files(request, cluster, evidence, &members, scope, remarks)?
+    };
+    pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&Occasion::Rollback));
+    pass.key_changes = list_key_changes(cluster.inventory, &members, &pass);
+    announce_rollback(request, cluster, &members, scope, &mut pass, remarks);
 
-        let silent_hosts = remarks::find_silent_hosts(cluster);
-        self.remarks.extend(silent_hosts.iter().map(|host| remarks::warn_of_silent_host(host)));
-        if silent_hosts.iter().any(|host| pass.entry_for(host).is_some()) {
-            // The pass fails on that host before any change, so there is nothing to announce.
-            pass.key_changes.clear();
-        } else if only_cleans_up {
-            self.remarks.push(remarks::announce_clean_up());
-            if select_members(cluster, limit, applied_scope).iter().any(Member::has_change_to_undo) {
-                pass.closing_notes.push(remarks::offer_last_applied(self.request, applied_deploy));
-            }
-        } else {
-            self.remarks.extend(remarks::announce_undo(
-                applied_deploy,
-                &members,
-                &pass.key_changes,
-                self.request.dry_run,
-            ));
-            self.remarks.extend(members.iter().filter_map(|member| remarks::warn_of_kept_edit(member, &members)));
-        }
-        let mut passes = vec![pass];
-        self.prepare_moves(&mut passes)?;
-        Ok(passes)
+    let mut passes = vec![pass];
+    insert_peer_address_passes(&request.inventory, cluster, &evidence.done, &mut passes)?;
+    Ok(passes)
+}
+
+/// Returns what a rollback undoes: the last recorded deploy that has changed a member, or else each host's last change.
+fn find_scope_of_last_applied_change(cluster: &Cluster<'_>) -> RollbackScope {
+    match cluster.deploy_to_undo() {
+        Some(deploy) => RollbackScope::Deploy(deploy.number),
+        None => RollbackScope::LastChanges,
     }
+}
 
-    /// The inventory of the earlier specs. The other members stay as they were deployed, and no host joins.
-    fn earlier_inventory(&mut self, members: &[Member<'_>], scope: RollbackScope) -> Inventory {
-        let mut inventory = Inventory::clone(&self.request.inventory);
-        inventory.hosts.retain(|host| !self.cluster.is_pending(host) || self.request.limit.contains(&host.name));
-        for host in &mut inventory.hosts {
-            let Ok(facts) = self.cluster.facts.of(&host.name).required() else { continue };
-            let member = members.iter().find(|member| member.host.name == host.name);
-            let entry = match member.and_then(|member| member.next_spec(self.cluster.inventory)) {
-                Some(spec) => Some(spec.applied_to(host)),
-                None => deployed_entry(host, facts),
-            };
-            *host = entry.unwrap_or_else(|| host.clone());
-        }
-        let mut targets: Vec<&Deployed> = members.iter().filter_map(|member| member.target).collect();
-        if scope == RollbackScope::CleanUp {
-            // The inventory may have the firewall rules of the deploy that has failed.
-            targets = members.iter().filter_map(|member| Some(&member.facts.spec_state()?.deployed)).collect();
-        }
-        let Some(first) = targets.first() else { return inventory };
-        // No single host decides what the others get.
-        if differ_in_shared_keys(&targets) {
-            let warning = "the hosts had different `backup` or `firewall` keys, so those of the inventory stay";
-            self.remarks.push(Remark::Warning(warning.to_owned()));
-            return inventory;
-        }
-        let has_networks = inventory.client_networks.is_some();
-        let missing = first.spec.shared.apply_to(&mut inventory);
-        if has_networks && inventory.client_networks.is_none() && targets.iter().all(|target| target.is_open_to_all) {
-            inventory.client_networks = Some(ClientNetworks::All);
-        }
-        if !missing.is_empty() && members.iter().any(Member::changes_more_than_files) {
-            self.remarks.push(Remark::Warning(format!(
-                "the backup job keeps the inventory's targets, since no spec has credentials: to return to {}, write that into \
-                 `backup.targets`, and deploy",
-                missing.join(", ")
-            )));
-        }
-        inventory
+/// Tells the user which deploy the pass undoes or, for a mere clean-up, how to go further back. Warns of silent hosts, and of
+/// members that keep a changed value.
+fn announce_rollback(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    pass: &mut Pass,
+    remarks: &mut Vec<Remark>,
+) {
+    let silent_hosts = find_silent_hosts(cluster);
+    remarks.extend(silent_hosts.iter().map(|host| warn_of_silent_host(host)));
+    if silent_hosts.iter().any(|host| pass.entry_for(host).is_some()) {
+        // The pass fails on the silent host before any change, so there is nothing to announce.
+        pass.key_changes.clear();
+        return;
     }
+    let last_applied_deploy = cluster.deploy_to_undo();
+    if scope == RollbackScope::CleanUp {
+        remarks.push(announce_clean_up());
+        let earlier_scope = find_scope_of_last_applied_change(cluster);
+        let can_go_further_back =
+            select_members(cluster, &request.limit, earlier_scope).iter().any(Member::has_change_to_undo);
+        if can_go_further_back {
+            pass.closing_notes.push(offer_last_applied(request, last_applied_deploy));
+        }
+        return;
+    }
+    remarks.extend(announce_undo(last_applied_deploy, members, &pass.key_changes, request.dry_run));
+    remarks.extend(members.iter().filter_map(|member| warn_of_kept_edit(member, members)));
+}
 
-    fn with_kept_files(&mut self, members: &[Member<'_>], scope: RollbackScope) -> Result<Pass, Halt> {
-        let inventory = Arc::new(self.earlier_inventory(members, scope));
-        let changes_more = members.iter().any(Member::changes_more_than_files);
-        let stores_spec = |member: &Member<'_>| {
-            matches!(member.rollback, HostRollback::KeptFiles(_)) && member.with_kept_files().is_none()
-        };
-        let mut playbook = if scope == RollbackScope::CleanUp {
-            clean_up_playbook(members, &inventory)?
-        } else if changes_more {
-            Playbook::built_in("earlier-spec")?
-        } else if members.iter().any(stores_spec) {
-            Playbook::built_in("earlier-spec")?.without_backup_job()
-        } else {
-            Playbook::built_in("rollback")?
-        };
-        for task in playbook.host_tasks_mut() {
-            match task {
-                HostTaskKind::CheckPrevious(check) => check.activation.scope = scope,
-                HostTaskKind::ActivatePrevious(activation) => activation.scope = scope,
-                _ => {}
-            }
-        }
-        let selected = self.request.limit.iter().filter_map(|name| self.request.inventory.host(name));
-        let mut pass = Pass::new(Step::Play, playbook, &inventory).within(&names_in(&inventory, selected));
-        pass.client_effects = self.spare_clients_from(&inventory, |host, facts| {
-            let kept = members.iter().find(|member| member.host.name == host.name)?.with_kept_files();
-            Offer::present(pass.entry_for(host)?, kept.as_ref().unwrap_or(facts))
-        })?;
-        Ok(pass)
-    }
+/// Plans a rollback in which each host activates the earlier files that it has kept, and checks what clients lose by that.
+fn plan_rollback_to_kept_files(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    let inventory = Arc::new(build_earlier_inventory(request, cluster, members, scope, remarks));
+    let mut playbook = choose_playbook_for_kept_files(&inventory, members, scope)?;
+    tell_tasks_what_to_undo(&mut playbook, scope);
+    // A host may have had another name in the earlier inventory.
+    let selected_hosts = request.limit.iter().filter_map(|name| request.inventory.host(name));
+    let limit = names_in(&inventory, selected_hosts);
+    let mut pass = Pass::new(Step::Play, playbook, &inventory).within(&limit);
 
-    fn with_new_files(&mut self, members: &[Member<'_>], scope: RollbackScope) -> Result<Pass, Halt> {
-        self.cluster.require_valid_ca()?;
-        let changed = || members.iter().filter(|member| member.target.is_some());
-        let version = changed().filter_map(|member| Some(member.target?.spec.version.clone())).max();
-        let mut inventory = self.earlier_inventory(members, scope);
-        inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
-        let inventory = Arc::new(inventory.at(version.unwrap_or_else(|| inventory.version.clone())));
-        let mut playbook = Playbook::built_in("deploy")?;
-        if !members.iter().any(Member::changes_more_than_files) {
-            playbook = playbook.without_backup_job();
-        }
-        let limit = names_in(&inventory, changed().map(|member| member.host));
-        let mut pass = Pass::new(Step::Deploy, playbook, &inventory).within(&limit);
-        pass.client_effects = self.spare_clients_of_deploy(&pass)?;
-        Ok(pass)
+    let changes_for_clients = list_offer_changes(cluster, &inventory, |host, present_facts| {
+        let member = members.iter().find(|member| member.host.name == host.name)?;
+        let facts_after_rollback = member.with_kept_files();
+        Offer::present(pass.entry_for(host)?, facts_after_rollback.as_ref().unwrap_or(present_facts))
+    });
+    pass.client_effects = check_client_effects(request, cluster, evidence, &changes_for_clients, remarks)?;
+    Ok(pass)
+}
+
+/// Chooses the playbook for a rollback to files that the hosts have kept. `rollback` only activates those files. `earlier-spec` also
+/// brings back the backup job, the firewall, and the host's record of its settings.
+fn choose_playbook_for_kept_files(
+    inventory: &Inventory,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+) -> Result<Playbook, Halt> {
+    if scope == RollbackScope::CleanUp {
+        return clean_up_playbook(members, inventory);
     }
+    if members.iter().any(Member::changes_more_than_files) {
+        return Ok(Playbook::built_in("earlier-spec")?);
+    }
+    let changes_only_its_record = |member: &Member<'_>| {
+        let activates_other_files = member.with_kept_files().is_some();
+        matches!(member.rollback, HostRollback::KeptFiles(_)) && !activates_other_files
+    };
+    if members.iter().any(changes_only_its_record) {
+        return Ok(Playbook::built_in("earlier-spec")?.without_backup_job());
+    }
+    Ok(Playbook::built_in("rollback")?)
+}
+
+/// Tells the tasks that check and activate a host's previous files which change the rollback undoes.
+fn tell_tasks_what_to_undo(playbook: &mut Playbook, scope: RollbackScope) {
+    for task in playbook.host_tasks_mut() {
+        match task {
+            HostTaskKind::CheckPrevious(check) => check.activation.scope = scope,
+            HostTaskKind::ActivatePrevious(activation) => activation.scope = scope,
+            _ => {}
+        }
+    }
+}
+
+/// Plans a rollback for which a host cannot use kept files. It is an ordinary deploy of the earlier settings, limited to the hosts
+/// that the last deploy has changed.
+fn plan_rollback_with_new_files(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    cluster.require_valid_ca()?;
+    let mut inventory = build_earlier_inventory(request, cluster, members, scope, remarks);
+    // With certificates from elsewhere, this machine need not have the CA's key.
+    inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
+    let earlier_states = members.iter().filter_map(|member| member.target);
+    let earlier_version = earlier_states.map(|state| &state.spec.version).max().unwrap_or(&inventory.version);
+    let inventory = Arc::new(inventory.at(earlier_version.clone()));
+
+    let mut playbook = Playbook::built_in("deploy")?;
+    if !members.iter().any(Member::changes_more_than_files) {
+        playbook = playbook.without_backup_job();
+    }
+    let changed_hosts = members.iter().filter(|member| member.target.is_some()).map(|member| member.host);
+    let limit = names_in(&inventory, changed_hosts);
+    let mut pass = Pass::new(Step::Deploy, playbook, &inventory).within(&limit);
+    pass.client_effects = check_client_effects_of_deploy(request, cluster, evidence, &pass, remarks)?;
+    Ok(pass)
 }
 
 /// The playbook that cleans up after a failed deploy. It restarts only members whose last change is not confirmed, since the reason

@@ -1,109 +1,185 @@
 //! The takeover of etcd 3.1 and 3.2, whose data has to be moved by a snapshot.
 
-use crate::planner::evidence::{Halt, Origin};
-use crate::planner::next_pass::Decision;
+use crate::planner::evidence::{Evidence, Halt, Origin, refused};
+use crate::planner::guards::adopted::find_foreign_hosts;
+use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::restore::{pass_for, refused};
-use crate::planner::take_over::found;
+use crate::planner::restore::build_restore_pass;
+use crate::planner::restore::record::{NewRestore, prepare_new_restore, require_installable_version};
 use crate::playbook::Playbook;
-use crate::request::TakeOver;
+use crate::request::{Request, TakeOver};
 use diagnosis::cause::Obstacle;
-use diagnosis::refusal::{AdoptionObstacle, ChangeObstacle};
+use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use hosts::fleet::survivors;
-use model::cluster::member_version;
 use model::cluster::restore::{Action, Restore};
+use model::cluster::{Cluster, member_version};
 use model::desired::upgrade::Candidates;
-use model::host::HostFacts;
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 use semver::Version;
+use std::sync::Arc;
 
 const OUTAGE: &str = "This stops all members until their data is moved.";
 
-/// Whether a version lacks the calls that a rolling change needs: for a hash, and to move the leadership.
-fn needs_outage(version: &Version) -> bool {
-    version::is_old(version) && version.minor < 3
+/// Plans the next pass of the migration from etcd 3.1 or 3.2, which cannot be upgraded member by member. First all members stop,
+/// then the newest data is restored into new members. `None` if the cluster needs no migration, or this run has completed it.
+pub(super) fn plan_migration_of_old_etcd(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<Pass>, Halt> {
+    let inventory = &request.inventory;
+    if evidence.done.iter().any(|step| matches!(step, Step::Restore { .. })) {
+        return Ok(None);
+    }
+    if let Some(restore) = find_interrupted_migration(request, cluster) {
+        return build_migration_pass(restore, inventory).map(Some);
+    }
+    let Some(old_version) = find_version_too_old_to_roll(cluster) else {
+        require_installable_version(&inventory.version)?;
+        return Ok(None);
+    };
+    let allows_full_outage = request.take_over == TakeOver::WithOutage && request.limit.is_empty();
+    if !allows_full_outage || version::is_old(&inventory.version) {
+        return Err(advise_migration(inventory, evidence, old_version)?.into());
+    }
+    require_all_old_members(inventory, cluster)?;
+    refuse_loss_of_wanted_v2_keys(inventory, evidence)?;
+    if !evidence.done.contains(&Step::StopOld) && !are_old_members_stopped(cluster) {
+        return plan_stop_of_old_members(inventory, evidence, &old_version).map(Some);
+    }
+    let restore = prepare_restore_of_old_data(request, cluster, evidence, remarks)?;
+    build_migration_pass(restore, inventory).map(Some)
 }
 
-impl Decision<'_> {
-    /// The version of a member that cannot be taken over without an outage, if there is one.
-    pub(crate) fn too_old(&self) -> Option<Version> {
-        let runs = |(host, facts): (&Host, &HostFacts)| {
-            member_version(&host.name, self.cluster.members.as_deref(), Some(facts))
-        };
-        found(self.cluster).into_iter().filter_map(runs).map(|runs| runs.version).find(needs_outage)
-    }
+/// Refuses a change that restarts members one by one if an adopted member runs etcd 3.1 or 3.2, which cannot take part in that.
+pub(crate) fn require_rolling_changes_possible(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<(), Halt> {
+    let Some(old_version) = find_version_too_old_to_roll(cluster) else { return Ok(()) };
+    let obstacle = advise_migration(inventory, evidence, old_version)?;
+    Err(obstacle.into())
+}
 
-    /// The passes that move the data of 3.1 or 3.2 into new members: all stop, and the newest log is restored. `None` for other versions.
-    pub(crate) fn move_old(&mut self) -> Result<Option<Vec<Pass>>, Halt> {
-        let allowed = self.request.take_over;
-        let (cluster, inventory, done) = (self.cluster, &self.request.inventory, &self.evidence.done);
-        if done.iter().any(|step| matches!(step, Step::Restore { .. })) {
-            return Ok(None);
+/// Returns the version of an adopted member that runs etcd before 3.3, if there is one. Such a version lacks the calls that a
+/// rolling change needs: for a hash of the data, and to move the leadership.
+fn find_version_too_old_to_roll(cluster: &Cluster<'_>) -> Option<Version> {
+    const FIRST_MINOR_THAT_ROLLS: u64 = 3;
+    for (host, facts) in find_foreign_hosts(cluster) {
+        let Some(member) = member_version(&host.name, cluster.members.as_deref(), Some(facts)) else { continue };
+        if version::is_old(&member.version) && member.version.minor < FIRST_MINOR_THAT_ROLLS {
+            return Some(member.version);
         }
-        let then_deploy =
-            |restore| Ok(Some(vec![Pass { decides_again: true, ..pass_for(restore, inventory, OUTAGE)? }]));
-        if allowed == TakeOver::WithOutage
-            && let Some(last) =
-                cluster.last_restore().filter(|last| last.record.recovers && inventory.adopted().is_some())
-            && last.unfinished().is_some_and(|unfinished| !unfinished.undoing)
-        {
-            return then_deploy(Restore::of(Action::Restore, last.record.clone()));
-        }
-        let Some(old) = self.too_old() else {
-            if version::is_old(&inventory.version) {
-                return Err(refused(ChangeObstacle::VersionTooOld { version: inventory.version.clone() }));
-            }
-            return Ok(None);
-        };
-        self.require_outage(&old, allowed)?;
-        let found = found(cluster);
-        let is_stopped =
-            |(_, facts): &(&Host, &HostFacts)| facts.unit.stopped() && facts.path_problems.not_owned.is_none();
-        if !done.contains(&Step::StopOld) && !found.iter().all(is_stopped) {
-            let pass = Pass::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
-            let mut warnings = vec![format!(
-                "the members are down until the data of etcd {old} is restored into {}",
-                inventory.version
-            )];
-            warnings.extend(self.evidence.v2_keys()?.map(|keys| format!("the new members will lack {keys}")));
-            return Ok(Some(vec![Pass { outage: true, decides_again: true, warnings, ..pass }]));
-        }
-        // Raft would elect this member, since it has every entry that a quorum had.
-        let survivors = survivors(cluster, self.evidence.logs()?);
-        let is_known =
-            survivors.len() == inventory.hosts.len() && survivors.iter().all(|survivor| survivor.last.is_some());
-        let Some(newest) = survivors.first().filter(|_| is_known && found.iter().all(is_stopped)) else {
-            return Err(Obstacle::OldMembersNotStopped.into());
-        };
-        let file = self.evidence.snapshot(Origin::Survivor(newest.host.clone().into()))?;
-        let mut restore = self.restore_of(file, inventory, true, &[])?;
-        // An undo brings them all back.
-        restore.record.serving = inventory.hosts.len();
-        then_deploy(restore)
     }
+    None
+}
 
-    pub(crate) fn require_outage(&self, old: &Version, allowed: TakeOver) -> Result<(), Halt> {
-        let (inventory, cluster) = (&self.request.inventory, self.cluster);
-        if allowed != TakeOver::WithOutage || version::is_old(&inventory.version) || !self.request.limit.is_empty() {
-            let to = if version::is_old(&inventory.version) {
-                self.evidence.release(&Candidates::new(version::recommended(), &[]))?
-            } else {
-                inventory.version.clone()
-            };
-            return Err(Obstacle::TooOldToRoll { old: old.clone(), target: to, file: inventory.shell_path() }.into());
-        }
-        let is_missing =
-            |host: &&Host| !cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
-        let outside = cluster.nodes().find(|node| node.host().is_none()).map(|node| node.to_string());
-        if let Some(name) = inventory.hosts.iter().find(is_missing).map(|host| host.name.clone()).or(outside) {
-            return Err(refused(AdoptionObstacle::OldMemberOutOfReach { name: name.to_string() }));
-        }
-        if inventory.hosts.iter().any(|host| host.settings.get("enable-v2").is_some_and(|value| value == "true"))
-            && let Some(keys) = self.evidence.v2_keys()?
-        {
-            return Err(refused(AdoptionObstacle::V2KeysWouldStay { keys: keys.to_string() }));
-        }
-        Ok(())
+/// Builds the refusal that tells the user to migrate from `old_version` with an outage. It names the inventory's version as the
+/// target, or the recommended release if the inventory's is too old to install.
+fn advise_migration(inventory: &Inventory, evidence: &Evidence, old_version: Version) -> Result<Obstacle, Halt> {
+    let target = if version::is_old(&inventory.version) {
+        evidence.release(&Candidates::new(version::recommended(), &[]))?
+    } else {
+        inventory.version.clone()
+    };
+    Ok(Obstacle::TooOldToRoll { old: old_version, target, file: inventory.shell_path() })
+}
+
+/// Returns the restore with which an earlier run began to migrate an adopted cluster, if it is unfinished and the request allows
+/// the outage to go on.
+fn find_interrupted_migration(request: &Request, cluster: &Cluster<'_>) -> Option<Restore> {
+    if request.take_over != TakeOver::WithOutage || request.inventory.adopted().is_none() {
+        return None;
     }
+    let last_restore = cluster.last_restore()?;
+    let unfinished = last_restore.unfinished()?;
+    // A migration is recorded as a recovery, since its data comes from a member.
+    if !last_restore.record.recovers || unfinished.undoing {
+        return None;
+    }
+    Some(Restore::of(Action::Restore, last_restore.record.clone()))
+}
+
+/// Refuses a migration unless every host shows its old installation, and every member is in the inventory. A member that is out of
+/// reach could not be stopped.
+fn require_all_old_members(inventory: &Inventory, cluster: &Cluster<'_>) -> Result<(), Halt> {
+    for host in &inventory.hosts {
+        let has_old_member = cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
+        if !has_old_member {
+            return Err(refused(AdoptionObstacle::OldMemberOutOfReach { name: host.name.clone() }));
+        }
+    }
+    if let Some(member_without_host) = cluster.nodes().find(|node| node.host().is_none()) {
+        return Err(refused(AdoptionObstacle::OldMemberOutOfReach { name: member_without_host.to_string() }));
+    }
+    Ok(())
+}
+
+/// Refuses a migration if the inventory enables the v2 API and the v2 store has keys. A snapshot does not carry those keys.
+fn refuse_loss_of_wanted_v2_keys(inventory: &Inventory, evidence: &Evidence) -> Result<(), Halt> {
+    let enables_v2 = |host: &Host| host.settings.get("enable-v2").is_some_and(|value| value == "true");
+    if !inventory.hosts.iter().any(enables_v2) {
+        return Ok(());
+    }
+    match evidence.v2_keys()? {
+        Some(keys) => Err(refused(AdoptionObstacle::V2KeysWouldStay { keys: keys.to_string() })),
+        None => Ok(()),
+    }
+}
+
+/// Whether all adopted members are stopped, and their data has the right owner.
+fn are_old_members_stopped(cluster: &Cluster<'_>) -> bool {
+    find_foreign_hosts(cluster).iter().all(|(_, facts)| facts.unit.stopped() && facts.path_problems.not_owned.is_none())
+}
+
+/// Plans the first pass of a migration, which stops all members. It warns of the outage, and of v2 keys that will be lost.
+fn plan_stop_of_old_members(
+    inventory: &Arc<Inventory>,
+    evidence: &Evidence,
+    old_version: &Version,
+) -> Result<Pass, Halt> {
+    let mut pass = Pass::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
+    pass.outage = true;
+    pass.decides_again = true;
+    let new_version = &inventory.version;
+    pass.warnings
+        .push(format!("the members are down until the data of etcd {old_version} is restored into {new_version}"));
+    if let Some(v2_keys) = evidence.v2_keys()? {
+        pass.warnings.push(format!("the new members will lack {v2_keys}"));
+    }
+    Ok(pass)
+}
+
+/// Prepares the restore of the data of the stopped member with the newest raft log. Raft would elect that member, since it has
+/// every entry that a quorum had. Refuses unless all members are stopped, and all logs could be read.
+fn prepare_restore_of_old_data(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Restore, Halt> {
+    let inventory = &request.inventory;
+    let members_newest_first = survivors(cluster, evidence.logs()?);
+    let all_have_data = members_newest_first.len() == inventory.hosts.len();
+    let all_logs_are_read = members_newest_first.iter().all(|member| member.last.is_some());
+    if !all_have_data || !all_logs_are_read || !are_old_members_stopped(cluster) {
+        return Err(Obstacle::OldMembersNotStopped.into());
+    }
+    let newest_member = members_newest_first.first().ok_or(Obstacle::OldMembersNotStopped)?;
+    let snapshot = evidence.snapshot(Origin::Survivor(newest_member.host.clone().into()))?;
+    let new_restore = NewRestore { snapshot, inventory, is_recovery: true, gone_hosts: &[], nonce: request.nonce };
+    let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    // All members count as having served, so that an undo brings them all back.
+    restore.record.serving = inventory.hosts.len();
+    Ok(restore)
+}
+
+/// Builds the pass that restores the old members' data. The rest of the deploy is planned after it has run.
+fn build_migration_pass(restore: Restore, inventory: &Arc<Inventory>) -> Result<Pass, Halt> {
+    let mut pass = build_restore_pass(restore, inventory, OUTAGE)?;
+    pass.decides_again = true;
+    Ok(pass)
 }

@@ -3,16 +3,88 @@
 //! A member calls a peer that has moved from its own address in the new network. etcd refuses the call unless the caller's
 //! certificate has that address, so all certificates get it first. That restarts nothing.
 
+use crate::planner::as_running::has_mixed_versions;
 use crate::planner::evidence::Halt;
-use crate::planner::next_pass::Decision;
 use crate::planner::pass::{Pass, Step};
 use crate::playbook::Playbook;
+use model::cluster::Cluster;
 use model::desired::config::{peer_url, peer_url_in};
 use model::desired::deployed::deployed_entry;
 use model::host::HostFacts;
-use model::inventory::{Host, PeerScheme};
+use model::inventory::{Host, Inventory, PeerScheme};
 use pki::Profile;
 use std::sync::Arc;
+
+/// If the first pass that reconfigures members moves them to new peer addresses, inserts two passes before it: its own checks,
+/// which may refuse the move, and then new certificates. etcd refuses a peer whose certificate lacks the address it calls from.
+pub(crate) fn insert_peer_address_passes(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    done_steps: &[Step],
+    passes: &mut Vec<Pass>,
+) -> Result<(), Halt> {
+    let Some(position) = passes.iter().position(|pass| pass.step.applies_specs()) else { return Ok(()) };
+    let moving_pass = &passes[position];
+    if done_steps.contains(&Step::PeerAddresses) || !changes_any_peer_url(cluster, moving_pass) {
+        return Ok(());
+    }
+    let Some(certificate_pass) = plan_certificates_for_new_addresses(inventory, cluster, moving_pass)? else {
+        return Ok(());
+    };
+    // The first play of a deploy has its checks.
+    let mut checks = Playbook::built_in("deploy")?;
+    checks.plays.truncate(1);
+    let check_pass = Pass::new(Step::Play, checks, &moving_pass.scope.inventory).within(&moving_pass.limit);
+    passes.splice(position..position, [check_pass, certificate_pass]);
+    Ok(())
+}
+
+/// Whether the pass gives any member another peer URL than the one in its present configuration.
+fn changes_any_peer_url(cluster: &Cluster<'_>, pass: &Pass) -> bool {
+    cluster.observed().any(|(host, facts)| pass.entry_for(host).is_some_and(|entry| has_other_peer_url(facts, entry)))
+}
+
+/// Whether the member is configured with another peer URL than the inventory's `entry` gives it.
+pub(crate) fn has_other_peer_url(facts: &HostFacts, entry: &Host) -> bool {
+    let configured_url = facts.config.environment.as_deref().and_then(peer_url_in);
+    configured_url.is_some_and(|url| url != peer_url(entry))
+}
+
+/// Plans the pass that adds the peer addresses of `moving_pass` to the members' certificates, and changes nothing else.
+/// `None` if no certificate lacks its address, or if the members cannot be kept exactly as they are deployed.
+fn plan_certificates_for_new_addresses(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    moving_pass: &Pass,
+) -> Result<Option<Pass>, Halt> {
+    let member_versions = cluster.versions();
+    let Some(any_member) = member_versions.first() else { return Ok(None) };
+    if has_mixed_versions(cluster) {
+        return Ok(None);
+    }
+    let mut deployed_hosts = Vec::new();
+    let mut hosts_to_certify = Vec::new();
+    for (host, facts) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
+        let Some(mut deployed_host) = deployed_entry(host, facts) else { return Ok(None) };
+        if let Some(moved_host) = moving_pass.entry_for(host)
+            && lacks_next_address(moved_host, &deployed_host, facts)
+        {
+            deployed_host.coming_names.push(moved_host.peer_address().to_owned());
+            deployed_host.unproven_names.extend(moved_host.unproven_names.iter().cloned());
+            deployed_host.kept_unit.clone_from(&facts.service.unit_text);
+            hosts_to_certify.push(deployed_host.name.clone());
+        }
+        deployed_hosts.push(deployed_host);
+    }
+    let has_peers = deployed_hosts.len() > 1;
+    if hosts_to_certify.is_empty() || !has_peers {
+        return Ok(None);
+    }
+    let mut deployed_inventory = inventory.at(any_member.version.clone());
+    deployed_inventory.hosts = deployed_hosts;
+    let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
+    Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).within(&hosts_to_certify)))
+}
 
 /// Whether the member gets another address of its host, which its certificate lacks.
 fn lacks_next_address(next: &Host, present: &Host, facts: &HostFacts) -> bool {
@@ -24,53 +96,4 @@ fn lacks_next_address(next: &Host, present: &Host, facts: &HostFacts) -> bool {
         && keeps_present
         && facts.network.addresses.contains(&address)
         && certificate.is_some_and(|certificate| !certificate.covers(next.peer_address()))
-}
-
-impl Decision<'_> {
-    /// `None` if no member needs it before the pass `next`, or if the members are in no state for it.
-    fn peer_addresses(&self, next: &Pass) -> Result<Option<Pass>, Halt> {
-        let is_moving = |(host, facts): (&Host, &HostFacts)| {
-            let present = facts.config.environment.as_deref().and_then(peer_url_in);
-            next.entry_for(host).is_some_and(|entry| present.is_some_and(|url| url != peer_url(entry)))
-        };
-        if self.evidence.done.contains(&Step::PeerAddresses) || !self.cluster.observed().any(is_moving) {
-            return Ok(None);
-        }
-        let versions = self.cluster.versions();
-        let Some(first) = versions.first().filter(|first| versions.iter().all(|one| one.version == first.version))
-        else {
-            return Ok(None);
-        };
-        let (mut hosts, mut limit) = (Vec::new(), Vec::new());
-        for (host, facts) in self.cluster.observed().filter(|(_, facts)| facts.has_wal()) {
-            let Some(mut present) = deployed_entry(host, facts) else { return Ok(None) };
-            if let Some(entry) = next.entry_for(host).filter(|entry| lacks_next_address(entry, &present, facts)) {
-                present.coming_names.push(entry.peer_address().to_owned());
-                present.unproven_names.extend(entry.unproven_names.iter().cloned());
-                present.kept_unit.clone_from(&facts.service.unit_text);
-                limit.push(present.name.clone());
-            }
-            hosts.push(present);
-        }
-        if limit.is_empty() || hosts.len() < 2 {
-            return Ok(None);
-        }
-        let mut inventory = self.request.inventory.at(first.version.clone());
-        inventory.hosts = hosts;
-        let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
-        Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(inventory)).within(&limit)))
-    }
-
-    /// Puts that pass before the first of these that moves members. The checks of that one come first, since they may refuse it.
-    pub(crate) fn prepare_moves(&self, passes: &mut Vec<Pass>) -> Result<(), Halt> {
-        let Some(index) = passes.iter().position(|pass| pass.step.applies_specs()) else { return Ok(()) };
-        if let Some(pass) = self.peer_addresses(&passes[index])? {
-            let moving = &passes[index];
-            let mut checks = Playbook::built_in("deploy")?;
-            checks.plays.truncate(1);
-            let checks = Pass::new(Step::Play, checks, &moving.scope.inventory).within(&moving.limit);
-            passes.splice(index..index, [checks, pass]);
-        }
-        Ok(())
-    }
 }

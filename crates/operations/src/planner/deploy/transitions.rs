@@ -2,14 +2,15 @@
 //!
 //! Each is decided by what the members run, so an interrupted run goes on where it was.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::Decision;
+use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::pass::{Pass, Step};
-use crate::planner::restore::refused;
+use crate::planner::take_over::any_member_awaits_takeover;
 use crate::playbook::Playbook;
+use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
 use hosts::fleet::TaskError;
+use model::cluster::Cluster;
 use model::desired::served::{present_options, served};
 use model::desired::stopovers::at_version;
 use model::desired::upgrade::Candidates;
@@ -17,120 +18,199 @@ use model::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use semver::Version;
 use std::sync::Arc;
 
-/// Why a member that serves `now` must not get the TLS of its host.
-fn obstacle(now: &Tls, host: &Host) -> Option<ConnectionObstacle> {
-    let (desired, host) = (&host.tls, host.name.clone());
-    let keeps_clients = (now.serves_http() && desired.serves_http()) || (now.serves_https() && desired.serves_https());
-    if !keeps_clients {
-        return Some(ConnectionObstacle::OtherClientProtocol { host, has_tls: !now.serves_http() });
-    }
-    match (now.peers, desired.peers) {
-        (now, desired) if now == desired => None,
-        (PeerScheme::Http, PeerScheme::Https) => None,
-        _ => Some(ConnectionObstacle::OtherPeerProtocol { host }),
-    }
+/// A host of the inventory whose member exists.
+struct MemberProtocols<'a> {
+    /// Has the desired TLS settings.
+    host: &'a Host,
+    /// The TLS settings with which the member runs now.
+    served: Tls,
 }
 
-/// The first release that serves both protocols on one port reliably, if `version` is before it.
-/// Earlier ones may, in a race at their start, hand the gRPC connections without TLS to the server with TLS.
-fn first_with_both(version: &Version) -> Option<Version> {
-    let fixed = [Version::new(3, 4, 25), Version::new(3, 5, 8)];
-    fixed.into_iter().find(|fixed| fixed.minor == version.minor && version < fixed)
+/// A state that all members have to reach before they get the inventory's version and protocols.
+#[derive(Clone, Copy)]
+enum Transition {
+    /// They have etcd-ha's unit, and keep their protocols.
+    TakeOver,
+    /// They have a peer certificate, and keep their protocol for peers.
+    PeerCertificates,
 }
 
-impl Decision<'_> {
-    /// What the host's member serves. `None` if it has none.
-    fn serves(&self, host: &Host) -> Option<Tls> {
-        let facts = self
-            .cluster
-            .node(host)
-            .facts()
-            .required()
-            .ok()
-            .filter(|facts| facts.has_wal() && !facts.restores.fenced)?;
-        served(
-            &present_options(facts)
-                .filter(|_| facts.config.environment.is_some() || facts.installation().is_foreign())?,
-            &host.tls,
-        )
+impl Transition {
+    fn step(self) -> Step {
+        match self {
+            Self::TakeOver => Step::TakeOver,
+            Self::PeerCertificates => Step::PeerCertificates,
+        }
     }
 
-    /// The version of the members or, if etcd-ha does not install that, the nearest one that it does.
-    fn present_version(&self) -> Version {
-        let desired = &self.request.inventory.version;
-        let newest = || self.cluster.versions().into_iter().map(|runs| runs.version).max();
-        let Some(runs) = self.cluster.found_version().or_else(newest) else {
-            return desired.clone();
+    /// Returns the refusal for a transition that is still due after its pass has run.
+    fn refuse_as_incomplete(self) -> Halt {
+        let why = match self {
+            Self::TakeOver => "not all members are taken over yet",
+            Self::PeerCertificates => "not all members have a peer certificate yet",
         };
-        let next = version::series(&runs).map_or_else(version::oldest, |series| series.newest.clone());
-        match version::supported(&runs) {
-            Ok(()) if runs < *desired => runs,
-            Err(_) if next.minor < desired.minor => next,
-            _ => desired.clone(),
+        refused(ConnectionObstacle::TransitionIncomplete { why: why.to_owned() })
+    }
+}
+
+/// Plans the transitions: the passes that prepare the members for a deploy, at the version that they run now. One takes adopted
+/// members over, and one hands out peer certificates before the peers change to TLS. Most deploys need neither.
+pub(super) fn plan_transitions(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    playbook: &Playbook,
+) -> Result<Vec<Pass>, Halt> {
+    let desired = &request.inventory;
+    let members = list_member_protocols(desired, cluster);
+    members.iter().try_for_each(require_compatible_protocols)?;
+    let release_candidates = list_releases_for_transitions(desired, cluster);
+    let version = evidence.release(&release_candidates)?;
+    require_reliable_mixed_port(desired, &members, &version)?;
+
+    let mut passes = Vec::new();
+    for transition in list_due_transitions(desired, cluster, &members) {
+        let (inventory_at_version, warnings) = at_version(desired, &version).map_err(TaskError::from)?;
+        let inventory = Arc::new(keep_served_protocols(&inventory_at_version, &members, transition));
+        if inventory == *desired {
+            // The deploy itself does exactly this.
+            continue;
+        }
+        if evidence.done.contains(&transition.step()) {
+            return Err(transition.refuse_as_incomplete());
+        }
+        let mut pass = Pass::new(transition.step(), playbook.clone(), &inventory).within(&request.limit);
+        pass.decides_again = true;
+        pass.warnings = warnings;
+        pass.warnings.extend(release_candidates.warning(&version));
+        passes.push(pass);
+    }
+    Ok(passes)
+}
+
+/// Returns the inventory's hosts that have a member, each with the TLS settings that the member runs with now.
+fn list_member_protocols<'a>(inventory: &'a Inventory, cluster: &Cluster<'_>) -> Vec<MemberProtocols<'a>> {
+    let mut members = Vec::new();
+    for host in &inventory.hosts {
+        if let Some(served) = find_served_tls(cluster, host) {
+            members.push(MemberProtocols { host, served });
         }
     }
+    members
+}
 
-    /// The releases for the passes before an upgrade. There is a choice only if the members run one that etcd-ha does not install.
-    fn present_candidates(&self) -> Candidates {
-        let desired = &self.request.inventory;
-        let preferred = self.present_version();
-        if preferred == desired.version {
-            return Candidates { preferred, fallbacks: Vec::new() };
-        }
-        let members: Vec<_> = desired.hosts.iter().filter_map(|host| self.cluster.program_version(host)).collect();
-        Candidates::new(preferred, &members)
+/// Returns the TLS settings in the present options of the host's member. `None` if the host is silent, has no configured member,
+/// or is fenced (a restore keeps its clients out).
+fn find_served_tls(cluster: &Cluster<'_>, host: &Host) -> Option<Tls> {
+    let facts = cluster.node(host).facts().required().ok()?;
+    let is_configured = facts.config.environment.is_some() || facts.installation().is_foreign();
+    if !facts.has_wal() || facts.restores.fenced || !is_configured {
+        return None;
     }
+    let options = present_options(facts)?;
+    served(&options, &host.tls)
+}
 
-    pub(crate) fn transitions(&self, playbook: &Playbook) -> Result<Vec<Pass>, Halt> {
-        let desired = &self.request.inventory;
-        let present: Vec<Option<Tls>> = desired.hosts.iter().map(|host| self.serves(host)).collect();
-        let members = || desired.hosts.iter().zip(&present).filter_map(|(host, now)| Some((host, now.as_ref()?)));
-        if let Some(obstacle) = members().find_map(|(host, now)| obstacle(now, host)) {
-            return Err(refused(obstacle));
-        }
-        let candidates = self.present_candidates();
-        let version = self.evidence.release(&candidates)?;
-        if desired.hosts.iter().any(|host| host.tls.clients == ClientSchemes::Both)
-            && !members().any(|(_, now)| now.clients == ClientSchemes::Both)
-            && let Some(fixed) = first_with_both(&version)
-        {
+/// Refuses a change of a member's protocols that would break connections. Clients must keep HTTP or HTTPS, and peers may only go
+/// from HTTP to HTTPS.
+fn require_compatible_protocols(member: &MemberProtocols<'_>) -> Result<(), Halt> {
+    let present = &member.served;
+    let desired = &member.host.tls;
+    let host = member.host.name.clone();
+    let keeps_http = present.serves_http() && desired.serves_http();
+    let keeps_https = present.serves_https() && desired.serves_https();
+    if !keeps_http && !keeps_https {
+        return Err(refused(ConnectionObstacle::OtherClientProtocol { host, has_tls: !present.serves_http() }));
+    }
+    let turns_peer_tls_on = present.peers == PeerScheme::Http && desired.peers == PeerScheme::Https;
+    if present.peers != desired.peers && !turns_peer_tls_on {
+        return Err(refused(ConnectionObstacle::OtherPeerProtocol { host }));
+    }
+    Ok(())
+}
+
+/// Refuses to begin serving both HTTP and HTTPS on the client port with a release that does so unreliably. In a race at its start,
+/// such a release may hand gRPC connections without TLS to the server with TLS.
+fn require_reliable_mixed_port(
+    desired: &Inventory,
+    members: &[MemberProtocols<'_>],
+    version: &Version,
+) -> Result<(), Halt> {
+    const FIRST_FIXED_RELEASES: [Version; 2] = [Version::new(3, 4, 25), Version::new(3, 5, 8)];
+    let wants_both = desired.hosts.iter().any(|host| host.tls.clients == ClientSchemes::Both);
+    let serves_both_already = members.iter().any(|member| member.served.clients == ClientSchemes::Both);
+    if !wants_both || serves_both_already {
+        return Ok(());
+    }
+    for fixed in FIRST_FIXED_RELEASES {
+        if version.minor == fixed.minor && *version < fixed {
             return Err(refused(ConnectionObstacle::BothProtocolsUnreliable { version: version.clone(), fixed }));
         }
-        let with_tls = |tls: &dyn Fn(&Host, &Tls) -> Tls| -> Result<_, Halt> {
-            let (inventory, mut warnings) = at_version(desired, &version).map_err(TaskError::from)?;
-            warnings.extend(candidates.warning(&version));
-            let mut inventory = Inventory::clone(&inventory);
-            for (host, now) in inventory.hosts.iter_mut().zip(&present) {
-                // A new member has to speak like the others.
-                if let Some(now) = now.as_ref().or(present.iter().flatten().next()) {
-                    host.tls = tls(host, now);
-                }
-            }
-            Ok((Arc::new(inventory), warnings))
-        };
-        let mut passes = Vec::new();
-        if self.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
-            let as_found = |host: &Host, now: &Tls| Tls { clients: now.clients, peers: now.peers, ..host.tls.clone() };
-            passes.push((Step::TakeOver, with_tls(&as_found)?, "not all members are taken over yet"));
-        }
-        // A member that is silent may lack its peer certificate.
-        let is_unknown = |host: &Host| !self.cluster.node(host).is_observed();
-        let moves = members().any(|(host, now)| now.peers != host.tls.peers);
-        if moves && (members().any(|(_, now)| !now.has_peer_certificate()) || desired.hosts.iter().any(is_unknown)) {
-            let prepared = |host: &Host, now: &Tls| Tls { peers: now.peers, prepares_peers: true, ..host.tls.clone() };
-            passes.push((Step::PeerCertificates, with_tls(&prepared)?, "not all members have a peer certificate yet"));
-        }
-        passes.retain(|(_, (inventory, _), _)| inventory != desired);
-        let pass = |(step, (inventory, warnings), problem): (Step, (Arc<Inventory>, Vec<String>), &str)| {
-            if self.evidence.done.contains(&step) {
-                return Err(refused(ConnectionObstacle::TransitionIncomplete { why: problem.to_string() }));
-            }
-            Ok(Pass {
-                decides_again: true,
-                warnings,
-                ..Pass::new(step, playbook.clone(), &inventory).within(&self.request.limit)
-            })
-        };
-        passes.into_iter().map(pass).collect()
     }
+    Ok(())
+}
+
+/// Returns the releases that the members may run while they are prepared for an upgrade: a preferred one, and fallbacks in case
+/// the user's source lacks it. The inventory's own version has no fallbacks.
+fn list_releases_for_transitions(desired: &Inventory, cluster: &Cluster<'_>) -> Candidates {
+    let preferred = choose_version_before_upgrade(&desired.version, cluster);
+    if preferred == desired.version {
+        return Candidates { preferred, fallbacks: Vec::new() };
+    }
+    let member_versions: Vec<_> = desired.hosts.iter().filter_map(|host| cluster.program_version(host)).collect();
+    Candidates::new(preferred, &member_versions)
+}
+
+/// Returns the version that the members run or, if etcd-ha does not install that, the nearest one that it does. The result is
+/// never later than `desired`.
+fn choose_version_before_upgrade(desired: &Version, cluster: &Cluster<'_>) -> Version {
+    let adopted_version = cluster.found_version();
+    let newest_member_version = cluster.versions().into_iter().map(|member| member.version).max();
+    let Some(running) = adopted_version.or(newest_member_version) else { return desired.clone() };
+    if version::supported(&running).is_ok() {
+        return running.min(desired.clone());
+    }
+    let nearest_supported = match version::series(&running) {
+        Some(minor_series) => minor_series.newest.clone(),
+        None => version::oldest(),
+    };
+    if nearest_supported.minor < desired.minor { nearest_supported } else { desired.clone() }
+}
+
+/// Returns the preparations that the members need before a deploy, in their order: the takeover of adopted members, and peer
+/// certificates for all before the first member serves its peers with TLS.
+fn list_due_transitions(
+    desired: &Inventory,
+    cluster: &Cluster<'_>,
+    members: &[MemberProtocols<'_>],
+) -> Vec<Transition> {
+    let mut transitions = Vec::new();
+    if any_member_awaits_takeover(cluster) {
+        transitions.push(Transition::TakeOver);
+    }
+    let changes_peer_protocol = members.iter().any(|member| member.served.peers != member.host.tls.peers);
+    let lacks_peer_certificate = members.iter().any(|member| !member.served.has_peer_certificate());
+    // A silent host may lack its peer certificate, too.
+    let has_silent_host = desired.hosts.iter().any(|host| !cluster.node(host).is_observed());
+    if changes_peer_protocol && (lacks_peer_certificate || has_silent_host) {
+        transitions.push(Transition::PeerCertificates);
+    }
+    transitions
+}
+
+/// Returns a copy of the inventory in which each host keeps the peer protocol that it serves now. For a takeover, it also keeps
+/// its client protocols; otherwise it gets a peer certificate in advance.
+fn keep_served_protocols(inventory: &Inventory, members: &[MemberProtocols<'_>], transition: Transition) -> Inventory {
+    let mut inventory = inventory.clone();
+    for host in &mut inventory.hosts {
+        let own_member = members.iter().find(|member| member.host.name == host.name);
+        // A host without a member has to use the protocols of the others.
+        let Some(member) = own_member.or(members.first()) else { continue };
+        host.tls.peers = member.served.peers;
+        match transition {
+            Transition::TakeOver => host.tls.clients = member.served.clients,
+            Transition::PeerCertificates => host.tls.prepares_peers = true,
+        }
+    }
+    inventory
 }

@@ -1,79 +1,123 @@
 //! Announces what a change takes away from clients, and refuses it if a known client would have nothing left.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::{Decision, Remark};
-use crate::planner::pass::Pass;
-use crate::planner::restore::refused;
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::next_pass::Remark;
+use crate::planner::pass::{Pass, Step};
+use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
+use model::cluster::Cluster;
 use model::cluster::offer::{ClientEffect, Clients, Effect, Feature, MemberChange, Offer, compare};
 use model::desired::deployed::deployed_entry;
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
 
-impl Decision<'_> {
-    /// The effects of the passes up to this one.
-    pub(crate) fn spare_clients_of_deploy(&mut self, last: &Pass) -> Result<Vec<ClientEffect>, Halt> {
-        let inventory = &last.scope.inventory;
-        self.spare_clients_from(inventory, |host, facts| Some(Offer::desired(inventory, last.entry_for(host)?, facts)))
-    }
+/// Checks and announces what clients lose or gain once the members have the inventory of `final_pass`, and returns those effects.
+pub(crate) fn check_client_effects_of_deploy(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    final_pass: &Pass,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<ClientEffect>, Halt> {
+    let final_inventory = &final_pass.scope.inventory;
+    let changes = list_offer_changes(cluster, final_inventory, |host, facts| {
+        let final_entry = final_pass.entry_for(host)?;
+        Some(Offer::desired(final_inventory, final_entry, facts))
+    });
+    check_client_effects(request, cluster, evidence, &changes, remarks)
+}
 
-    /// `next` is what a host's member will offer, or `None` if the member stays as it is. The firewall of `inventory` applies to all.
-    pub(crate) fn spare_clients_from(
-        &mut self,
-        inventory: &Inventory,
-        next: impl Fn(&Host, &HostFacts) -> Option<Offer>,
-    ) -> Result<Vec<ClientEffect>, Halt> {
-        let mut members = Vec::new();
-        for (host, facts) in self.cluster.observed().filter(|(_, facts)| !facts.restores.fenced) {
-            let entry = deployed_entry(host, facts);
-            let before = if facts.has_wal() { Offer::present(entry.as_ref().unwrap_or(host), facts) } else { None };
-            let before = before.unwrap_or_default();
-            let after = next(host, facts).unwrap_or_else(|| before.clone()).behind_firewall_of(inventory);
-            members.push(MemberChange { host: host.name.clone(), before, after });
+/// Returns each member's offer (the addresses, protocols and logins that clients can use) before and after a change.
+/// `next_offer` returns `None` for a member that stays as it is. The firewall of `next_inventory` applies to all members.
+pub(crate) fn list_offer_changes(
+    cluster: &Cluster<'_>,
+    next_inventory: &Inventory,
+    next_offer: impl Fn(&Host, &HostFacts) -> Option<Offer>,
+) -> Vec<MemberChange> {
+    let mut changes = Vec::new();
+    for (host, facts) in cluster.observed() {
+        // A restore keeps all clients away from a fenced member.
+        if facts.restores.fenced {
+            continue;
         }
-        let clients = self.clients_concerned_by(&compare(&members, &Clients::default()))?;
-        let mut effects = compare(&members, &clients);
-        // A rotation has its own steps for the CAs of clients.
-        if self.cluster.local.rotation.is_some() {
-            effects.retain(|one| !matches!(one.effect, Effect::Loss(Feature::ClientCas | Feature::Issuer(_))));
-        }
-        // The effects of later passes were announced with the first.
-        if self.evidence.done.iter().all(|step| !step.applies_specs()) {
-            self.remarks.extend(effects.iter().cloned().map(Remark::Clients));
-        }
-        self.require_own_login(&effects, &clients)?;
-        self.require_consent_to_cut_off(&effects)?;
-        Ok(effects)
+        let before = find_present_offer(host, facts).unwrap_or_default();
+        let after = next_offer(host, facts).unwrap_or_else(|| before.clone());
+        changes.push(MemberChange { host: host.name.clone(), before, after: after.behind_firewall_of(next_inventory) });
     }
+    changes
+}
 
-    /// Finds out only what these effects depend on, since most changes have none.
-    fn clients_concerned_by(&self, effects: &[ClientEffect]) -> Result<Clients, Halt> {
-        let mut clients = Clients::default();
-        if effects.iter().any(|one| matches!(one.effect, Effect::Loss(_))) {
-            clients.recorded = self.evidence.clients()?.to_vec();
-            clients.connections = self.evidence.connections(&[])?.clone();
-        }
-        if effects.iter().any(|one| one.effect.depends_on_auth()) {
-            clients.auth = self.evidence.auth()?.cloned();
-        }
-        Ok(clients)
+/// Returns what clients can use at the host's member now. `None` if the host has no member.
+fn find_present_offer(host: &Host, facts: &HostFacts) -> Option<Offer> {
+    if !facts.has_wal() {
+        return None;
     }
+    let deployed_host = deployed_entry(host, facts);
+    Offer::present(deployed_host.as_ref().unwrap_or(host), facts)
+}
 
-    /// etcd-ha is a client, too. Without its login, it would stop after the first member.
-    fn require_own_login(&self, effects: &[ClientEffect], clients: &Clients) -> Result<(), Halt> {
-        let ends_login = effects.iter().any(|one| one.effect == Effect::Loss(Feature::UserByCertificate));
-        if ends_login && self.request.inventory.auth.is_none() && clients.auth.is_some() {
-            return Err(refused(ConnectionObstacle::LosesLogin));
-        }
-        Ok(())
+/// Works out what clients lose or gain by these changes of the members, announces those effects, and returns them. Refuses the
+/// changes if they lock etcd-ha out, or cut a known client off without the user's consent.
+pub(crate) fn check_client_effects(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    changes: &[MemberChange],
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<ClientEffect>, Halt> {
+    let clients = ask_for_affected_clients(evidence, changes)?;
+    let mut effects = compare(changes, &clients);
+    // A rotation of the CA has its own steps for the clients' certificates.
+    if cluster.local.rotation.is_some() {
+        effects.retain(|entry| !matches!(entry.effect, Effect::Loss(Feature::ClientCas | Feature::Issuer(_))));
     }
+    let announced_with_earlier_pass = evidence.done.iter().any(Step::applies_specs);
+    if !announced_with_earlier_pass {
+        remarks.extend(effects.iter().cloned().map(Remark::Clients));
+    }
+    refuse_loss_of_own_login(&request.inventory, &effects, &clients)?;
+    if !request.cuts_off_clients {
+        refuse_cutting_off_clients(&effects)?;
+    }
+    Ok(effects)
+}
 
-    fn require_consent_to_cut_off(&self, effects: &[ClientEffect]) -> Result<(), Halt> {
-        let cutting = effects.iter().filter(|effect| effect.cuts_off);
-        let lines: String = cutting.map(|effect| format!("\n    {}: {effect}", effect.hosts.join(", "))).collect();
-        if lines.is_empty() || self.request.cuts_off_clients {
-            return Ok(());
-        }
-        Err(refused(ConnectionObstacle::CutsOffClients { lines }))
+/// Returns what has to be known about the clients to judge these changes. Each fact is costly to get, and most changes affect no
+/// client, so this first compares without any clients to see which facts matter.
+fn ask_for_affected_clients(evidence: &Evidence, changes: &[MemberChange]) -> Result<Clients, Halt> {
+    let mut clients = Clients::default();
+    let possible_effects = compare(changes, &clients);
+    if possible_effects.iter().any(|entry| matches!(entry.effect, Effect::Loss(_))) {
+        clients.recorded = evidence.clients()?.to_vec();
+        clients.connections = evidence.connections(&[])?.clone();
     }
+    if possible_effects.iter().any(|entry| entry.effect.depends_on_auth()) {
+        clients.auth = evidence.auth()?.cloned();
+    }
+    Ok(clients)
+}
+
+/// Refuses to end the login by client certificate while etcd-ha has no password. It is a client, too, and would be locked out
+/// after the first member.
+fn refuse_loss_of_own_login(inventory: &Inventory, effects: &[ClientEffect], clients: &Clients) -> Result<(), Halt> {
+    let ends_login_by_certificate =
+        effects.iter().any(|entry| entry.effect == Effect::Loss(Feature::UserByCertificate));
+    let has_password = inventory.auth.is_some();
+    let is_auth_known = clients.auth.is_some();
+    if ends_login_by_certificate && is_auth_known && !has_password {
+        return Err(refused(ConnectionObstacle::LosesLogin));
+    }
+    Ok(())
+}
+
+/// Refuses if any effect leaves a known client without a way to connect. The refusal has a line for each such effect.
+fn refuse_cutting_off_clients(effects: &[ClientEffect]) -> Result<(), Halt> {
+    let mut lines = String::new();
+    for effect in effects.iter().filter(|effect| effect.cuts_off) {
+        lines += &format!("\n    {}: {effect}", effect.hosts.join(", "));
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    Err(refused(ConnectionObstacle::CutsOffClients { lines }))
 }

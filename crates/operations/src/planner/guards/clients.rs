@@ -1,107 +1,179 @@
 //! Keeps a removal or an upgrade from cutting clients off.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::{Decision, Remark};
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::restore::refused;
-use crate::request::Intent;
+use crate::request::{Intent, Request};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
 use model::cluster::endpoints::{leads_to, remedy, stale};
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::offer::ClientConnection;
+use model::cluster::{Cluster, Fact};
 use model::desired::former::with_former_names;
 use model::inventory::Host;
 use pki::Connected;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-impl Decision<'_> {
-    /// Checks all passes before the first: a replacement must not be refused once the new member has joined.
-    pub(crate) fn spare_clients(&mut self, passes: &[Pass]) -> Result<(), Halt> {
-        let (Some(members), Some(last)) = (self.cluster.members.as_deref(), passes.last()) else { return Ok(()) };
-        let is_listed = |host: &&Host| {
-            let urls = members.list().iter().flat_map(|member| &member.client_urls);
-            members.list().iter().any(|member| member.name == host.name)
-                || urls.into_iter().any(|url| leads_to(url, host))
-        };
-        let leaving = passes.iter().filter_map(|pass| match &pass.step {
-            Step::Leave(name) => pass.scope.inventory.host(name),
-            _ => None,
-        });
-        let leaving: Vec<Host> = leaving.filter(is_listed).cloned().collect();
-        if leaving.is_empty() {
-            return Ok(());
-        }
-        // A host that only waits for a deploy is no endpoint.
-        let mut staying = last.scope.staying();
-        staying.retain(|host| is_listed(&host) || !matches!(self.request.intent, Intent::Remove { .. }));
-        for host in &mut staying {
-            if let Ok(facts) = self.cluster.facts.of(&host.name).required() {
-                *host = with_former_names(host, facts);
-            }
-        }
-        // The gate refuses to remove the last member.
-        if staying.is_empty() {
-            return Ok(());
-        }
-        let is_cut_off = |client: &&Connected| {
-            stale(client, &staying).len() == client.endpoints.len()
-                && stale(client, &leaving).len() < client.endpoints.len()
-        };
-        for client in self.evidence.clients()?.iter().filter(is_cut_off) {
-            let inventory = &self.request.inventory;
-            let obstacle = ConnectionObstacle::NoEndpointLeft {
-                name: client.name.to_string(),
-                endpoints: client.endpoints.clone(),
-                remedy: remedy(client, inventory),
-                file: client.file(&inventory.pki).display().to_string(),
-            };
-            if !self.request.cuts_off_clients {
-                return Err(refused(obstacle));
-            }
-            self.remarks.push(Remark::Warning(obstacle.to_string()));
-        }
-        // Only a member that serves has clients.
-        let unknown = members.unknown_hosts();
-        let serves = |host: &Host| {
-            members.member(&host.name).is_some_and(|member| member.serves())
-                || unknown.iter().any(|other| other.name == host.name && other.serves)
-        };
-        let serving: Vec<Host> = leaving.into_iter().filter(serves).collect();
-        if !serving.is_empty() {
-            self.warn_of_lone_clients(&serving)?;
-        }
-        Ok(())
+/// Refuses to remove the last endpoint of a known client, and warns of clients that are connected only to a leaving member.
+/// All passes are checked before the first one runs, so that a replacement is not refused after its new member has joined.
+pub(crate) fn protect_clients_of_leaving_members(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &[Pass],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if !matches!(request.intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
+        return Ok(());
     }
+    let Some(health) = cluster.members.as_deref() else { return Ok(()) };
+    let Some(last_pass) = passes.last() else { return Ok(()) };
+    let leaving_hosts = find_leaving_members(health, passes);
+    if leaving_hosts.is_empty() {
+        return Ok(());
+    }
+    let staying_hosts = find_remaining_endpoints(&request.intent, cluster, health, last_pass);
+    if staying_hosts.is_empty() {
+        // The removal of the last member is refused later, for its own reason.
+        return Ok(());
+    }
+    require_endpoint_for_each_client(request, evidence.clients()?, &leaving_hosts, &staying_hosts, remarks)?;
 
-    /// Warns before an upgrade that an older Patroni does not survive.
-    pub(crate) fn warn_of_patroni(&mut self) -> Result<(), Halt> {
-        let inventory = &self.request.inventory;
-        if let Some(warning) = version::patroni_warning(&inventory.version)
-            && self.cluster.answering().any(|runs| !version::wants_login_for_leases(&runs))
-            && self.evidence.clients()?.iter().any(|client| client.kind == "patroni")
-        {
-            self.remarks.push(Remark::Warning(warning));
-        }
-        Ok(())
+    let serving_hosts: Vec<Host> = leaving_hosts.into_iter().filter(|host| has_serving_member(health, host)).collect();
+    if !serving_hosts.is_empty() {
+        warn_of_clients_with_one_member(evidence.connections(&serving_hosts)?, &serving_hosts, remarks);
     }
+    Ok(())
+}
 
-    /// Such a client may know other members: Patroni always uses one at a time.
-    fn warn_of_lone_clients(&mut self, leaving: &[Host]) -> Result<(), Halt> {
-        let connections = self.evidence.connections(leaving)?;
-        let stays = |name: &str| leaving.iter().all(|host| host.name != name);
-        let others = connections.iter().filter(|(name, _)| stays(name)).flat_map(|(_, connections)| connections);
-        let others: BTreeSet<IpAddr> = others.map(|connection| connection.client).collect();
-        for host in leaving {
-            let remote = connections.get(&host.name).into_iter().flatten().filter(|connection| !connection.is_local());
-            let clients: BTreeSet<IpAddr> = remote.map(|connection| connection.client).collect();
-            let lone: Vec<String> = clients.difference(&others).map(ToString::to_string).collect();
-            if !lone.is_empty() {
-                let (name, lone) = (&host.name, lone.join(", "));
-                self.remarks.push(Remark::Warning(format!(
-                    "clients on {lone} are connected only to `{name}`; check that they know another endpoint"
-                )));
-            }
+/// Returns the hosts that leave the cluster in these passes, and that are still in etcd's member list.
+fn find_leaving_members(health: &ClusterHealth, passes: &[Pass]) -> Vec<Host> {
+    let mut leaving_hosts = Vec::new();
+    for pass in passes {
+        let Step::Leave(name) = &pass.step else { continue };
+        let Some(host) = pass.scope.inventory.host(name) else { continue };
+        if is_in_member_list(health, host) {
+            leaving_hosts.push(host.clone());
         }
-        Ok(())
     }
+    leaving_hosts
+}
+
+/// Whether etcd's member list has the host, by its name or by a client URL.
+fn is_in_member_list(health: &ClusterHealth, host: &Host) -> bool {
+    health
+        .list()
+        .iter()
+        .any(|member| member.name == host.name || member.client_urls.iter().any(|url| leads_to(url, host)))
+}
+
+/// Whether the host's member serves clients, even if the inventory lacks the host.
+fn has_serving_member(health: &ClusterHealth, host: &Host) -> bool {
+    health.member(&host.name).is_some_and(MemberHealth::serves)
+        || health.unknown_hosts().iter().any(|other| other.name == host.name && other.serves)
+}
+
+/// Returns the hosts that clients can use after `last_pass`, each also with the former names at which clients still reach it.
+fn find_remaining_endpoints(
+    intent: &Intent,
+    cluster: &Cluster<'_>,
+    health: &ClusterHealth,
+    last_pass: &Pass,
+) -> Vec<Host> {
+    let mut staying_hosts = last_pass.scope.staying();
+    if matches!(intent, Intent::Remove { .. }) {
+        // `remove` adds no member, so a host that waits for a deploy is no endpoint.
+        staying_hosts.retain(|host| is_in_member_list(health, host));
+    }
+    for host in &mut staying_hosts {
+        if let Fact::Known(facts) = cluster.facts.of(&host.name) {
+            *host = with_former_names(host, facts);
+        }
+    }
+    staying_hosts
+}
+
+/// Refuses if a client that `etcd-ha connect` has set up knows a leaving host, and none of the staying ones. Only warns if the user
+/// allows cutting clients off.
+fn require_endpoint_for_each_client(
+    request: &Request,
+    clients: &[Connected],
+    leaving_hosts: &[Host],
+    staying_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    for client in clients {
+        if has_endpoint_among(client, staying_hosts) || !has_endpoint_among(client, leaving_hosts) {
+            continue;
+        }
+        let obstacle = ConnectionObstacle::NoEndpointLeft {
+            name: client.name.to_string(),
+            endpoints: client.endpoints.clone(),
+            remedy: remedy(client, &request.inventory),
+            file: client.file(&request.inventory.pki).display().to_string(),
+        };
+        if !request.cuts_off_clients {
+            return Err(refused(obstacle));
+        }
+        remarks.push(Remark::Warning(obstacle.to_string()));
+    }
+    Ok(())
+}
+
+/// Whether at least one of the client's endpoints leads to one of these hosts.
+fn has_endpoint_among(client: &Connected, hosts: &[Host]) -> bool {
+    let endpoints_elsewhere = stale(client, hosts);
+    endpoints_elsewhere.len() < client.endpoints.len()
+}
+
+/// Warns of remote clients that are connected to a leaving member, and to no member that stays. This is no refusal, since such a
+/// client may know other members: Patroni always uses one at a time.
+fn warn_of_clients_with_one_member(
+    connections_by_host: &BTreeMap<String, BTreeSet<ClientConnection>>,
+    leaving_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) {
+    let mut clients_of_staying_hosts = BTreeSet::new();
+    for (host_name, connections) in connections_by_host {
+        if leaving_hosts.iter().all(|host| host.name != *host_name) {
+            clients_of_staying_hosts.extend(connections.iter().map(|connection| connection.client));
+        }
+    }
+    for Host { name, .. } in leaving_hosts {
+        let Some(connections) = connections_by_host.get(name) else { continue };
+        let remote_connections = connections.iter().filter(|connection| !connection.is_local());
+        let clients: BTreeSet<IpAddr> = remote_connections.map(|connection| connection.client).collect();
+        let clients_only_here: Vec<String> =
+            clients.difference(&clients_of_staying_hosts).map(ToString::to_string).collect();
+        if !clients_only_here.is_empty() {
+            let addresses = clients_only_here.join(", ");
+            remarks.push(Remark::Warning(format!(
+                "clients on {addresses} are connected only to `{name}`; check that they know another endpoint"
+            )));
+        }
+    }
+}
+
+/// Warns if a deploy upgrades a cluster with a Patroni client to an etcd that wants a login for leases. Older releases of Patroni
+/// do not survive that.
+pub(crate) fn warn_of_patroni_before_upgrade(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if !matches!(request.intent, Intent::Deploy { .. }) {
+        return Ok(());
+    }
+    let Some(warning) = version::patroni_warning(&request.inventory.version) else { return Ok(()) };
+    let is_upgraded_already = cluster.answering().all(|running| version::wants_login_for_leases(&running));
+    if is_upgraded_already {
+        return Ok(());
+    }
+    if evidence.clients()?.iter().any(|client| client.kind == "patroni") {
+        remarks.push(Remark::Warning(warning));
+    }
+    Ok(())
 }

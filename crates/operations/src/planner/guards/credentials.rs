@@ -1,15 +1,15 @@
 //! What a request can do with a controller that is not the current one: one whose credentials are refused, or whose PKI folder is
 //! lost or old.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::{Decision, Remark};
+use crate::planner::as_running::has_mixed_versions;
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::restore::refused;
-use crate::request::Intent;
+use crate::request::{Intent, Request};
 use crate::tasks::require_unfrozen;
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::TaskError;
-use model::cluster::{Cluster, Fact};
+use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::{CertificateFile, have_expired};
 use model::host::{HostFacts, Installation};
 use model::inventory::{Host, Inventory};
@@ -25,86 +25,145 @@ pub(crate) fn is_uncertified(cluster: &Cluster<'_>, host: &Host) -> bool {
     host.tls.has_certificates() && cluster.unfit_folder().is_some() && !cluster.node(host).facts().is_known_and(has_own)
 }
 
-impl Decision<'_> {
-    /// Refuses a request that needs a user of etcd, if this machine is none. A deploy would also give the backup job the password.
-    pub(crate) fn require_login(&self) -> Result<(), Halt> {
-        let Some(members) = &self.cluster.members else { return Ok(()) };
-        let refusal = match self.request.intent {
-            Intent::Deploy { .. } if members.refuses_password() => members.refused_login(),
-            // Its certificates may make it one, or their refusal says more.
-            Intent::Deploy { .. } if !self.may_keep_certificates() => None,
-            Intent::Deploy { .. }
-            | Intent::Remove { .. }
-            | Intent::Replace { .. }
-            | Intent::Maintain
-            | Intent::PutBack(_) => members.denial(),
-            _ => None,
-        };
-        refusal.map_or(Ok(()), |refusal| Err(refusal.into()))
-    }
+/// Returns what is in the PKI folder on this machine. If the observation lacks that, the run has to observe again first.
+pub(crate) fn ask_for_pki_folder<'c>(cluster: &'c Cluster<'_>, evidence: &Evidence) -> Result<&'c LocalPki, Halt> {
+    evidence.require_pki()?;
+    let pki_folder = cluster.local.pki.as_ref().required().map_err(TaskError::from)?;
+    Ok(pki_folder)
+}
 
-    /// Refuses a deploy that would change a frozen PKI folder, before a member leaves for it.
-    pub(crate) fn require_same_folder(&self) -> Result<(), Halt> {
-        if !self.cluster.local.frozen_pki || !matches!(self.request.intent, Intent::Deploy { prune: true, .. }) {
-            return Ok(());
-        }
-        let pki = self.pki()?;
-        if pki.changes_folder {
-            require_unfrozen(self.cluster, &pki.issue.join("; ")).map_err(Halt::Refused)
-        } else {
-            Ok(())
-        }
+/// Refuses the intents that restart or add members while a member runs with an expired CA. No new connection would succeed.
+pub(crate) fn refuse_restarts_with_expired_ca(intent: &Intent, cluster: &Cluster<'_>) -> Result<(), Halt> {
+    if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
+        cluster.require_valid_ca()?;
     }
+    Ok(())
+}
 
-    /// The passes without what this machine must not give to the hosts: a refused password, and certificates of another CA.
-    pub(crate) fn fit_controller(&mut self, mut passes: Vec<Pass>) -> Result<Vec<Pass>, Halt> {
-        if self.cluster.members.as_ref().is_some_and(|members| members.refuses_password()) {
-            passes.iter_mut().for_each(|pass| pass.playbook = pass.playbook.clone().without_backup_job());
-        }
-        let Some(pki) = self.cluster.unfit_folder().filter(|_| self.may_keep_certificates()) else { return Ok(passes) };
-        let (inventory, cluster) = (&self.request.inventory, self.cluster);
-        let lacks = format!("`{}` does not fit the members' CA{}", inventory.pki.dir.display(), pki.since());
-        let list = cluster
-            .observed()
-            .map(|(_, facts)| facts)
-            .filter(|facts| facts.has_wal())
-            .max_by_key(|facts| facts.tls.revoked.len());
-        for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
-            let mut kept = Inventory::clone(&pass.scope.inventory);
-            for host in kept.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
-                if (pass.limit.is_empty() || pass.limit.contains(&host.name)) && is_uncertified(cluster, host) {
-                    if let (Fact::Unknown(why), Some(_)) = (cluster.node(host).facts(), inventory.host(&host.name)) {
-                        return Err(Halt::Refused(TaskError::from(why)));
-                    }
-                    let old = if let Intent::Replace { host, .. } = &self.request.intent { host } else { &host.name };
-                    return Err(refused(CertificateObstacle::FolderCannotIssue {
-                        host: host.name.clone(),
-                        why: lacks.to_string(),
-                        leaving: old.to_string(),
-                        in_restore: matches!(pass.step, Step::Restore { .. }),
-                    }));
-                }
-                host.kept_certificates = Some(list.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default());
-            }
-            pass.scope.inventory = Arc::new(kept);
-            self.remarks.push(Remark::Warning(format!("the members keep their certificates, since {lacks}")));
-        }
-        Ok(passes)
+/// Refuses an intent that has to log in to etcd, if etcd's authentication keeps this machine out.
+pub(crate) fn require_etcd_login(intent: &Intent, cluster: &Cluster<'_>, done_steps: &[Step]) -> Result<(), Halt> {
+    let Some(health) = &cluster.members else { return Ok(()) };
+    let refusal = match intent {
+        // Even if the certificate works as a login, a deploy would give the wrong password to the backup job.
+        Intent::Deploy { .. } if health.refuses_password() => health.refused_login(),
+        // A deploy that issues certificates may fix the login. If it cannot issue them, its own refusal says more.
+        Intent::Deploy { .. } if !can_do_without_pki_folder(intent, cluster, done_steps) => None,
+        Intent::Deploy { .. }
+        | Intent::Remove { .. }
+        | Intent::Replace { .. }
+        | Intent::Maintain
+        | Intent::PutBack(_) => health.denial(),
+        _ => None,
+    };
+    match refusal {
+        Some(refusal) => Err(refusal.into()),
+        None => Ok(()),
     }
+}
 
-    /// Whether the request does without the folder. A deploy does so only to complete what would keep a rotation from beginning.
-    fn may_keep_certificates(&self) -> bool {
-        match self.request.intent {
-            Intent::Repair | Intent::Rollback { .. } | Intent::Replace { .. } | Intent::Restore { .. } => true,
-            Intent::Deploy { prune, .. } => {
-                let (cluster, versions) = (self.cluster, self.cluster.versions());
-                let is_lost = cluster.unfit_folder().is_some_and(|pki| pki.new_ca && pki.other_cas.is_empty());
-                let is_half_upgraded = versions.iter().any(|member| member.version != versions[0].version);
-                let is_old = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
-                let removes = prune && cluster.nodes().any(|node| node.host().is_none());
-                is_lost && (is_half_upgraded || is_old || removes || !self.evidence.done.is_empty())
-            }
-            _ => false,
+/// Refuses a `deploy --prune` that has to issue certificates although the user forbids changes of the PKI folder. The deploy's own
+/// check would come only after members have been removed.
+pub(crate) fn refuse_change_of_frozen_pki(
+    intent: &Intent,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<(), Halt> {
+    if !cluster.local.frozen_pki || !matches!(intent, Intent::Deploy { prune: true, .. }) {
+        return Ok(());
+    }
+    let pki_folder = ask_for_pki_folder(cluster, evidence)?;
+    if pki_folder.changes_folder {
+        let certificates_to_issue = pki_folder.issue.join("; ");
+        require_unfrozen(cluster, &certificates_to_issue)?;
+    }
+    Ok(())
+}
+
+/// Takes the setup of the backup job out of the passes if etcd refuses this machine's password, which the job would get.
+pub(crate) fn withhold_refused_password(cluster: &Cluster<'_>, passes: &mut [Pass]) {
+    let is_password_refused = cluster.members.as_ref().is_some_and(|health| health.refuses_password());
+    if !is_password_refused {
+        return;
+    }
+    for pass in passes {
+        pass.playbook = pass.playbook.clone().without_backup_job();
+    }
+}
+
+/// If the PKI folder on this machine is lost or outdated, makes the passes keep the members' present certificates, with a warning.
+/// The members would otherwise get certificates of a CA that their peers do not trust.
+pub(crate) fn keep_certificates_if_pki_is_unfit(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    done_steps: &[Step],
+    passes: &mut [Pass],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let Some(pki_folder) = cluster.unfit_folder() else { return Ok(()) };
+    if !can_do_without_pki_folder(&request.intent, cluster, done_steps) {
+        return Ok(());
+    }
+    let why_unfit =
+        format!("`{}` does not fit the members' CA{}", request.inventory.pki.dir.display(), pki_folder.since());
+    // All members get the most complete revocation list.
+    let members = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
+    let best_informed_member = members.max_by_key(|facts| facts.tls.revoked.len());
+    let revocation_list = best_informed_member.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default();
+
+    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+        require_certificates_to_keep(request, cluster, pass, &why_unfit)?;
+        let mut inventory = Inventory::clone(&pass.scope.inventory);
+        for host in inventory.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
+            host.kept_certificates = Some(revocation_list.clone());
         }
+        pass.scope.inventory = Arc::new(inventory);
+        remarks.push(Remark::Warning(format!("the members keep their certificates, since {why_unfit}")));
+    }
+    Ok(())
+}
+
+/// Refuses a pass that sets up a host without valid certificates, while the PKI folder cannot issue any. `why_unfit` tells the user
+/// what is wrong with the folder.
+fn require_certificates_to_keep(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    pass: &Pass,
+    why_unfit: &str,
+) -> Result<(), Halt> {
+    let Some(host) = pass.hosts_within_limit().find(|host| is_uncertified(cluster, host)) else { return Ok(()) };
+    // A silent host of the inventory may well have certificates, so its silence is the error.
+    if request.inventory.host(&host.name).is_some()
+        && let Fact::Unknown(why_silent) = cluster.node(host).facts()
+    {
+        return Err(Halt::Refused(TaskError::from(why_silent)));
+    }
+    // The refusal advises the user to remove this member instead.
+    let member_to_remove = match &request.intent {
+        Intent::Replace { host: replaced_host, .. } => replaced_host,
+        _ => &host.name,
+    };
+    Err(refused(CertificateObstacle::FolderCannotIssue {
+        host: host.name.clone(),
+        why: why_unfit.to_owned(),
+        leaving: member_to_remove.clone(),
+        in_restore: matches!(pass.step, Step::Restore { .. }),
+    }))
+}
+
+/// Whether the intent may go on with the members' present certificates if the PKI folder does not fit them. A rescue always may.
+/// A deploy may only if the folder is lost, and only to complete what has to be done before the user can rotate to a new CA.
+fn can_do_without_pki_folder(intent: &Intent, cluster: &Cluster<'_>, done_steps: &[Step]) -> bool {
+    match intent {
+        Intent::Repair | Intent::Rollback { .. } | Intent::Replace { .. } | Intent::Restore { .. } => true,
+        Intent::Deploy { prune, .. } => {
+            let is_folder_lost =
+                cluster.unfit_folder().is_some_and(|folder| folder.new_ca && folder.other_cas.is_empty());
+            let has_old_layout = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
+            let removes_members = *prune && cluster.nodes().any(|node| node.host().is_none());
+            let unblocks_rotation = has_mixed_versions(cluster) || has_old_layout || removes_members;
+            let is_under_way = !done_steps.is_empty();
+            is_folder_lost && (unblocks_rotation || is_under_way)
+        }
+        _ => false,
     }
 }

@@ -1,126 +1,90 @@
-//! What a deploy does with the difference of two specs: it refuses some keys, and names the others.
+//! Refuses edits of the inventory's keys that cannot change once a member exists.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::Decision;
+use crate::planner::evidence::{Halt, refused};
 use crate::planner::pass::Pass;
-use crate::planner::restore::refused;
-use crate::tasks::HostTaskKind;
 use diagnosis::refusal::ChangeObstacle;
+use model::cluster::Cluster;
 use model::cluster::bootstrap::{Found, has_member};
-use model::desired::next_record::{Occasion, next_spec, present_state};
 use model::host::{HostFacts, HostLayout};
-use model::inventory::{Host, KeyChange, MemberSpec, Treatment};
+use model::inventory::{Host, KeyChange};
 
-/// Whether the task gives a member the files of the pass's inventory.
-fn applies_spec(task: &HostTaskKind) -> bool {
-    matches!(task, HostTaskKind::Activate(_))
+/// Refuses an inventory whose `paths.config` or `service` was edited after the deploy. etcd-ha finds a member by those keys, and
+/// would take its own member for that of another cluster.
+pub(crate) fn refuse_edits_that_hide_members(cluster_name: &str, cluster: &Cluster<'_>) -> Result<(), Halt> {
+    const WHY: &str = "it would leave the member behind";
+    for (host, facts) in cluster.observed() {
+        let is_member_found = facts.config.environment.is_some() && facts.service.unit_text.is_some();
+        if is_member_found {
+            continue;
+        }
+        if let Some(old_folder) = find_former_config_folder(host, facts) {
+            return Err(refuse_key_change(host, "paths.config", old_folder, &host.paths.config, WHY));
+        }
+        if let Some(old_service) = find_former_service_name(cluster_name, host, facts) {
+            return Err(refuse_key_change(host, "service", old_service, &host.service, WHY));
+        }
+    }
+    Ok(())
 }
 
-fn refusal(host: &Host, change: &KeyChange) -> Halt {
-    let (key, old) = (&change.key, change.old.as_deref().unwrap_or_default());
-    let why = if key == "cluster" {
-        "its backups and its history go by that name"
-    } else {
-        "it would leave the member behind"
-    };
+/// Returns the configuration folder in the systemd unit of the host's member, if the member has run and the inventory names
+/// another folder.
+fn find_former_config_folder<'a>(host: &Host, facts: &'a HostFacts) -> Option<&'a str> {
+    let unit_text = facts.service.unit_text.as_deref()?;
+    let folder_in_unit = HostLayout::config_folder_in(unit_text)?;
+    let has_run = facts.neighbours.never_started.is_none() && facts.has_wal();
+    if !has_run || folder_in_unit == host.paths.config {
+        return None;
+    }
+    Some(folder_in_unit)
+}
+
+/// Looks among the host's other etcd services for the member that the inventory means: one of the same cluster that shares a port
+/// or the data folder with `host`. Returns the name of that service.
+fn find_former_service_name<'a>(cluster_name: &str, host: &Host, facts: &'a HostFacts) -> Option<&'a str> {
+    for record in &facts.neighbours.specs {
+        let Some(state) = record.states.first() else { continue };
+        let other = &state.deployed.spec;
+        let has_unit = facts.neighbours.units.contains_key(&format!("{}.service", other.service));
+        let shares_port = other.peer_port == host.peer_port || other.client_port == host.client_port;
+        let shares_data_folder = other.paths.data == host.paths.data;
+        if other.cluster == cluster_name && has_unit && (shares_port || shares_data_folder) {
+            return Some(&other.service);
+        }
+    }
+    None
+}
+
+/// Refuses passes that would give the cluster another name, unless some member has `desired_name` already.
+pub(crate) fn refuse_renaming_of_cluster(
+    desired_name: &str,
+    cluster: &Cluster<'_>,
+    passes: &[Pass],
+) -> Result<(), Halt> {
+    if !passes.iter().any(Pass::applies_inventory) {
+        return Ok(());
+    }
+    let mut deployed_names = Vec::new();
+    for (host, facts) in cluster.observed().filter(|(_, facts)| has_member(facts)) {
+        if let Some(name) = Found::on(host, facts).cluster_name() {
+            deployed_names.push((host, name.to_owned()));
+        }
+    }
+    if deployed_names.iter().any(|(_, name)| name == desired_name) {
+        return Ok(());
+    }
+    let Some((host, old_name)) = deployed_names.first() else { return Ok(()) };
+    Err(refuse_key_change(host, "cluster", old_name, desired_name, "its backups and its history go by that name"))
+}
+
+/// Builds the refusal to change an inventory key of `host` from `old_value` to `new_value`. `why` is the reason for the user.
+fn refuse_key_change(host: &Host, key: &str, old_value: &str, new_value: &str, why: &str) -> Halt {
+    let change = KeyChange { key: key.to_owned(), old: Some(old_value.to_owned()), new: Some(new_value.to_owned()) };
     refused(ChangeObstacle::FixedKey {
         host: host.name.clone(),
-        key: key.to_string(),
+        key: key.to_owned(),
         change: change.to_string(),
-        why: why.to_string(),
-        old: old.to_string(),
+        why: why.to_owned(),
+        old: old_value.to_owned(),
     })
-}
-
-impl Decision<'_> {
-    /// The changed key because of which the inventory does not lead to the member that the host has.
-    fn hiding_key(&self, host: &Host, facts: &HostFacts) -> Option<KeyChange> {
-        if facts.config.environment.is_some() && facts.service.unit_text.is_some() {
-            return None;
-        }
-        let change = |key: &str, old: &str, new: &str| KeyChange {
-            key: key.to_owned(),
-            old: Some(old.to_owned()),
-            new: Some(new.to_owned()),
-        };
-        if let Some(config) = facts.service.unit_text.as_deref().and_then(HostLayout::config_folder_in)
-            && config != host.paths.config
-            && facts.neighbours.never_started.is_none()
-            && facts.has_wal()
-        {
-            return Some(change("paths.config", config, &host.paths.config));
-        }
-        let is_same_member = |spec: &&MemberSpec| {
-            let is_in_use = facts.neighbours.units.contains_key(&format!("{}.service", spec.service));
-            let shares_a_place = spec.peer_port == host.peer_port
-                || spec.client_port == host.client_port
-                || spec.paths.data == host.paths.data;
-            spec.cluster == self.request.inventory.cluster && is_in_use && shares_a_place
-        };
-        let states = facts.neighbours.specs.iter().filter_map(|record| record.states.first());
-        let other = states.map(|state| &state.deployed.spec).find(is_same_member)?;
-        Some(change("service", &other.service, &host.service))
-    }
-
-    /// Refuses an inventory that would take its own member for a foreign one.
-    pub(crate) fn require_own_members(&self) -> Result<(), Halt> {
-        for (host, facts) in self.cluster.observed() {
-            if let Some(change) = self.hiding_key(host, facts) {
-                return Err(refusal(host, &change));
-            }
-        }
-        Ok(())
-    }
-
-    /// Refuses passes that would give the cluster another name, unless some members have it already.
-    pub(crate) fn require_same_cluster(&self, passes: &[Pass]) -> Result<(), Halt> {
-        if !passes.iter().any(|pass| pass.playbook.has_task(applies_spec) && pass.scope.restore.is_none()) {
-            return Ok(());
-        }
-        let written = &self.request.inventory.cluster;
-        let members = self.cluster.observed().filter(|(_, facts)| has_member(facts));
-        let names: Vec<(&Host, String)> = members
-            .filter_map(|(host, facts)| Some((host, Found::on(host, facts).cluster_name()?.to_owned())))
-            .collect();
-        match names.first() {
-            Some((host, old)) if names.iter().all(|(_, name)| name != written) => {
-                let key = "cluster".to_owned();
-                Err(refusal(host, &KeyChange { key, old: Some(old.clone()), new: Some(written.clone()) }))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Completes the passes of a deploy, or of a playbook that applies the inventory.
-    pub(crate) fn plan_deploy(&mut self, passes: &mut [Pass]) -> Result<(), Halt> {
-        let mut applying: Vec<&mut Pass> =
-            passes.iter_mut().filter(|pass| pass.playbook.has_task(applies_spec)).collect();
-        applying.retain(|pass| pass.scope.restore.is_none());
-        let Some(last) = applying.last() else { return Ok(()) };
-        let effects = self.spare_clients_of_deploy(last)?;
-        applying[0].client_effects = effects;
-        self.name_changes(&mut applying, &Occasion::Deploy(self.cluster.next_deploy()));
-        Ok(())
-    }
-
-    /// Gives each pass the keys that it changes, and tells its tasks why they run.
-    fn name_changes(&self, passes: &mut [&mut Pass], occasion: &Occasion) {
-        for pass in passes.iter_mut() {
-            pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(occasion));
-        }
-        for (host, facts) in self.cluster.observed().filter(|(_, facts)| facts.has_wal()) {
-            let Some(present) = present_state(self.cluster.inventory, host, facts) else { continue };
-            let mut spec = present.deployed.spec.clone();
-            for pass in passes.iter_mut() {
-                let Some(entry) = pass.entry_for(host) else { continue };
-                let (name, next) =
-                    (entry.name.clone(), next_spec(occasion, &pass.scope.inventory, entry, Some(&present)));
-                // The checks of the data refuse other folders for it.
-                let changes =
-                    spec.changes_to(&next).into_iter().filter(|change| change.treatment() != Treatment::Refused);
-                pass.key_changes.extend(changes.map(|change| (name.clone(), change)));
-                spec = next;
-            }
-        }
-    }
 }

@@ -1,17 +1,15 @@
 //! The ways to new certificates for adopted members whose own have expired or are lost.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::Decision;
+use crate::planner::evidence::{Halt, refused};
 use crate::planner::pass::{Edit, Pass};
-use crate::planner::restore::refused;
-use crate::request::Intent;
+use crate::request::{Intent, Request};
 use diagnosis::command::{Command, adopt_again};
 use diagnosis::finding::Finding;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::key_on_host;
 use model::cluster::Cluster;
-use model::inventory::{Host, without_certificates};
+use model::inventory::{Host, Inventory, without_certificates};
 use std::sync::Arc;
 
 /// Whether the host answers, and lacks the certificates for a member: the files that the inventory names, or any for a new host.
@@ -59,47 +57,75 @@ pub(crate) fn stays_without(cluster: &Cluster<'_>, host: &Host) -> bool {
     lacks_certificates(cluster, host) && !can_issue(cluster, host)
 }
 
-impl Decision<'_> {
-    /// The passes of a rescue, in which etcd-ha issues the certificates that hosts have lost. The inventory then stops naming them.
-    pub(crate) fn with_missing_certificates(&self, mut passes: Vec<Pass>) -> Result<Vec<Pass>, Halt> {
-        let (cluster, written) = (self.cluster, &self.request.inventory);
-        if !matches!(self.request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
-            return Ok(passes);
-        }
-        let mut names: Vec<String> = Vec::new();
-        for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
-            let is_changed = |host: &Host| pass.limit.is_empty() || pass.limit.contains(&host.name);
-            let is_lacking = |host: &Host| {
-                is_changed(host)
-                    && host.tls.files.is_some()
-                    && written
-                        .host(&host.name)
-                        .is_some_and(|own| own.address == host.address && lacks_certificates(cluster, own))
-            };
-            for host in pass.scope.inventory.hosts.iter().filter(|host| is_lacking(host)) {
-                if !can_issue(cluster, host) {
-                    return Err(refused(CertificateObstacle::FoundFilesMissing {
-                        host: host.name.clone(),
-                        adopt_command: take_key(cluster, host),
-                    }));
-                }
-                names.push(host.name.clone());
-            }
-            if !names.is_empty() {
-                let hosts = Arc::make_mut(&mut pass.scope.inventory).hosts.iter_mut();
-                hosts.filter(|host| names.contains(&host.name)).for_each(|host| host.tls.files = None);
-            }
-        }
-        let Some(last) = passes.last_mut().filter(|_| !names.is_empty()) else { return Ok(passes) };
-        names.dedup();
-        let (path, text) = (written.path.display(), written.written().to_owned());
-        let by_hand = format!("remove `certificates` from {} by hand", names.join(", "));
-        let mut edit = last.edit.clone().unwrap_or(Edit { old: text.clone(), new: text, by_hand, notes: Vec::new() });
-        if let Some(new) = without_certificates(&edit.new, |name| names.iter().any(|own| own == name)) {
-            edit.notes
-                .push(format!("removed `certificates` of {} from {path}: etcd-ha issues them now", names.join(", ")));
-            last.edit = Some(Edit { new, ..edit });
-        }
-        Ok(passes)
+/// In a repair, replace or restore, lets etcd-ha issue the certificates of adopted hosts that have lost their own files. The last
+/// pass then removes the lost files from the inventory.
+pub(crate) fn reissue_lost_certificates(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    passes: &mut [Pass],
+) -> Result<(), Halt> {
+    if !matches!(request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
+        return Ok(());
     }
+    let mut host_names = Vec::new();
+    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+        host_names.extend(find_hosts_with_lost_certificates(&request.inventory, cluster, pass)?);
+        if host_names.is_empty() {
+            continue;
+        }
+        for host in &mut Arc::make_mut(&mut pass.scope.inventory).hosts {
+            if host_names.contains(&host.name) {
+                // etcd-ha issues the certificates of a host that names no files.
+                host.tls.files = None;
+            }
+        }
+    }
+    host_names.dedup();
+    if !host_names.is_empty()
+        && let Some(last_pass) = passes.last_mut()
+    {
+        add_edit_for_reissued_certificates(&request.inventory, &host_names, last_pass);
+    }
+    Ok(())
+}
+
+/// Returns the names of the hosts that the pass sets up, and that lack the certificate files which the user's inventory names for
+/// them. Refuses if etcd-ha cannot issue new certificates for such a host.
+fn find_hosts_with_lost_certificates(
+    user_inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    pass: &Pass,
+) -> Result<Vec<String>, Halt> {
+    let mut host_names = Vec::new();
+    for host in pass.hosts_within_limit().filter(|host| host.tls.files.is_some()) {
+        let Some(observed_host) = user_inventory.host(&host.name) else { continue };
+        let is_same_machine = observed_host.address == host.address;
+        if !is_same_machine || !lacks_certificates(cluster, observed_host) {
+            continue;
+        }
+        if !can_issue(cluster, host) {
+            let adopt_command = take_key(cluster, host);
+            return Err(refused(CertificateObstacle::FoundFilesMissing { host: host.name.clone(), adopt_command }));
+        }
+        host_names.push(host.name.clone());
+    }
+    Ok(host_names)
+}
+
+/// Makes the pass remove the `certificates` key of these hosts from the inventory's file, on top of any edit that it has already.
+/// Changes nothing if the text cannot be edited that way.
+fn add_edit_for_reissued_certificates(inventory: &Inventory, host_names: &[String], pass: &mut Pass) {
+    let name_list = host_names.join(", ");
+    let mut edit = pass.edit.clone().unwrap_or_else(|| Edit {
+        old: inventory.written().to_owned(),
+        new: inventory.written().to_owned(),
+        by_hand: format!("remove `certificates` from {name_list} by hand"),
+        notes: Vec::new(),
+    });
+    let is_reissued = |name: &str| host_names.iter().any(|host_name| host_name == name);
+    let Some(new_text) = without_certificates(&edit.new, is_reissued) else { return };
+    edit.new = new_text;
+    let path = inventory.path.display();
+    edit.notes.push(format!("removed `certificates` of {name_list} from {path}: etcd-ha issues them now"));
+    pass.edit = Some(edit);
 }

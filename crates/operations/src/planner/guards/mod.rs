@@ -1,5 +1,6 @@
 //! What several intents require before their passes may run.
 
+pub(crate) mod adopted;
 pub(crate) mod client_effects;
 pub(crate) mod clients;
 pub(crate) mod credentials;

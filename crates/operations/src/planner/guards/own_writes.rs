@@ -1,11 +1,10 @@
-//! Keeps each request from dropping writes that only one member has, unless the user has chosen that.
+//! Keeps each request from dropping a member's own writes, which the other members lack, unless the user has chosen that.
 
-use crate::planner::evidence::Halt;
-use crate::planner::next_pass::{Decision, Remark};
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::repair::{dispute, is_left_out, own_writes, suspicion};
-use crate::planner::restore::refused;
-use crate::request::{Data, Intent};
+use crate::request::{Data, Intent, Request};
 use crate::tasks::HostTaskKind;
 use common::error::line;
 use diagnosis::command::Command;
@@ -47,114 +46,158 @@ pub(crate) fn require_one_cluster(intent: &Intent, cluster: &Cluster<'_>) -> Res
     }
 }
 
-impl Decision<'_> {
-    /// Refuses passes that could drop such writes. A repair has left those to the user already.
-    pub(crate) fn spare_own_writes(&mut self, passes: &[Pass]) -> Result<(), Halt> {
-        if matches!(self.request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
-            return Ok(());
-        }
-        for host in self.hosts_at_risk(passes)? {
-            let Some(dispute) = dispute(self.cluster, self.evidence, &host)? else { continue };
-            let found = own_writes(self.cluster, self.evidence, &host)?;
-            // With a restore, the user has decided against the data of the hosts that it left out.
-            let is_decided = is_left_out(self.cluster, &host) && matches!(found, OwnWrites::Found(_));
-            if !self.request.discards_writes && !is_decided {
-                return Err(self.refuse_to_drop(&host, dispute));
-            }
-            require_saved(&host, &found)?;
-            self.warn_with_sides(dispute.headline(), &dispute.evidence);
-        }
-        Ok(())
+/// Refuses passes that could drop a member's own writes: those that the other members lack. If the user has given those writes
+/// up, this only requires that they were saved, and warns.
+pub(crate) fn protect_own_writes(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &[Pass],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    // These intents have checks of their own.
+    if matches!(request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
+        return Ok(());
     }
-
-    /// The figures change while clients write, so they are no part of the warning: a new warning causes a new question.
-    pub(crate) fn warn_with_sides(&mut self, warning: String, sides: &[String]) {
-        self.remarks.extend([Remark::Warning(warning), Remark::Note(sides.join("\n") + "\n")]);
+    let mut hosts_at_risk = Vec::new();
+    for pass in passes {
+        hosts_at_risk.extend(find_hosts_with_data_at_risk(cluster, evidence, pass)?);
     }
-
-    /// The hosts whose data the passes may put aside, or expose to a leader with another history.
-    fn hosts_at_risk(&self, passes: &[Pass]) -> Result<Vec<Host>, Halt> {
-        let mut at_risk = Vec::new();
-        for pass in passes {
-            let changes = |host: &&Host| pass.limit.is_empty() || pass.limit.contains(&host.name);
-            for host in pass.scope.inventory.hosts.iter().filter(changes) {
-                let Some(host) = self.cluster.inventory.host(&host.name) else {
-                    if matches!(pass.step, Step::Leave(_)) && pass.playbook.has_task(drops_data) {
-                        at_risk.push(host.clone());
-                    }
-                    continue;
-                };
-                if !self.cluster.node(host).facts().is_known_and(HostFacts::may_have_database) {
-                    continue;
-                }
-                if pass.playbook.has_task(drops_data) {
-                    self.evidence.require_hashes(false)?;
-                    at_risk.push(host.clone());
-                } else if pass.playbook.has_task(starts_member)
-                    && suspicion(self.cluster, host) == Some(Suspicion::MayBeOutvoted)
-                {
-                    at_risk.push(host.clone());
-                }
-            }
+    for host in &hosts_at_risk {
+        let Some(own_writes_finding) = dispute(cluster, evidence, host)? else { continue };
+        let comparison = own_writes(cluster, evidence, host)?;
+        // With a restore, the user has decided against the data of the hosts that it left out.
+        let given_up_by_restore = is_left_out(cluster, host) && matches!(comparison, OwnWrites::Found(_));
+        if !request.discards_writes && !given_up_by_restore {
+            return Err(refuse_to_drop_own_writes(request, host, own_writes_finding));
         }
-        Ok(at_risk)
+        require_saved(host, &comparison)?;
+        warn_with_figures(own_writes_finding.headline(), &own_writes_finding.evidence, remarks);
     }
+    Ok(())
+}
 
-    fn refuse_to_drop(&self, host: &Host, dispute: Finding) -> Halt {
-        let name = &host.name;
-        let mut refusal = Refusal::of(dispute.cause).text(Joint::Line, dispute.evidence.join("\n"));
-        refusal.subject = Some(name.clone());
-        refusal.file = Some(self.request.inventory.shell_path());
-        let refusal = match self.request.intent {
-            Intent::Remove { .. } | Intent::Replace { .. } => {
-                refusal.text(Joint::Line, "to give those writes up, add `--discard-writes`")
+/// Adds a warning, and lines of figures as a separate note. The figures change while clients write, and a changed warning would
+/// make the run ask the user again.
+pub(crate) fn warn_with_figures(warning: String, figures: &[String], remarks: &mut Vec<Remark>) {
+    remarks.push(Remark::Warning(warning));
+    remarks.push(Remark::Note(figures.join("\n") + "\n"));
+}
+
+/// Returns the hosts whose data the pass may drop: by removing their member, or by starting it under a leader with another history,
+/// which would overwrite the data.
+fn find_hosts_with_data_at_risk(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass) -> Result<Vec<Host>, Halt> {
+    let pass_drops_data = pass.playbook.has_task(drops_data);
+    let pass_starts_members = pass.playbook.has_task(starts_member);
+    let mut hosts_at_risk = Vec::new();
+    for entry in pass.hosts_within_limit() {
+        let Some(host) = cluster.inventory.host(&entry.name) else {
+            // A leaving host outside of the inventory was not observed, so it may have data.
+            if pass_drops_data && matches!(pass.step, Step::Leave(_)) {
+                hosts_at_risk.push(entry.clone());
             }
-            Intent::Deploy { prune: true, .. } => {
-                let removal = Command::RemoveDiscarding(format!("{name}={}", host.address));
-                refusal.run(Joint::Line, "to give those writes up, run ", removal, "")
-            }
-            _ => refusal,
+            continue;
         };
-        refusal
-            .run(Joint::Line, &format!("with `{name}` in the inventory, "), Command::Repair, " lists all choices")
-            .into()
+        if !cluster.node(host).facts().is_known_and(HostFacts::may_have_database) {
+            continue;
+        }
+        if pass_drops_data {
+            // Only hashes show whether the member's data differs from that of the others.
+            evidence.require_hashes()?;
+            hosts_at_risk.push(host.clone());
+        } else if pass_starts_members && suspicion(cluster, host) == Some(Suspicion::MayBeOutvoted) {
+            hosts_at_risk.push(host.clone());
+        }
     }
+    Ok(hosts_at_risk)
+}
 
-    /// Saves and names such writes before all members lose their data, which the user confirms. The last snapshot has only the majority's.
-    pub(crate) fn warn_of_own_writes(&mut self) -> Result<(), Halt> {
-        let cluster = self.cluster;
-        let survivor = match &self.request.intent {
-            Intent::Restore { data: Data::Survivor { from }, .. } => from.as_ref(),
-            Intent::Restore { data: Data::Backup { .. } | Data::Before { .. }, .. }
-            | Intent::Destroy { data: true } => None,
-            _ => return Ok(()),
-        };
-        // The engine refuses every other command during an unfinished restore.
-        if *cluster.local.snapshots == SnapshotPlace::Unwanted || cluster.unfinished_restore().is_some() {
-            return Ok(());
+/// Builds the refusal to drop writes that only `host` has. It shows the finding's evidence, how to give the writes up if the
+/// intent has a way to, and that `repair` lists all choices.
+fn refuse_to_drop_own_writes(request: &Request, host: &Host, finding: Finding) -> Halt {
+    let name = &host.name;
+    let mut refusal = Refusal::of(finding.cause).text(Joint::Line, finding.evidence.join("\n"));
+    refusal.subject = Some(name.clone());
+    refusal.file = Some(request.inventory.shell_path());
+    match request.intent {
+        Intent::Remove { .. } | Intent::Replace { .. } => {
+            refusal = refusal.text(Joint::Line, "to give those writes up, add `--discard-writes`");
         }
-        // A restore keeps the old data on the hosts, and compares the hashes itself.
-        let deletes = matches!(self.request.intent, Intent::Destroy { .. });
-        if deletes {
-            self.evidence.require_hashes(false)?;
-        } else if let Some(error) = &self.evidence.withheld_log {
-            self.remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(&**error))));
-            return Ok(());
+        Intent::Deploy { prune: true, .. } => {
+            let removal = Command::RemoveDiscarding(format!("{name}={}", host.address));
+            refusal = refusal.run(Joint::Line, "to give those writes up, run ", removal, "");
         }
-        for host in cluster.inventory.hosts.iter().filter(|host| Some(&host.name) != survivor) {
-            let Some(dispute) = dispute(cluster, self.evidence, host)? else { continue };
-            if deletes {
-                let found = own_writes(cluster, self.evidence, host)?;
-                if let OwnWrites::Unknown(why) = &found {
-                    return Err(refused(RestoreObstacle::OwnWritesUnknown {
-                        dispute: dispute.headline(),
-                        why: why.to_string(),
-                    }));
-                }
-                require_saved(host, &found)?;
-            }
-            self.warn_with_sides(dispute.headline(), &dispute.evidence);
-        }
-        Ok(())
+        _ => {}
     }
+    let condition = format!("with `{name}` in the inventory, ");
+    refusal.run(Joint::Line, &condition, Command::Repair, " lists all choices").into()
+}
+
+/// Before a restore or a destroy takes the data of all members, saves and names the writes that only one member has. The snapshot
+/// that those commands take first has only the majority's data.
+pub(crate) fn report_own_writes_before_data_loss(
+    intent: &Intent,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let user_wants_no_snapshot = *cluster.local.snapshots == SnapshotPlace::Unwanted;
+    // An unfinished restore has done this already, and the engine refuses every other command until it ends.
+    if user_wants_no_snapshot || cluster.unfinished_restore().is_some() {
+        return Ok(());
+    }
+    match intent {
+        Intent::Restore { data: Data::Survivor { from }, .. } => {
+            warn_of_own_writes_before_restore(cluster, evidence, from.as_deref(), remarks)
+        }
+        Intent::Restore { data: Data::Backup { .. } | Data::Before { .. }, .. } => {
+            warn_of_own_writes_before_restore(cluster, evidence, None, remarks)
+        }
+        Intent::Destroy { data: true } => require_own_writes_saved_before_destroy(cluster, evidence, remarks),
+        _ => Ok(()),
+    }
+}
+
+/// Warns of each member that may have writes that the others lack, except for `source_host`, whose data the restore uses.
+/// A warning is enough, since a restore keeps the old data on the hosts.
+fn warn_of_own_writes_before_restore(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    source_host: Option<&str>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if let Some(error) = evidence.withheld_log.as_deref() {
+        remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(error))));
+        return Ok(());
+    }
+    for host in &cluster.inventory.hosts {
+        if source_host == Some(host.name.as_str()) {
+            continue;
+        }
+        if let Some(own_writes_finding) = dispute(cluster, evidence, host)? {
+            warn_with_figures(own_writes_finding.headline(), &own_writes_finding.evidence, remarks);
+        }
+    }
+    Ok(())
+}
+
+/// Warns of each member that may have writes that the others lack. A destroy deletes the data for good, so this refuses if such
+/// a member's data could not be compared or saved.
+fn require_own_writes_saved_before_destroy(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    evidence.require_hashes()?;
+    for host in &cluster.inventory.hosts {
+        let Some(own_writes_finding) = dispute(cluster, evidence, host)? else { continue };
+        let headline = own_writes_finding.headline();
+        let comparison = own_writes(cluster, evidence, host)?;
+        if let OwnWrites::Unknown(why) = &comparison {
+            return Err(refused(RestoreObstacle::OwnWritesUnknown { dispute: headline, why: why.to_string() }));
+        }
+        require_saved(host, &comparison)?;
+        warn_with_figures(headline, &own_writes_finding.evidence, remarks);
+    }
+    Ok(())
 }

@@ -26,7 +26,11 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
     // Without a unit on any host, the members are asked only on request.
     let has_no_unit = cluster.observed().all(|(_, facts)| facts.service.unit_text.is_none() && !facts.unit.runs());
     let is_new = matches!(cluster.membership, Some(Ok(Membership::Founding(_))));
-    evidence.require_hashes(has_no_unit && !is_new)?;
+    if has_no_unit && !is_new {
+        evidence.require_members_and_hashes()?;
+    } else {
+        evidence.require_hashes()?;
+    }
     let silent = hosts_to_relay(cluster);
     details.relayed =
         evidence.answering(&silent)?.into_iter().map(|(host, report)| (host.clone(), report.cloned())).collect();

@@ -10,5 +10,6 @@ mod takeover;
 
 pub(crate) use deployed::{deployed, with_deployed_hosts};
 pub(crate) use findings::findings;
+pub(super) use passes::plan_repair;
 pub(crate) use suspects::{dispute, is_left_out, own_writes, suspicion};
 pub(crate) use takeover::without_takeover;

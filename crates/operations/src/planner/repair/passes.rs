@@ -4,14 +4,17 @@ use super::deployed::deployed;
 use super::findings::{blocks_success, findings};
 use super::takeover::{needs_takeover, without_takeover};
 use crate::advice::commands::drop_refused;
-use crate::planner::certificates::change_folder;
-use crate::planner::evidence::Halt;
-use crate::planner::membership::leave;
-use crate::planner::next_pass::{Decision, Remark};
+use crate::planner::as_running::find_later_version_needed_to_join;
+use crate::planner::certificates::plan_pki_folder_change;
+use crate::planner::deploy::move_old::require_rolling_changes_possible;
+use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::guards::adopted::{check_takeover_of_hosts, find_foreign_hosts, refuse_without_takeover};
+use crate::planner::membership::plan_leave;
+use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::take_over::found;
+use crate::planner::take_over::{ask_consent_to_takeover, has_agreed_to_takeover, plan_remaining_takeover};
 use crate::playbook::Playbook;
-use crate::request::NamedHost;
+use crate::request::{NamedHost, Request};
 use crate::tasks::ChangePki;
 use common::error::ExitStatus;
 use diagnosis::Details;
@@ -19,145 +22,243 @@ use diagnosis::cause::Cause;
 use diagnosis::finding::{Finding, Severity};
 use diagnosis::remedy::{Fix, Remedy};
 use hosts::fleet::TaskError;
-use model::inventory::Host;
+use model::cluster::Cluster;
+use model::inventory::Inventory;
 use std::sync::Arc;
 
-impl Decision<'_> {
-    pub(crate) fn repair(&mut self) -> Result<Pass, Halt> {
-        let mut findings = findings(self.cluster, self.evidence, Details::default())?;
-        findings
-            .retain(|finding| finding.is_fault() || finding.fix().is_some() || blocks_success(self.cluster, finding));
-        let is_blocked = self.leave_takeover_to_user(&mut findings)?;
-        for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
-            // The check of `repair` as a command would lead here again.
-            if !finding.remedies.iter().any(|remedy| matches!(remedy, Remedy::Run(command, _) if command.is_repair())) {
-                drop_refused(finding, self.cluster, self.evidence)?;
-            }
-        }
-        let shown = findings.iter().filter(|finding| finding.severity != Severity::Effect);
-        let texts: Vec<String> = shown.map(|finding| finding.text(&self.cluster.inventory.shell_path())).collect();
-        let Some(fix) = findings.iter().filter_map(Finding::fix).min() else {
-            if findings.iter().any(|finding| blocks_success(self.cluster, finding)) {
-                return Err(self.leave_rest_to_user(&findings, &texts.concat(), is_blocked));
-            }
-            self.remarks.extend(texts.into_iter().map(Remark::Note));
-            return self.last_pass(&findings);
-        };
-        self.remarks.extend(texts.into_iter().map(Remark::Note));
-        let subjects = findings
-            .iter()
-            .filter(|finding| finding.fix() == Some(fix))
-            .map(|finding| finding.subject.name().to_owned());
-        let pass = self.pass_for(fix, subjects.collect())?;
-        if matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild) {
-            self.require_rolling()?;
-            let mut hosts = found(self.cluster);
-            hosts.retain(|(host, _)| pass.limit.contains(&host.name));
-            self.require_takeover(&hosts)?;
-        }
-        Ok(pass)
+/// Diagnoses the cluster, and plans the pass for the most urgent fix. If no fix is left, the repair ends: with a last pass if all
+/// is well, or with a refusal that lists the user's choices.
+pub(crate) fn plan_repair(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    let mut findings = findings(cluster, evidence, Details::default())?;
+    findings.retain(|finding| finding.is_fault() || finding.fix().is_some() || blocks_success(cluster, finding));
+    let is_stuck_without_takeover =
+        does_every_fix_need_takeover(cluster, &findings) && !ask_consent_to_takeover(request.take_over, evidence)?;
+    if !has_agreed_to_takeover(request.take_over, evidence) {
+        leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
     }
+    drop_advice_that_would_be_refused(cluster, evidence, &mut findings)?;
 
-    /// The pass that follows the last fix.
-    fn last_pass(&mut self, findings: &[Finding]) -> Result<Pass, Halt> {
-        if let Some(pass) = self.take_over_rest()? {
-            return Ok(pass);
-        }
-        if !findings.iter().any(|finding| matches!(finding.cause, Cause::OldInventory { .. })) {
-            let pending = self.cluster.inventory.hosts.iter().filter(|host| self.cluster.is_pending(host));
-            let warning = |host: &Host| format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name);
-            self.remarks.extend(pending.map(warning).map(Remark::Warning));
-        }
-        Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &Arc::new(deployed(self.cluster, None))))
+    let most_urgent_fix = findings.iter().filter_map(Finding::fix).min();
+    if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
+        return Err(end_repair_with_choices(cluster, &evidence.done, &findings, is_stuck_without_takeover));
     }
+    remarks.extend(describe_findings(cluster.inventory, &findings).into_iter().map(Remark::Note));
+    let Some(fix) = most_urgent_fix else { return plan_end_of_repair(request, cluster, evidence, &findings, remarks) };
+    let pass = plan_fix(cluster, fix, select_hosts_for_fix(cluster, &findings, fix))?;
+    check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
+    Ok(pass)
+}
 
-    /// The end of a repair that has no fix for these findings.
-    fn leave_rest_to_user(&self, findings: &[Finding], advice: &str, lacks_takeover: bool) -> Halt {
-        let hint = format!("`repair` risks no data. Choose a step, then run it again:\n{}", advice.trim_end());
-        if lacks_takeover && self.evidence.done.is_empty() {
-            return self.not_taken_over(hint);
+/// Whether a repair can make progress only by taking adopted members over: some fix needs that, and all others only wait.
+fn does_every_fix_need_takeover(cluster: &Cluster<'_>, findings: &[Finding]) -> bool {
+    let mut some_fix_needs_takeover = false;
+    for finding in findings {
+        if needs_takeover(cluster, finding) {
+            some_fix_needs_takeover = true;
+        } else if finding.fix().is_some_and(|fix| fix != Fix::Wait) {
+            return false;
         }
-        let is_of_cluster = |finding: &Finding| {
-            let is_of_controller =
-                matches!(finding.cause, Cause::Credentials { .. } | Cause::NoCredentials | Cause::NoHostReached { .. });
-            finding.is_fault() && !is_of_controller
-        };
-        let problem = if findings.iter().any(is_of_cluster) {
-            "the cluster is not healthy yet: take one of the steps below"
-        } else {
-            "the repair cannot go on from this machine: take one of the steps below"
-        };
-        Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, problem, hint))
     }
+    some_fix_needs_takeover
+}
 
-    /// Turns the remedies that need a takeover into choices, unless the user agrees to one. Returns whether nothing else would help.
-    fn leave_takeover_to_user(&self, findings: &mut [Finding]) -> Result<bool, Halt> {
-        let needs = |finding: &Finding| needs_takeover(self.cluster, finding);
-        let helps = |finding: &Finding| finding.fix().is_some_and(|fix| fix != Fix::Wait) && !needs(finding);
-        let is_blocked = findings.iter().any(needs) && !findings.iter().any(helps);
-        if self.takes_over() || (is_blocked && self.may_take_over()?) {
-            return Ok(false);
-        }
-        without_takeover(self.cluster, findings);
-        for finding in findings.iter_mut().filter(|_| is_blocked) {
+/// Turns the fixes that need a takeover of adopted members into choices for the user. If the repair is stuck without them, waiting
+/// cannot help either, so that fix is dropped, too.
+fn leave_takeover_to_user(cluster: &Cluster<'_>, findings: &mut [Finding], is_stuck_without_takeover: bool) {
+    without_takeover(cluster, findings);
+    if is_stuck_without_takeover {
+        for finding in findings {
             finding.remedies.retain(|remedy| *remedy != Remedy::Repair(Fix::Wait));
         }
-        Ok(is_blocked)
     }
+}
 
-    fn has_wrong_data(&self, host: &str) -> bool {
-        self.cluster.members.iter().any(|members| members.has_wrong_data(host))
-    }
-
-    /// Whether only other hosts take scheduled backups or note time marks. Otherwise the inventory's job is left to `deploy`.
-    fn lacks_backup_job(&self, name: &str) -> bool {
-        let with_job = self
-            .cluster
-            .observed()
-            .filter(|(_, facts)| facts.backups.timer.is_some() || facts.backups.marks_unit.is_some());
-        let names: Vec<&str> = with_job.map(|(host, _)| host.name.as_str()).collect();
-        !names.is_empty() && !names.contains(&name)
-    }
-
-    fn pass_for(&self, fix: Fix, mut subjects: Vec<String>) -> Result<Pass, Halt> {
-        let version = |host: &String| deployed(self.cluster, Some(host)).version;
-        match (fix, subjects.first().map(version)) {
-            (Fix::RestoreFiles | Fix::Revoke, first) => subjects.retain(|host| Some(version(host)) == first),
-            (Fix::OpenPorts | Fix::Start | Fix::Wait, _) => {}
-            _ => subjects.truncate(1),
+/// Checks the commands that the findings without an automatic fix advise, and drops those that would be refused.
+fn drop_advice_that_would_be_refused(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    findings: &mut [Finding],
+) -> Result<(), Halt> {
+    for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
+        // Checking a command means planning it, so the check of `repair` would recurse.
+        let advises_repair =
+            finding.remedies.iter().any(|remedy| matches!(remedy, Remedy::Run(command, _) if command.is_repair()));
+        if !advises_repair {
+            drop_refused(finding, cluster, evidence)?;
         }
-        let first = subjects.first().map_or("", String::as_str);
-        let inventory = deployed(self.cluster, Some(first));
-        // The others may have finished an upgrade without the old member.
-        let joinable = self.joinable_version(&inventory, Some(first)).filter(|_| fix == Fix::Rebuild);
-        let inventory = Arc::new(joinable.map_or_else(|| inventory.clone(), |version| inventory.at(version)));
-        let playbook = Playbook::built_in(match fix {
-            Fix::RenewFound => {
-                let pass = change_folder(&inventory, ChangePki::RenewFound);
-                return Ok(Pass { step: Step::Repair(fix, subjects), ..pass });
-            }
-            Fix::RenewCertificates => "repair-certificates",
-            Fix::OpenPorts => "repair-firewall",
-            Fix::Start => "start",
-            Fix::RollBack => "rollback",
-            Fix::RestoreFiles | Fix::Revoke => "repair-files",
-            Fix::Restart => "restart",
-            Fix::Wait => "health",
-            Fix::CancelJoin => "repair-cancel-join",
-            Fix::Remove if self.has_wrong_data(first) => "repair-remove-wrong",
-            Fix::Remove => "repair-remove",
-            Fix::Disarm => "repair-alarm",
-            Fix::Rebuild => "replace",
-            Fix::FreeSpace => "maintain",
-        })?;
-        let playbook = if self.lacks_backup_job(first) { playbook } else { playbook.without_backup_job() };
-        let pass = match (fix, first.parse::<NamedHost>()) {
-            (Fix::CancelJoin, Ok(member)) => leave(&inventory, &member, playbook)?,
-            (Fix::RenewCertificates | Fix::OpenPorts | Fix::Wait | Fix::Disarm | Fix::FreeSpace, _) => {
-                Pass::new(Step::Play, playbook, &inventory)
-            }
-            _ => Pass { limit: subjects.clone(), ..Pass::new(Step::Play, playbook.without_health(), &inventory) },
-        };
-        Ok(Pass { step: Step::Repair(fix, subjects), decides_again: true, ..pass })
     }
+    Ok(())
+}
+
+/// Returns a text for each finding, except for those that are only the effect of another one.
+fn describe_findings(inventory: &Inventory, findings: &[Finding]) -> Vec<String> {
+    let inventory_file = inventory.shell_path();
+    let causes = findings.iter().filter(|finding| finding.severity != Severity::Effect);
+    causes.map(|finding| finding.text(&inventory_file)).collect()
+}
+
+/// Builds the refusal with which a repair ends if it has no fix for these findings. It says whether a takeover is missing, the
+/// cluster is unhealthy, or only this machine has a problem, and lists what the user can do.
+fn end_repair_with_choices(
+    cluster: &Cluster<'_>,
+    done_steps: &[Step],
+    findings: &[Finding],
+    is_stuck_without_takeover: bool,
+) -> Halt {
+    let advice = describe_findings(cluster.inventory, findings).concat();
+    let hint = format!("`repair` risks no data. Choose a step, then run it again:\n{}", advice.trim_end());
+    if is_stuck_without_takeover && done_steps.is_empty() {
+        return refuse_without_takeover(cluster, &hint);
+    }
+    let problem = if findings.iter().any(is_fault_of_cluster) {
+        "the cluster is not healthy yet: take one of the steps below"
+    } else {
+        "the repair cannot go on from this machine: take one of the steps below"
+    };
+    Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, problem, hint))
+}
+
+/// Whether the finding is a fault of the cluster, and not of this machine's credentials or network.
+fn is_fault_of_cluster(finding: &Finding) -> bool {
+    let is_about_this_machine =
+        matches!(finding.cause, Cause::Credentials { .. } | Cause::NoCredentials | Cause::NoHostReached { .. });
+    finding.is_fault() && !is_about_this_machine
+}
+
+/// Plans what follows the last fix of a repair: the takeover of adopted members if the user wants it, or else a final health check.
+/// Warns of hosts in the inventory that have no member yet, unless the inventory is an old copy.
+fn plan_end_of_repair(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    findings: &[Finding],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    if let Some(takeover) = plan_remaining_takeover(request, cluster, evidence, remarks)? {
+        return Ok(takeover);
+    }
+    let is_inventory_old = findings.iter().any(|finding| matches!(finding.cause, Cause::OldInventory { .. }));
+    if !is_inventory_old {
+        for host in cluster.inventory.hosts.iter().filter(|host| cluster.is_pending(host)) {
+            remarks.push(Remark::Warning(format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name)));
+        }
+    }
+    let deployed_inventory = Arc::new(deployed(cluster, None));
+    Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
+}
+
+/// If the fix changes the files of these hosts, checks that those which another tool has set up may and can be taken over.
+fn check_adopted_hosts_in_fix(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    fix: Fix,
+    host_names: &[String],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let changes_files = matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild);
+    if !changes_files {
+        return Ok(());
+    }
+    require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
+    let mut hosts_to_take_over = find_foreign_hosts(cluster);
+    hosts_to_take_over.retain(|(host, _)| host_names.contains(&host.name));
+    check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
+}
+
+/// Returns the names of the hosts that need `fix`, as far as one pass can treat them together. The others follow in later passes.
+fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -> Vec<String> {
+    let findings_with_fix = findings.iter().filter(|finding| finding.fix() == Some(fix));
+    let mut host_names: Vec<String> = findings_with_fix.map(|finding| finding.subject.name().to_owned()).collect();
+    match fix {
+        // These are safe on all hosts at once.
+        Fix::OpenPorts | Fix::Start | Fix::Wait => {}
+        // A pass writes the files of one version of etcd.
+        Fix::RestoreFiles | Fix::Revoke => {
+            let first_version = host_names.first().map(|name| deployed(cluster, Some(name)).version);
+            host_names.retain(|name| Some(deployed(cluster, Some(name)).version) == first_version);
+        }
+        _ => host_names.truncate(1),
+    }
+    host_names
+}
+
+/// Plans the pass that applies one fix of a repair for these hosts. The cluster is diagnosed again after it.
+fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<Pass, Halt> {
+    let first_host = host_names.first().map_or("", String::as_str);
+    let inventory = Arc::new(build_inventory_for_fix(cluster, fix, first_host));
+    let step = Step::Repair(fix, host_names.clone());
+    let Some(playbook_name) = choose_playbook_for_fix(cluster, fix, first_host) else {
+        // The renewal of adopted members' certificates is the only fix without a playbook.
+        return Ok(Pass { step, ..plan_pki_folder_change(&inventory, ChangePki::RenewFound) });
+    };
+    let mut playbook = Playbook::built_in(playbook_name)?;
+    if !lacks_backup_job_of_others(cluster, first_host) {
+        playbook = playbook.without_backup_job();
+    }
+    let is_for_whole_cluster =
+        matches!(fix, Fix::RenewCertificates | Fix::OpenPorts | Fix::Wait | Fix::Disarm | Fix::FreeSpace);
+    let mut pass = if fix == Fix::CancelJoin
+        && let Ok(joining_member) = first_host.parse::<NamedHost>()
+    {
+        Pass { step, ..plan_leave(&inventory, &joining_member, playbook)? }
+    } else if is_for_whole_cluster {
+        Pass::new(step, playbook, &inventory)
+    } else {
+        // Other members may still be broken, so the cluster's health is not checked yet.
+        Pass { limit: host_names, ..Pass::new(step, playbook.without_health(), &inventory) }
+    };
+    pass.decides_again = true;
+    Ok(pass)
+}
+
+/// Returns an inventory of the cluster as it is deployed, at the version of the host that is to be fixed. A rebuilt member gets a
+/// later version if the others have finished an upgrade without it.
+fn build_inventory_for_fix(cluster: &Cluster<'_>, fix: Fix, host_name: &str) -> Inventory {
+    let inventory = deployed(cluster, Some(host_name));
+    if fix == Fix::Rebuild
+        && let Some(later_version) = find_later_version_needed_to_join(cluster, &inventory.version, Some(host_name))
+    {
+        return inventory.at(later_version);
+    }
+    inventory
+}
+
+/// Returns the name of the built-in playbook that applies `fix` to the host. `None` for the one fix that is a single task on this
+/// machine.
+fn choose_playbook_for_fix(cluster: &Cluster<'_>, fix: Fix, host_name: &str) -> Option<&'static str> {
+    let has_wrong_data = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(host_name));
+    Some(match fix {
+        Fix::RenewFound => return None,
+        Fix::RenewCertificates => "repair-certificates",
+        Fix::OpenPorts => "repair-firewall",
+        Fix::Start => "start",
+        Fix::RollBack => "rollback",
+        Fix::RestoreFiles | Fix::Revoke => "repair-files",
+        Fix::Restart => "restart",
+        Fix::Wait => "health",
+        Fix::CancelJoin => "repair-cancel-join",
+        Fix::Remove if has_wrong_data => "repair-remove-wrong",
+        Fix::Remove => "repair-remove",
+        Fix::Disarm => "repair-alarm",
+        Fix::Rebuild => "replace",
+        Fix::FreeSpace => "maintain",
+    })
+}
+
+/// Whether other hosts have the backup job, and this one does not. Only then does a repair install the job; any other change of
+/// it is left to `deploy`.
+fn lacks_backup_job_of_others(cluster: &Cluster<'_>, host_name: &str) -> bool {
+    let mut hosts_with_job = Vec::new();
+    for (host, facts) in cluster.observed() {
+        if facts.backups.timer.is_some() || facts.backups.marks_unit.is_some() {
+            hosts_with_job.push(host.name.as_str());
+        }
+    }
+    !hosts_with_job.is_empty() && !hosts_with_job.contains(&host_name)
 }

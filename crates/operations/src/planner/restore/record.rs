@@ -1,20 +1,23 @@
 //! The record of a new restore: what its members must serve, and which cluster it replaces.
 
-use crate::planner::evidence::{Halt, Snapshot};
-use crate::planner::next_pass::{Decision, Remark};
-use crate::planner::restore::refused;
-use crate::planner::restore::side_effects;
+use super::inventory::fits_into_quota;
+use super::left_out::find_answering_member;
+use super::side_effects;
+use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
+use crate::planner::next_pass::Remark;
 use backup::check_version;
 use diagnosis::refusal::{ChangeObstacle, RestoreObstacle};
-use etcd::api::{MemberUrl, Report};
+use etcd::api::MemberUrl;
+use etcd::identity::ClusterId;
 use etcd::version::can_bump_revision;
+use model::cluster::Cluster;
 use model::cluster::bootstrap::strays::live_cluster;
 use model::cluster::left_out::{host_of, outside};
 use model::cluster::restore::{Action, Restore};
-use model::cluster::space::quota_in_settings;
 use model::desired::Founding;
-use model::host::{Former, OtherHost, RestoreRecord};
+use model::host::{Former, HostFacts, OtherHost, RestoreRecord};
 use model::inventory::{Host, Inventory};
+use semver::Version;
 use time::OffsetDateTime;
 
 /// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.
@@ -35,128 +38,234 @@ fn hosts_in(inventory: &Inventory, peer_urls: &[String]) -> Vec<OtherHost> {
     (1..).zip(peer_urls).filter_map(host).collect()
 }
 
-impl Decision<'_> {
-    /// The restore of a snapshot onto all hosts of the inventory. The user has left out those in `without`.
-    pub(crate) fn restore_of(
-        &mut self,
-        file: &Snapshot,
-        inventory: &Inventory,
-        recovers: bool,
-        without: &[Host],
-    ) -> Result<Restore, Halt> {
-        let (cluster, evidence, version) = (self.cluster, self.evidence, &inventory.version);
-        if etcd::version::is_old(version) {
-            return Err(refused(ChangeObstacle::VersionTooOld { version: version.clone() }));
-        }
-        check_version(&file.name, file.version.as_ref(), version)?;
-        // An undo takes its data from a member that agrees with the others now.
-        evidence.require_hashes(false)?;
-        if inventory.hosts.iter().any(|host| quota_in_settings(&host.settings) <= file.size) {
-            return Err(refused(RestoreObstacle::AboveQuota { size: file.size }));
-        }
-        if let Some(minor) = file.version.as_ref().map(|old| old.minor).filter(|minor| *minor < version.minor) {
-            self.remarks.push(Remark::Warning(format!(
-                "the data is of etcd 3.{minor}, and will run with {version}; to return to 3.{minor}, set `etcd.version`, and add `--as-inventory`"
-            )));
-        }
-        let mut former = self.former(file, without)?;
-        if recovers {
-            let ends = evidence.logs()?.iter().map(|(host, wal)| (host.clone(), wal.end.last()));
-            former.logs = ends.map(|(host, end)| (host, (end.term, end.index))).collect();
-        }
-        let mut changes = Vec::from_iter(file.warning.clone());
-        // A recovery keeps the users, and has named its changes before its question.
-        if !recovers {
-            changes.extend(side_effects::of_inventory(cluster, inventory));
-            let may_be_on = inventory.auth.is_some() || cluster.observed().any(|(_, facts)| facts.has_wal());
-            changes.extend(side_effects::of_auth(evidence.auth()?, &file.auth, may_be_on));
-        }
-        self.remarks.extend(changes.into_iter().map(Remark::Warning));
-        let last = cluster.last_restore();
-        let known = last.as_ref().map_or(0, |last| last.record.revision).max(file.newest).max(evidence.revision()?);
-        let bumped = can_bump_revision(version).then(|| bumped(known, cluster.local.begun));
-        if bumped.is_none() {
-            self.remarks.push(Remark::Warning(format!(
-                "etcd {version} cannot bump the revision, so clients that watch keys miss changes until they are restarted"
-            )));
-        }
-        let id_for = |token: &str| Founding::of(inventory, token.to_owned()).cluster_id().0;
-        let token = format!("{}-{:016x}", inventory.cluster, self.request.nonce);
-        let new = RestoreRecord {
-            number: last.as_ref().map_or(1, |last| last.record.number.saturating_add(1)),
-            begun: cluster.local.begun,
-            source: file.name.clone(),
-            recovers,
-            sha256: file.sha256.clone(),
-            size: file.size,
-            version: version.clone(),
-            members: inventory.hosts.len(),
-            cluster_id: id_for(&token),
-            token,
-            bump: bumped.map_or(0, |revision| revision - file.revision),
-            revision: bumped.unwrap_or(file.newest),
-            hash: evidence.hash(bumped)?,
-            keys: file.keys,
-            compacted: bumped.unwrap_or(file.compacted),
-            serving: cluster.members.as_ref().map_or(0, |members| members.serving()),
-            former,
-            undoes: false,
-        };
-        // Hosts keep what an interrupted run has staged.
-        let staged = last.filter(|last| last.is_only_staged()).map(|last| last.record).filter(|old| {
-            (&old.sha256, &old.version, old.recovers) == (&new.sha256, &new.version, recovers)
-                && old.former.logs == new.former.logs
-                && old.cluster_id == id_for(&old.token)
-        });
-        let (file, left_out) = (Some(file.path.clone()), new.former.left_out.clone());
-        Ok(Restore { file, left_out, ..Restore::of(Action::Restore, staged.cloned().unwrap_or(new)) })
-    }
+/// What a restore that has not begun yet puts onto which hosts.
+pub(crate) struct NewRestore<'a> {
+    pub snapshot: &'a Snapshot,
+    /// The hosts, the version and the settings of the restored cluster.
+    pub inventory: &'a Inventory,
+    /// Whether the snapshot is a copy of a member's present data.
+    pub is_recovery: bool,
+    /// The former members that the user has declared gone.
+    pub gone_hosts: &'a [Host],
+    /// A random number, from which the restored cluster's ID follows.
+    pub nonce: u64,
+}
 
-    /// The cluster that a restore of this snapshot replaces. Fails if one of its members answers on a host that takes no part.
-    fn former(&self, file: &Snapshot, without: &[Host]) -> Result<Former, Halt> {
-        let cluster = self.cluster;
-        let (inventory, health) = (cluster.inventory, cluster.members.as_deref());
-        let list = health.map(|health| health.list()).unwrap_or_default();
-        let mut known: Vec<OtherHost> = without.iter().map(OtherHost::of).collect();
-        let mut members: Vec<OtherHost> = list.iter().filter(|member| !member.learner).filter_map(host_of).collect();
-        // Without a member list, the inventory may be an old copy, or name only new hosts.
-        if list.is_empty() {
-            let has_data = |host: &&Host| cluster.node(host).facts().is_known_and(|facts| facts.has_wal());
-            members = inventory.hosts.iter().filter(has_data).chain(without).map(OtherHost::of).collect();
-            if file.foreign.is_none() {
-                let retired = cluster
-                    .observed()
-                    .map(|(_, facts)| facts)
-                    .filter(|facts| facts.is_retired() || facts.retirement.mark.is_some());
-                known.extend(retired.flat_map(|facts| facts.retirement.successors.clone()));
-                known.extend(hosts_in(inventory, &file.peer_urls));
+/// Checks that the hosts can take the snapshot, and warns of side effects. Returns the restore with its record, which each host
+/// stores so that a later run can finish or undo it.
+pub(crate) fn prepare_new_restore(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    new_restore: &NewRestore<'_>,
+    remarks: &mut Vec<Remark>,
+) -> Result<Restore, Halt> {
+    let NewRestore { snapshot, inventory, .. } = new_restore;
+    require_installable_version(&inventory.version)?;
+    check_version(&snapshot.name, snapshot.version.as_ref(), &inventory.version)?;
+    // A later undo takes its data from a member whose hash agrees with the others now.
+    evidence.require_hashes()?;
+    if !fits_into_quota(inventory, snapshot) {
+        return Err(refused(RestoreObstacle::AboveQuota { size: snapshot.size }));
+    }
+    warn_of_upgrade_by_restore(snapshot, &inventory.version, remarks);
+    let former_cluster = describe_former_cluster(cluster, evidence, new_restore)?;
+    warn_of_side_effects(cluster, evidence, new_restore, remarks)?;
+    let bumped_revision = choose_bumped_revision(cluster, evidence, snapshot, &inventory.version, remarks)?;
+    let new_record = build_restore_record(cluster, evidence, new_restore, former_cluster, bumped_revision)?;
+
+    let left_out = new_record.former.left_out.clone();
+    let record = find_equal_staged_restore(cluster, inventory, &new_record).unwrap_or(new_record);
+    Ok(Restore { file: Some(snapshot.path.clone()), left_out, ..Restore::of(Action::Restore, record) })
+}
+
+/// Refuses etcd before 3.4. etcd-ha reads such clusters, but never installs such a version.
+pub(crate) fn require_installable_version(version: &Version) -> Result<(), Halt> {
+    if etcd::version::is_old(version) {
+        return Err(refused(ChangeObstacle::VersionTooOld { version: version.clone() }));
+    }
+    Ok(())
+}
+
+/// Warns if the restored members will run a later minor `version` than the one that wrote the snapshot.
+fn warn_of_upgrade_by_restore(snapshot: &Snapshot, version: &Version, remarks: &mut Vec<Remark>) {
+    let Some(snapshot_version) = &snapshot.version else { return };
+    let minor = snapshot_version.minor;
+    if minor < version.minor {
+        remarks.push(Remark::Warning(format!(
+            "the data is of etcd 3.{minor}, and will run with {version}; to return to 3.{minor}, set `etcd.version`, and add `--as-inventory`"
+        )));
+    }
+}
+
+/// Passes on the snapshot's own warning, and warns of what its restore changes besides the keys: settings, users and roles.
+fn warn_of_side_effects(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    new_restore: &NewRestore<'_>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let NewRestore { snapshot, inventory, .. } = new_restore;
+    let mut warnings = Vec::from_iter(snapshot.warning.clone());
+    // A recovery keeps the users, and has named its changed settings already.
+    if !new_restore.is_recovery {
+        warnings.extend(side_effects::of_inventory(cluster, inventory));
+        let auth_may_be_on = inventory.auth.is_some() || cluster.observed().any(|(_, facts)| facts.has_wal());
+        warnings.extend(side_effects::of_auth(evidence.auth()?, &snapshot.auth, auth_may_be_on));
+    }
+    remarks.extend(warnings.into_iter().map(Remark::Warning));
+    Ok(())
+}
+
+/// Chooses the revision at which the restored cluster begins. It lies above all that clients may have seen, so that their watches
+/// miss no change. `None`, with a warning, if this `version` of etcd cannot bump the revision.
+fn choose_bumped_revision(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    snapshot: &Snapshot,
+    version: &Version,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<i64>, Halt> {
+    let revision_of_members = evidence.revision()?;
+    if !can_bump_revision(version) {
+        remarks.push(Remark::Warning(format!(
+            "etcd {version} cannot bump the revision, so clients that watch keys miss changes until they are restarted"
+        )));
+        return Ok(None);
+    }
+    let revision_of_last_restore = cluster.last_restore().map_or(0, |last_restore| last_restore.record.revision);
+    let highest_known_revision = revision_of_members.max(revision_of_last_restore).max(snapshot.newest);
+    let now = cluster.local.begun;
+    Ok(Some(bumped(highest_known_revision, now)))
+}
+
+/// Builds the record of a new restore: its source, the new cluster's ID, and the revision and the hash that the restored members
+/// must show. Without `bumped_revision`, they keep the snapshot's revisions.
+fn build_restore_record(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    new_restore: &NewRestore<'_>,
+    former_cluster: Former,
+    bumped_revision: Option<i64>,
+) -> Result<RestoreRecord, Halt> {
+    let NewRestore { snapshot, inventory, nonce, .. } = new_restore;
+    let last_number = cluster.last_restore().map_or(0, |last_restore| last_restore.record.number);
+    let token = format!("{}-{nonce:016x}", inventory.cluster);
+    Ok(RestoreRecord {
+        number: last_number.saturating_add(1),
+        begun: cluster.local.begun,
+        source: snapshot.name.clone(),
+        recovers: new_restore.is_recovery,
+        sha256: snapshot.sha256.clone(),
+        size: snapshot.size,
+        version: inventory.version.clone(),
+        members: inventory.hosts.len(),
+        cluster_id: compute_cluster_id(inventory, &token),
+        token,
+        bump: bumped_revision.map_or(0, |revision| revision - snapshot.revision),
+        revision: bumped_revision.unwrap_or(snapshot.newest),
+        hash: evidence.hash(bumped_revision)?,
+        keys: snapshot.keys,
+        compacted: bumped_revision.unwrap_or(snapshot.compacted),
+        serving: cluster.members.as_ref().map_or(0, |health| health.serving()),
+        former: former_cluster,
+        undoes: false,
+    })
+}
+
+/// Returns the ID that etcd gives a new cluster with the inventory's hosts and this initial token.
+fn compute_cluster_id(inventory: &Inventory, token: &str) -> u64 {
+    let ClusterId(id) = Founding::of(inventory, token.to_owned()).cluster_id();
+    id
+}
+
+/// Returns the record of an interrupted restore that has only staged its files, if it does the same as `new_record`. Going on with
+/// that record lets the hosts keep those files.
+fn find_equal_staged_restore(
+    cluster: &Cluster<'_>,
+    inventory: &Inventory,
+    new_record: &RestoreRecord,
+) -> Option<RestoreRecord> {
+    let last_restore = cluster.last_restore()?;
+    if !last_restore.is_only_staged() {
+        return None;
+    }
+    let staged = last_restore.record;
+    let has_same_data = staged.sha256 == new_record.sha256
+        && staged.version == new_record.version
+        && staged.recovers == new_record.recovers
+        && staged.former.logs == new_record.former.logs;
+    // A cluster's ID follows from its token and its hosts.
+    let has_same_hosts = staged.cluster_id == compute_cluster_id(inventory, &staged.token);
+    if has_same_data && has_same_hosts { Some(staged.clone()) } else { None }
+}
+
+/// Describes the cluster that a restore replaces, which an undo has to know. Refuses if one of its members still answers on a host
+/// that takes no part, since there would be two clusters.
+fn describe_former_cluster(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    new_restore: &NewRestore<'_>,
+) -> Result<Former, Halt> {
+    let health = cluster.members.as_deref();
+    let left_out = list_left_out_hosts(cluster, new_restore.snapshot, new_restore.gone_hosts);
+    if let Some(host) = find_answering_member(health, evidence, &left_out)? {
+        return Err(refused(RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named: false }));
+    }
+    let serving_members = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
+    let mut former = Former {
+        cluster_id: find_present_cluster_id(cluster),
+        members: list_present_voters(cluster, new_restore.gone_hosts),
+        served: serving_members.map(|member| member.probe.host.clone()).collect(),
+        left_out,
+        ..Former::default()
+    };
+    // A recovery notes where each raft log ends, to notice writes that arrive after its copy.
+    if new_restore.is_recovery {
+        for (host_name, log) in evidence.logs()? {
+            let last_entry = log.end.last();
+            former.logs.insert(host_name.clone(), (last_entry.term, last_entry.index));
+        }
+    }
+    Ok(former)
+}
+
+/// Returns the ID of the cluster to which most hosts belong, or else any ID that a host has recorded.
+fn find_present_cluster_id(cluster: &Cluster<'_>) -> Option<u64> {
+    let hosts = cluster.found();
+    let ClusterId(id) = live_cluster(&hosts).or_else(|| hosts.iter().find_map(|host| host.recorded()))?;
+    Some(id)
+}
+
+/// Returns the hosts of the voters in etcd's member list. If no member tells that list, returns the inventory's hosts that have
+/// data, and those that the user has declared gone.
+fn list_present_voters(cluster: &Cluster<'_>, gone_hosts: &[Host]) -> Vec<OtherHost> {
+    let member_list = cluster.members.as_ref().map(|health| health.list()).unwrap_or_default();
+    if !member_list.is_empty() {
+        return member_list.iter().filter(|member| !member.learner).filter_map(host_of).collect();
+    }
+    let hosts = &cluster.inventory.hosts;
+    let hosts_with_data = hosts.iter().filter(|host| cluster.node(host).facts().is_known_and(HostFacts::has_wal));
+    hosts_with_data.chain(gone_hosts).map(OtherHost::of).collect()
+}
+
+/// Returns the hosts outside of the inventory that may have a member of the cluster: those that the user has declared gone, and
+/// those in etcd's member list. Without that list, the records of retired hosts and the snapshot's own member list stand in for it.
+fn list_left_out_hosts(cluster: &Cluster<'_>, snapshot: &Snapshot, gone_hosts: &[Host]) -> Vec<OtherHost> {
+    let mut candidates: Vec<OtherHost> = gone_hosts.iter().map(OtherHost::of).collect();
+    let has_member_list = cluster.members.as_ref().is_some_and(|health| !health.list().is_empty());
+    let is_snapshot_of_this_cluster = snapshot.foreign.is_none();
+    if !has_member_list && is_snapshot_of_this_cluster {
+        for (_, facts) in cluster.observed() {
+            if facts.is_retired() || facts.retirement.mark.is_some() {
+                candidates.extend(facts.retirement.successors.clone());
             }
         }
-        // A host of the inventory may have had another address.
-        let unknown = health.into_iter().flat_map(|health| health.unknown_members()).filter_map(host_of);
-        let left_out = outside(inventory, known.into_iter().chain(unknown));
-        self.require_no_answer(&left_out, false)?;
-        let found = cluster.found();
-        let cluster_id = live_cluster(&found).or_else(|| found.iter().find_map(|host| host.recorded()));
-        let served = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
-        let served = served.map(|member| member.probe.host.clone()).collect();
-        Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out, ..Former::default() })
+        candidates.extend(hosts_in(cluster.inventory, &snapshot.peer_urls));
     }
-
-    /// Fails if a member answers on one of these hosts, by any route. `is_named` if the user has called them gone.
-    pub(crate) fn require_no_answer(&self, left_out: &[OtherHost], is_named: bool) -> Result<(), Halt> {
-        let health = self.cluster.members.as_deref();
-        let is_own = |id| health.is_some_and(|health| health.reports().any(|(_, report)| report.status.member == id));
-        let answering = self.evidence.answering(left_out)?;
-        let is_other = |report: &Option<&Report>| report.is_none_or(|report| !is_own(report.status.member));
-        if let Some((host, report)) = answering.into_iter().find(|(_, report)| is_other(report)) {
-            let listed = report
-                .and_then(|report| report.members.iter().flatten().find(|member| member.id == report.status.member));
-            let host = listed.and_then(host_of).unwrap_or_else(|| host.clone());
-            return Err(refused(RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named }));
-        }
-        Ok(())
-    }
+    // These include the former address of a host that has moved.
+    let unknown_members = cluster.members.iter().flat_map(|health| health.unknown_members());
+    candidates.extend(unknown_members.filter_map(host_of));
+    outside(cluster.inventory, candidates)
 }
 
 #[cfg(test)]

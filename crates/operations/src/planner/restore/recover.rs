@@ -1,10 +1,14 @@
-//! The restore of a survivor's data.
+//! The recovery: the restore of the data of a survivor, which is a member that still has its data.
 
-use crate::planner::evidence::{Halt, Origin, Snapshot};
-use crate::planner::next_pass::{Decision, Remark};
+use super::inventory::{choose_inventory_for_data, choose_inventory_for_restore, warn_of_changed_settings};
+use super::record::{NewRestore, prepare_new_restore};
+use super::{OF_LOST_MEMBERS, build_restore_pass};
+use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
+use crate::planner::guards::own_writes::warn_with_figures;
+use crate::planner::next_pass::Remark;
+use crate::planner::pass::Pass;
 use crate::planner::repair::own_writes;
-use crate::planner::restore::refused;
-use crate::planner::restore::side_effects;
+use crate::request::Request;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
@@ -13,101 +17,195 @@ use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use model::cluster::restore::{Action, Restore, Unfinished};
-use model::cluster::{Cluster, Survivor};
+use model::cluster::{Cluster, Fact, Survivor};
 use model::host::RestoreRecord;
 use model::inventory::{Host, Inventory};
 use report::table;
-use std::sync::Arc;
 
-impl Decision<'_> {
-    pub(crate) fn of_survivor(&mut self, from: Option<&str>, without: &[Host]) -> Result<Restore, Halt> {
-        let (cluster, evidence, inventory) = (self.cluster, self.evidence, &self.request.inventory);
-        if let Some(record) = interrupted(cluster)? {
-            return Ok(Restore::of(Action::Restore, record.clone()));
-        }
-        evidence.require_hashes(false)?;
-        if let Some(problem) = evidence.unseen_quorum(cluster)? {
-            return Err(refused(RestoreObstacle::UnseenQuorum { why: problem }));
-        }
-        let survivors = survivors(cluster, evidence.logs()?);
-        self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
-        let outvoted = self.outvoted(from)?;
-        let host = match &outvoted {
-            Some(host) => host,
-            None => best(cluster, &survivors, without.len(), from)?,
-        };
-        if let Some(refusal) =
-            cluster.node(host).facts().required().ok().and_then(|facts| Refusal::of_retired(host, facts))
-        {
-            return Err(refusal.on(&host.name).into());
-        }
-        let name = &host.name;
-        self.remarks.push(Remark::Note(format!(
-            "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
-        )));
-        self.warn_of_newer_databases(&survivors, host)?;
-        self.for_survivor(None);
-        // The revisions of two histories say nothing about which is newer.
-        let newer_backup = |revision| if outvoted.is_some() { Ok(None) } else { evidence.newer_backup(host, revision) };
-        let warning = |newer: &str| Remark::Warning(format!("{newer}; `etcd-ha restore` may lose less"));
-        self.remarks.extend(newer_backup(None)?.map(warning));
-        let file = evidence.snapshot(Origin::Survivor(host.clone().into()))?;
-        if let Some(newer) = newer_backup(Some(file.newest))? {
-            if from.is_none() {
-                return Err(refused(RestoreObstacle::NewerBackup { why: newer.to_string(), name: name.to_string() }));
-            }
-            self.remarks.push(warning(newer));
-        }
-        let inventory = self.for_survivor(Some(file));
-        let mut restore = Restore { supersedes: true, ..self.restore_of(file, &inventory, true, without)? };
-        if outvoted.is_some() && cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum()) {
-            restore.record.former.is_overruled = true;
-            // The others take writes until they stop, and the user has given those up.
-            restore.record.former.logs.clear();
-        }
-        if let Some(split) = Split::of(cluster) {
-            overrule_other_sides(&mut restore.record, &split, host, cluster);
-        }
-        Ok(restore)
+/// The member whose data a recovery restores.
+struct RecoverySource<'a> {
+    host: &'a Host,
+    /// Whether it has another history than the other members, and the user has chosen it against them.
+    is_outvoted: bool,
+}
+
+/// Plans `etcd-ha recover`, which rebuilds the cluster from the data of one surviving member: `from_host`, or else the best one.
+/// An interrupted recovery goes on instead.
+pub(super) fn plan_recovery(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    from_host: Option<&str>,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    let restore = match interrupted(cluster)? {
+        Some(record) => Restore::of(Action::Restore, record.clone()),
+        None => prepare_recovery(request, cluster, evidence, from_host, gone_hosts, remarks)?,
+    };
+    let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
+    build_restore_pass(restore, &inventory, OF_LOST_MEMBERS)
+}
+
+/// Chooses the surviving member whose data the cluster gets, has that data copied, and prepares its restore.
+fn prepare_recovery(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    from_host: Option<&str>,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Restore, Halt> {
+    let source = choose_recovery_source(&request.inventory, cluster, evidence, from_host, gone_hosts, remarks)?;
+    // The user confirms before the data is copied, and has to know the changes by then.
+    let expected_inventory = choose_inventory_for_data(request, cluster, None, remarks);
+    warn_of_changed_settings(cluster, &expected_inventory, remarks);
+
+    let is_chosen_by_user = from_host.is_some();
+    let snapshot = ask_for_copy_of_source(evidence, &source, is_chosen_by_user, remarks)?;
+    // The size or the version of the copy may call for other settings.
+    let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
+    warn_of_changed_settings(cluster, inventory, remarks);
+
+    let new_restore = NewRestore { snapshot, inventory, is_recovery: true, gone_hosts, nonce: request.nonce };
+    let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    // A recovery takes the place of any unfinished restore.
+    restore.supersedes = true;
+    record_overruled_members(cluster, &source, &mut restore.record);
+    Ok(restore)
+}
+
+/// Chooses the member whose data a recovery restores: `from_host`, or else the one with the newest raft log. Shows the user all
+/// candidates, and the choice. Refuses if the cluster has a quorum that this machine merely cannot see.
+fn choose_recovery_source<'a>(
+    inventory: &Inventory,
+    cluster: &Cluster<'a>,
+    evidence: &Evidence,
+    from_host: Option<&str>,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<RecoverySource<'a>, Halt> {
+    evidence.require_hashes()?;
+    if let Some(why) = evidence.unseen_quorum(cluster)? {
+        return Err(refused(RestoreObstacle::UnseenQuorum { why }));
     }
+    let candidates = survivors(cluster, evidence.logs()?);
+    remarks.push(Remark::Note(ranking(inventory, &candidates)));
+    let source = match find_outvoted_source(cluster, evidence, from_host, remarks)? {
+        Some(host) => RecoverySource { host, is_outvoted: true },
+        None => RecoverySource { host: best(cluster, &candidates, gone_hosts.len(), from_host)?, is_outvoted: false },
+    };
+    refuse_retired_source(cluster, source.host)?;
+    let name = &source.host.name;
+    remarks.push(Remark::Note(format!(
+        "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
+    )));
+    warn_of_newer_databases(evidence, &candidates, source.host, remarks)?;
+    Ok(source)
+}
 
-    /// The survivor that the user names, if it has writes that the others lack. Only the user can choose between two histories.
-    fn outvoted(&mut self, from: Option<&str>) -> Result<Option<Host>, Halt> {
-        let is_undecided = self.cluster.members.as_ref().is_some_and(|members| members.undecided().is_some());
-        if is_undecided || Split::of(self.cluster).is_some() {
-            return Ok(None);
-        }
-        for host in self.cluster.inventory.hosts.iter().filter(|host| from.is_none_or(|name| name == host.name)) {
-            let OwnWrites::Found(sides) = own_writes(self.cluster, self.evidence, host)? else { continue };
-            if from.is_none() {
+/// Returns the host that the user has named with `--from`, if it has writes that the majority lacks, and shows both histories.
+/// Without `--from`, refuses if any host has such writes: only the user can choose between two histories.
+fn find_outvoted_source<'a>(
+    cluster: &Cluster<'a>,
+    evidence: &Evidence,
+    from_host: Option<&str>,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<&'a Host>, Halt> {
+    let lacks_majority = cluster.members.as_ref().is_some_and(|health| health.undecided().is_some());
+    let are_separate_clusters = Split::of(cluster).is_some();
+    if lacks_majority || are_separate_clusters {
+        return Ok(None);
+    }
+    let Some(name) = from_host else {
+        for host in &cluster.inventory.hosts {
+            if let OwnWrites::Found(_) = own_writes(cluster, evidence, host)? {
                 return Err(Obstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
             }
-            self.remarks.push(Remark::Note(sides.describe().join("\n") + "\n"));
-            return Ok(Some(host.clone()));
         }
-        Ok(None)
-    }
+        return Ok(None);
+    };
+    let Some(host) = cluster.inventory.host(name) else { return Ok(None) };
+    let OwnWrites::Found(histories) = own_writes(cluster, evidence, host)? else { return Ok(None) };
+    remarks.push(Remark::Note(histories.describe().join("\n") + "\n"));
+    Ok(Some(host))
+}
 
-    /// Survivors with a damaged log rank last, although their databases may be the newest.
-    fn warn_of_newer_databases(&mut self, survivors: &[Survivor<'_>], chosen: &Host) -> Result<(), Halt> {
-        for Survivor { host, damage, has_database, .. } in survivors {
-            if damage.is_none() || !has_database || host.name == chosen.name {
-                continue;
-            }
-            let suspect = Suspect { host: Host::clone(host), other: chosen.clone(), suspicion: Suspicion::Differs };
-            if let OwnWrites::Found(sides) = self.evidence.own_writes(suspect)? {
-                let warning = format!("the database of {0} may be newer; `--from {0}` takes that one", host.name);
-                self.warn_with_sides(warning, &sides.describe());
-            }
+/// Refuses to recover from a host that has left the cluster, since the cluster went on without its data.
+fn refuse_retired_source(cluster: &Cluster<'_>, host: &Host) -> Result<(), Halt> {
+    let Fact::Known(facts) = cluster.node(host).facts() else { return Ok(()) };
+    match Refusal::of_retired(host, facts) {
+        Some(refusal) => Err(refusal.on(&host.name).into()),
+        None => Ok(()),
+    }
+}
+
+/// Warns of each damaged member whose database has writes that `chosen_host` lacks. A recovery ranks members by their raft logs, so
+/// one with a damaged log comes last even if its database is the newest.
+fn warn_of_newer_databases(
+    evidence: &Evidence,
+    survivors: &[Survivor<'_>],
+    chosen_host: &Host,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    for survivor in survivors {
+        let name = &survivor.host.name;
+        if survivor.damage.is_none() || !survivor.has_database || *name == chosen_host.name {
+            continue;
         }
-        Ok(())
+        let pair_to_compare =
+            Suspect { host: survivor.host.clone(), other: chosen_host.clone(), suspicion: Suspicion::Differs };
+        if let OwnWrites::Found(histories) = evidence.own_writes(pair_to_compare)? {
+            let warning = format!("the database of {name} may be newer; `--from {name}` takes that one");
+            warn_with_figures(warning, &histories.describe(), remarks);
+        }
     }
+    Ok(())
+}
 
-    /// Names the changes of the members, which the user should know before the question.
-    fn for_survivor(&mut self, file: Option<&Snapshot>) -> Arc<Inventory> {
-        let inventory = self.for_data(file);
-        self.remarks.extend(side_effects::of_inventory(self.cluster, &inventory).into_iter().map(Remark::Warning));
-        inventory
+/// Returns a snapshot of the surviving member's data, and checks whether a backup would lose less. Before the copy, that is an
+/// estimate, and only a warning. Afterwards the revisions prove it, and it is a refusal unless the user has chosen the member.
+fn ask_for_copy_of_source<'e>(
+    evidence: &'e Evidence,
+    source: &RecoverySource<'_>,
+    is_chosen_by_user: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<&'e Snapshot, Halt> {
+    let origin = Origin::Survivor(source.host.clone().into());
+    if source.is_outvoted {
+        // The backups are of another history, so their revisions say nothing about which is newer.
+        return evidence.snapshot(origin);
+    }
+    let suggest_restore =
+        |newer_backup: &str| Remark::Warning(format!("{newer_backup}; `etcd-ha restore` may lose less"));
+    if let Some(newer_backup) = evidence.newer_backup(source.host, None)? {
+        remarks.push(suggest_restore(newer_backup));
+    }
+    let snapshot = evidence.snapshot(origin)?;
+    let copied_revision = snapshot.newest;
+    if let Some(newer_backup) = evidence.newer_backup(source.host, Some(copied_revision))? {
+        if !is_chosen_by_user {
+            return Err(refused(RestoreObstacle::NewerBackup {
+                why: newer_backup.to_owned(),
+                name: source.host.name.clone(),
+            }));
+        }
+        remarks.push(suggest_restore(newer_backup));
+    }
+    Ok(snapshot)
+}
+
+/// A recovery normally stops if the other members have a quorum, or if their logs grow. If the user has chosen `source` against
+/// those members, this notes in the record that neither is a reason to stop.
+fn record_overruled_members(cluster: &Cluster<'_>, source: &RecoverySource<'_>, record: &mut RestoreRecord) {
+    let others_have_quorum = cluster.members.as_ref().is_some_and(|health| health.has_undisputed_quorum());
+    if source.is_outvoted && others_have_quorum {
+        record.former.is_overruled = true;
+        // The others take writes until they stop, and the user has given those up.
+        record.former.logs.clear();
+    }
+    if let Some(separate_clusters) = Split::of(cluster) {
+        overrule_other_sides(record, &separate_clusters, source.host, cluster);
     }
 }
 

@@ -1,0 +1,151 @@
+//! What a change of certificates requires of the PKI folder and of the members.
+
+use crate::planner::as_running::has_mixed_versions;
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::guards::credentials::ask_for_pki_folder;
+use crate::request::CertificateAction;
+use crate::tasks::same_trust;
+use diagnosis::cause::Obstacle;
+use diagnosis::refusal::CertificateObstacle;
+use diagnosis::rules::expired_certificates_hide_quorum;
+use hosts::fleet::TaskError;
+use model::cluster::{Cluster, Fact};
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory};
+use semver::Version;
+
+/// Refuses a `certs` action from a PKI folder that is behind the members, such as an old copy or that of a second machine.
+pub(super) fn check_pki_folder_for_action(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    action: &CertificateAction,
+) -> Result<(), Halt> {
+    use CertificateAction::{Abort, Revoke, Rotate, Supersede};
+    let is_folder_rotating = cluster.local.rotation.is_some();
+    let tolerates_other_rotation = matches!(action, Supersede | Revoke(_));
+    if !is_folder_rotating && !tolerates_other_rotation {
+        refuse_rotation_of_other_folder(cluster)?;
+    }
+    if *action != Abort && was_rotation_aborted_on_any_host(cluster) {
+        require_pki_folder_of_members(cluster, evidence)?;
+    }
+    let begins_rotation = !is_folder_rotating && matches!(action, Rotate | Supersede);
+    if begins_rotation {
+        refuse_untrusted_ca(inventory, cluster)?;
+    }
+    Ok(())
+}
+
+/// Refuses if the members are in the middle of a CA rotation that was begun from another PKI folder.
+fn refuse_rotation_of_other_folder(cluster: &Cluster<'_>) -> Result<(), Halt> {
+    let Fact::Known(pki_folder) = &cluster.local.pki else { return Ok(()) };
+    if cluster.has_other_rotation(pki_folder) {
+        return Err(Obstacle::OtherRotation { since: pki_folder.since() }.into());
+    }
+    Ok(())
+}
+
+/// Whether the PKI folder is at a CA rotation that some host has recorded as aborted.
+fn was_rotation_aborted_on_any_host(cluster: &Cluster<'_>) -> bool {
+    let Fact::Known(pki_folder) = &cluster.local.pki else { return false };
+    cluster.observed().any(|(_, facts)| pki_folder.is_aborted_on(facts))
+}
+
+/// Refuses a PKI folder with a CA of its own that the members have dropped, or never had. A rotation from that folder would make
+/// them trust that CA.
+fn refuse_untrusted_ca(inventory: &Inventory, cluster: &Cluster<'_>) -> Result<(), Halt> {
+    let Some(pki_folder) = cluster.unfit_folder() else { return Ok(()) };
+    let has_own_ca = !pki_folder.new_ca && !pki_folder.ca.is_empty() && inventory.pki.external_ca.is_none();
+    if has_own_ca && cluster.trusts_none_of(&pki_folder.ca) {
+        let ca_file = inventory.pki.ca_files().certificate;
+        return Err(refused(CertificateObstacle::NotTrusted { ca: ca_file, since: pki_folder.since() }));
+    }
+    Ok(())
+}
+
+/// Requires that every member trusts what the PKI folder on this machine says, before anything is written into that folder.
+pub(super) fn require_pki_folder_of_members(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    let pki_folder = ask_for_pki_folder(cluster, evidence)?;
+    for (host, facts) in cluster.observed() {
+        same_trust(host, facts, &pki_folder.ca, pki_folder)?;
+    }
+    Ok(())
+}
+
+/// Refuses a change of certificates if the cluster has no members, or if a restore or an upgrade has to be completed first.
+pub(super) fn require_settled_cluster(cluster: &Cluster<'_>) -> Result<(), Halt> {
+    if let Some(unfinished_restore) = cluster.unfinished_restore() {
+        return Err(unfinished_restore.into());
+    }
+    if list_members_with_data(cluster).is_empty() {
+        // A silent host may have a member, so its error comes first.
+        for node in cluster.nodes() {
+            node.facts().required().map_err(TaskError::from)?;
+        }
+        return Err(Obstacle::NoMembers.into());
+    }
+    if has_mixed_versions(cluster)
+        && let Some(newest) = cluster.versions().into_iter().map(|member| member.version).max()
+    {
+        let is_ahead = newest > cluster.inventory.version;
+        return Err(Obstacle::VersionsDiffer { newest, is_ahead }.into());
+    }
+    Ok(())
+}
+
+/// Requires that a change of the trusted CAs or of the revocation list reaches every member, and that no undo of a restore can
+/// bring back the files from before the change.
+pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), Halt> {
+    if let Some(silent_host) = hosts.iter().find(|host| !cluster.node(host).is_observed()) {
+        let can_remove = !needs_new_ca_to_remove_members(cluster);
+        return Err(Obstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
+    }
+    let mut members_outside_inventory = cluster.members.iter().flat_map(|health| health.unknown_members());
+    if let Some(member) = members_outside_inventory.next() {
+        return Err(Obstacle::OutsiderWouldMissChange { name: member.name.clone() }.into());
+    }
+    if list_members_with_data(cluster).into_iter().any(would_undo_return_to_foreign_unit) {
+        return Err(Obstacle::UndoWouldTrustOld.into());
+    }
+    Ok(())
+}
+
+/// Whether the undo of the host's last restore would return to an etcd that is too old for etcd-ha to install, and thus to the unit
+/// and the certificates of another tool.
+fn would_undo_return_to_foreign_unit(facts: &HostFacts) -> bool {
+    let Some(last_restore) = &facts.restores.last else { return false };
+    let Ok(version_before) = last_restore.old_release.parse::<Version>() else { return false };
+    let keeps_old_data = last_restore.has_old;
+    keeps_old_data && version_before.minor < etcd::version::oldest().minor
+}
+
+/// Returns the facts of the observed hosts that have a member's raft log.
+pub(super) fn list_members_with_data<'c>(cluster: &'c Cluster<'_>) -> Vec<&'c HostFacts> {
+    cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal()).collect()
+}
+
+/// Whether etcd's authentication keeps this machine out.
+pub(super) fn is_login_denied(cluster: &Cluster<'_>) -> bool {
+    cluster.members.as_ref().is_some_and(|health| health.denial().is_some())
+}
+
+/// Whether new connections fail because the CA or the members' certificates have expired.
+pub(super) fn is_blocked_by_expiry(cluster: &Cluster<'_>) -> bool {
+    expired_certificates_hide_quorum(cluster) || cluster.expired_ca().is_some()
+}
+
+/// Whether only a new CA lets this machine change the member list.
+pub(super) fn needs_new_ca_to_remove_members(cluster: &Cluster<'_>) -> bool {
+    is_login_denied(cluster) || is_blocked_by_expiry(cluster)
+}
+
+/// Whether the members run, but this machine cannot use them: they deny its login, or no quorum of them answers it.
+pub(super) fn is_controller_locked_out(cluster: &Cluster<'_>) -> bool {
+    if is_login_denied(cluster) {
+        return true;
+    }
+    let quorum_answers = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    let all_members_run = list_members_with_data(cluster).iter().all(|facts| facts.unit.ready());
+    all_members_run && !quorum_answers
+}

@@ -1,0 +1,147 @@
+//! The rollout: the pass that gives the members what the PKI folder has for them.
+
+use super::checks::{
+    is_controller_locked_out, is_login_denied, list_members_with_data, require_trust_change_reaches_all,
+};
+use super::plan_pki_folder_change;
+use crate::planner::deploy::peer_addresses::has_other_peer_url;
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::guards::credentials::ask_for_pki_folder;
+use crate::planner::pass::{Pass, Step};
+use crate::planner::repair::deployed;
+use crate::playbook::Playbook;
+use crate::tasks::ChangePki;
+use diagnosis::cause::Obstacle;
+use diagnosis::refusal::CertificateObstacle;
+use diagnosis::rules::expired_certificates_hide_quorum;
+use model::cluster::{Cluster, Fact, LocalPki};
+use model::desired::sha256;
+use model::host::{HostFacts, Installation};
+use model::inventory::Inventory;
+use std::sync::Arc;
+
+/// Which members get new certificate files, and what the user allows for that.
+pub(super) struct Rollout {
+    /// The members as they are deployed.
+    pub inventory: Arc<Inventory>,
+    /// Whether all members may restart at once if they cannot do so one by one.
+    pub allow_outage: bool,
+    /// Whether `inventory` lacks members that are dead.
+    pub skips_dead_members: bool,
+}
+
+/// Returns an inventory of the members exactly as they are deployed, so that a pass with it changes only their certificates.
+/// Refuses if a member needs a deploy first, or if no member uses certificates.
+pub(super) fn build_rollout_inventory(cluster: &Cluster<'_>) -> Result<Arc<Inventory>, Halt> {
+    let mut inventory = deployed(cluster, None);
+    for host in &mut inventory.hosts {
+        let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
+        // This release of etcd-ha may write another unit, which would need a restart.
+        host.kept_unit = find_unmodified_unit(facts);
+        if facts.installation() == Installation::Layout1 {
+            return Err(Obstacle::OldLayout { host: host.name.clone() }.into());
+        }
+        if has_other_peer_url(facts, host) {
+            return Err(Obstacle::AddressPending { host: host.name.clone() }.into());
+        }
+    }
+    if !inventory.hosts.iter().any(|host| host.tls.has_certificates()) {
+        return Err(Obstacle::NoCertificates.into());
+    }
+    Ok(Arc::new(inventory))
+}
+
+/// Returns the text of the host's systemd unit, if it is still the one that etcd-ha has deployed.
+fn find_unmodified_unit(facts: &HostFacts) -> Option<String> {
+    let unit_text = facts.service.unit_text.as_ref()?;
+    let deployed_digest = facts.generation()?.sha256("etcd.service")?;
+    if deployed_digest == sha256(unit_text) { Some(unit_text.clone()) } else { None }
+}
+
+/// Plans the next of two passes: first `change` is made in the PKI folder, and then it is rolled out to the members. Before the
+/// folder changes, this checks that the rollout will be possible.
+pub(super) fn plan_pki_change_or_rollout(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    rollout: &Rollout,
+    change: ChangePki,
+) -> Result<Pass, Halt> {
+    if evidence.has_changed_pki(&change) {
+        return plan_rollout(cluster, evidence, rollout);
+    }
+    let changes_trust_of_members = change != ChangePki::RenewMembers && !was_rotation_aborted_on_all_members(cluster);
+    if changes_trust_of_members {
+        require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
+        refuse_unwanted_outage(cluster, rollout.allow_outage)?;
+    }
+    Ok(plan_pki_folder_change(&rollout.inventory, change))
+}
+
+/// Whether the PKI folder is at a CA rotation that all members have recorded as aborted, so that only the folder is behind.
+fn was_rotation_aborted_on_all_members(cluster: &Cluster<'_>) -> bool {
+    let Fact::Known(pki_folder) = &cluster.local.pki else { return false };
+    list_members_with_data(cluster).iter().all(|facts| pki_folder.is_aborted_on(facts))
+}
+
+/// Plans the pass that gives the members the certificates, CAs and revocations of the PKI folder. Members that have to restart do
+/// so one by one if possible, and otherwise all at once.
+pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Pass, Halt> {
+    let pki_folder = ask_for_pki_folder(cluster, evidence)?;
+    let members = list_members_with_data(cluster);
+    let needs_restarts = members.iter().any(|facts| needs_restart_for_rollout(facts, pki_folder));
+    if needs_restarts {
+        refuse_unwanted_outage(cluster, rollout.allow_outage)?;
+    }
+    let is_outage = needs_restarts && find_reason_for_outage(cluster).is_some();
+    let mut playbook = Playbook::built_in(if is_outage { "certs-outage" } else { "certs" })?;
+
+    let has_backup_job = members.iter().any(|facts| facts.backups.timer.is_some());
+    let backup_job_has_certificate = has_backup_job && rollout.inventory.backup.client.is_some();
+    if !backup_job_has_certificate {
+        playbook = playbook.without_backup_job();
+    }
+    if rollout.skips_dead_members {
+        playbook = playbook.without_health();
+    }
+    let no_limit = [];
+    Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).within(&no_limit))
+}
+
+/// Whether a member has to restart to use the files of the PKI folder. etcd reloads its own certificate by itself, but other CAs,
+/// other revocations, or files that were activated after its start need a restart.
+fn needs_restart_for_rollout(facts: &HostFacts, pki_folder: &LocalPki) -> bool {
+    let keeps_external_ca = !pki_folder.is_rotating && !facts.tls.sources.is_empty();
+    let gets_other_ca = !keeps_external_ca && facts.trusted_ca() != Some(&sha256(&pki_folder.ca));
+    let gets_other_revocations = facts.tls.revoked != pki_folder.revoked;
+    let runs_outdated_files = facts.unit.runs() && !facts.runs_active();
+    gets_other_ca || gets_other_revocations || runs_outdated_files
+}
+
+/// Returns why the members can only restart all at once, as a phrase for the user. `None` if they can restart one by one.
+pub(super) fn find_reason_for_outage(cluster: &Cluster<'_>) -> Option<String> {
+    if let Err(expired_ca) = cluster.require_valid_ca() {
+        return Some(expired_ca.to_string());
+    }
+    if expired_certificates_hide_quorum(cluster) {
+        return Some("their certificates have expired".to_owned());
+    }
+    if is_login_denied(cluster) {
+        return Some("they take this machine for no user of etcd".to_owned());
+    }
+    if is_controller_locked_out(cluster) {
+        return Some("the members run, but no quorum of them answers".to_owned());
+    }
+    let members = list_members_with_data(cluster);
+    if members.len() == 2 && members.iter().all(|facts| facts.unit.ready()) {
+        return Some("two members cannot spare one".to_owned());
+    }
+    None
+}
+
+/// Refuses if the members can only restart all at once, and the user has not allowed that.
+pub(super) fn refuse_unwanted_outage(cluster: &Cluster<'_>, allow_outage: bool) -> Result<(), Halt> {
+    if !allow_outage && let Some(why) = find_reason_for_outage(cluster) {
+        return Err(refused(CertificateObstacle::NeedsOutage { why }));
+    }
+    Ok(())
+}

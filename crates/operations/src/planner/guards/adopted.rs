@@ -1,0 +1,315 @@
+//! What may be done to adopted members: those that another tool has set up, and that do not have etcd-ha's unit yet.
+
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::next_pass::Remark;
+use crate::planner::take_over::{
+    ask_consent_to_takeover, require_takeover_outage_allowed, warn_of_versions_in_takeover,
+};
+use crate::playbook::{Playbook, Tasks};
+use crate::request::{Data, Intent, Request, TakeOver};
+use crate::tasks::HostTaskKind;
+use common::words::quoted;
+use diagnosis::cause::{Cause, Obstacle};
+use diagnosis::certificates::expired_source;
+use diagnosis::command::adopt_again;
+use diagnosis::refusal::{AdoptionObstacle, Joint, Refusal};
+use etcd::identity::ClusterId;
+use etcd::version;
+use model::cluster::adopted::is_guessed;
+use model::cluster::bootstrap::wal_head;
+use model::cluster::{Change, Cluster, Restriction};
+use model::desired::upgrade::Choice;
+use model::host::{HostFacts, HostLayout, Installation};
+use model::inventory::{Host, Inventory};
+use semver::Version;
+
+const TURN_OFF: &str = "turn off the tool that set the members up, for these hosts. If it writes its unit again, the next restart may fail";
+
+/// Returns the observed hosts whose members still have the unit of another tool.
+pub(crate) fn find_foreign_hosts<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
+    cluster.observed().filter(|(_, facts)| facts.installation().is_foreign()).collect()
+}
+
+/// Returns why etcd-ha must not change the cluster freely: it was adopted read-only, another tool has rewritten a unit, or members
+/// are not taken over yet. `None` if etcd-ha manages all members.
+pub(crate) fn find_restriction(cluster: &Cluster<'_>) -> Option<Restriction> {
+    if cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
+        return Some(Restriction::ReadOnly);
+    }
+    let file = cluster.inventory.shell_path();
+    let rewritten_hosts = list_hosts_by_installation(cluster, |installation| installation == Installation::Rewritten);
+    if !rewritten_hosts.is_empty() {
+        return Some(Restriction::Rewritten { hosts: rewritten_hosts, file });
+    }
+    let foreign_hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
+    if !foreign_hosts.is_empty() {
+        return Some(Restriction::NotTakenOver { hosts: foreign_hosts, file });
+    }
+    None
+}
+
+/// Returns the names of the observed hosts whose installation of etcd passes the test.
+fn list_hosts_by_installation(cluster: &Cluster<'_>, is_wanted: fn(Installation) -> bool) -> Vec<String> {
+    let wanted_hosts = cluster.observed().filter(|(_, facts)| is_wanted(facts.installation()));
+    wanted_hosts.map(|(host, _)| host.name.clone()).collect()
+}
+
+/// Refuses a request that is not allowed while another tool manages the members.
+///
+/// For some requests, only their tasks know what will change. Then this returns the restriction, by which the engine judges each
+/// change. `None` means that the engine needs no such check.
+pub(crate) fn check_request_on_adopted_cluster(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<Restriction>, Halt> {
+    let Some(restriction) = find_restriction(cluster) else { return Ok(None) };
+    refuse_cluster_recreated_since_adoption(cluster)?;
+    if can_run_under_restriction(&request.intent, &restriction) {
+        return Ok(Some(restriction));
+    }
+    if restriction == Restriction::ReadOnly {
+        return Err(restriction.into());
+    }
+    check_takeover_by_intent(request, cluster, evidence, restriction, remarks)?;
+    Ok(None)
+}
+
+/// Whether the intent can run while another tool keeps managing the members, as long as the engine checks each change against
+/// the restriction.
+fn can_run_under_restriction(intent: &Intent, restriction: &Restriction) -> bool {
+    match intent {
+        Intent::Playbook(playbook) => !has_forbidden_purpose(playbook, restriction),
+        Intent::Maintain | Intent::PutBack(_) => true,
+        Intent::Rollback { .. } => *restriction != Restriction::ReadOnly && restriction.allows(Change::RollBack, None),
+        _ => false,
+    }
+}
+
+/// Whether the playbook starts, rolls back or reboots members although the restriction forbids that. Such a playbook is refused
+/// even if no change is due, so that its exit code does not suggest that it works.
+fn has_forbidden_purpose(playbook: &Playbook, restriction: &Restriction) -> bool {
+    for play in &playbook.plays {
+        let Tasks::Hosts { tasks, .. } = &play.tasks else { continue };
+        for named_task in tasks {
+            let change = match named_task.task {
+                HostTaskKind::Start(_) => Change::Start,
+                HostTaskKind::ActivatePrevious(_) => Change::RollBack,
+                HostTaskKind::Reboot(_) => Change::Reboot,
+                _ => continue,
+            };
+            if !restriction.allows(change, None) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// Checks a request that has to take adopted members over, which replaces another tool's unit with etcd-ha's. An intent that cannot
+/// take members over is refused with `restriction`.
+fn check_takeover_by_intent(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    restriction: Restriction,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let foreign_hosts = find_foreign_hosts(cluster);
+    match &request.intent {
+        // These undo or finish a restore, whose user has agreed to the takeover.
+        Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(()),
+        Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {
+            check_takeover_of_hosts(request, cluster, evidence, &foreign_hosts, remarks)
+        }
+        // These are checked later, when their passes show which hosts they change.
+        Intent::Repair | Intent::Replace { .. } | Intent::Remove { .. } => Ok(()),
+        Intent::Certificates { .. } if matches!(restriction, Restriction::NotTakenOver { .. }) => {
+            for (host, facts) in foreign_hosts {
+                refuse_guessed_settings(cluster.inventory, host, facts)?;
+            }
+            require_consent_to_takeover(request.take_over, cluster, evidence)
+        }
+        Intent::Deploy { upgrade, .. } if request.take_over != TakeOver::No || request.dry_run => {
+            check_takeover_by_deploy(request, cluster, upgrade, remarks)
+        }
+        _ => Err(restriction.into()),
+    }
+}
+
+/// Checks that `deploy --take-over` can give all adopted members etcd-ha's unit. A dry run may lack the flag, and then says that
+/// it shows the plan with the flag.
+fn check_takeover_by_deploy(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    upgrade: &Choice,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if !upgrade.is_requested {
+        refuse_unintended_upgrade(&request.inventory.version, cluster)?;
+    }
+    if request.take_over == TakeOver::No {
+        let file = request.inventory.shell_path();
+        remarks.push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
+    }
+    require_hosts_fit_for_takeover(cluster, &find_foreign_hosts(cluster), remarks)?;
+    require_takeover_outage_allowed(request.take_over, cluster)
+}
+
+/// Refuses to upgrade an adopted cluster to a version that one of its hosts happens to have installed. Earlier releases of `adopt`
+/// wrote the version of the newest program on any host into the inventory, so the user may never have chosen it.
+fn refuse_unintended_upgrade(inventory_version: &Version, cluster: &Cluster<'_>) -> Result<(), Halt> {
+    let Some(cluster_version) = cluster.found_version() else { return Ok(()) };
+    if cluster_version >= *inventory_version {
+        return Ok(());
+    }
+    for (host, _) in find_foreign_hosts(cluster) {
+        if cluster.program_version(host).is_some_and(|program| program.version == *inventory_version) {
+            let obstacle = Obstacle::StrayVersion {
+                host: host.name.clone(),
+                kept: cluster_version,
+                written: inventory_version.clone(),
+            };
+            return Err(obstacle.into());
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a working cluster that another tool has set up anew on the same hosts since `adopt` wrote the inventory. All its members
+/// then have one cluster ID in their data, and the inventory has another.
+fn refuse_cluster_recreated_since_adoption(cluster: &Cluster<'_>) -> Result<(), Halt> {
+    struct ClusterIds {
+        in_data: ClusterId,
+        in_inventory: ClusterId,
+    }
+    let has_takeover_begun = cluster.observed().any(|(_, facts)| facts.config.active.is_some());
+    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    if has_takeover_begun || !has_quorum {
+        return Ok(());
+    }
+    let mut ids_of_hosts = Vec::new();
+    for (host, facts) in cluster.observed() {
+        let Some(wal) = wal_head(facts) else { continue };
+        let Some(adopted) = host.adopted else { continue };
+        ids_of_hosts.push(ClusterIds { in_data: wal.cluster, in_inventory: adopted.cluster_id });
+    }
+    let Some(first) = ids_of_hosts.first() else { return Ok(()) };
+    let members_agree = ids_of_hosts.iter().all(|ids| ids.in_data == first.in_data);
+    if members_agree && first.in_data != first.in_inventory {
+        return Err(refused(AdoptionObstacle::OtherClusterAdopted {
+            other: first.in_data,
+            adopted: first.in_inventory,
+        }));
+    }
+    Ok(())
+}
+
+/// Requires that the user allows etcd-ha's unit to replace another tool's on these hosts, and that the hosts are fit for it.
+pub(crate) fn check_takeover_of_hosts(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    hosts: &[(&Host, &HostFacts)],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if hosts.is_empty() {
+        return Ok(());
+    }
+    require_consent_to_takeover(request.take_over, cluster, evidence)?;
+    // `replace` and `restore` have version warnings of their own.
+    if matches!(request.intent, Intent::Repair) {
+        warn_of_versions_in_takeover(&request.inventory.version, cluster, remarks);
+    }
+    require_hosts_fit_for_takeover(cluster, hosts, remarks)
+}
+
+/// Requires that the user agrees to a takeover, by `--take-over` or when asked.
+fn require_consent_to_takeover(take_over: TakeOver, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    if ask_consent_to_takeover(take_over, evidence)? {
+        return Ok(());
+    }
+    let hint = "add `--take-over`: etcd-ha then replaces their units with its own, too, and keeps the old ones; `--dry-run` shows the steps";
+    Err(refuse_without_takeover(cluster, hint))
+}
+
+/// Builds the refusal that names the members that are not taken over, followed by `hint`.
+pub(crate) fn refuse_without_takeover(cluster: &Cluster<'_>, hint: &str) -> Halt {
+    let hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
+    let cause = Cause::Restricted(Restriction::NotTakenOver { hosts, file: String::new() });
+    Refusal::of(cause).text(Joint::Also, hint).into()
+}
+
+/// Requires that the adopted members on these hosts can restart with etcd-ha's unit: their settings are known, their certificates
+/// are valid, and their present unit can be replaced.
+pub(crate) fn require_hosts_fit_for_takeover(
+    cluster: &Cluster<'_>,
+    hosts: &[(&Host, &HostFacts)],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let now = cluster.local.begun;
+    for (host, facts) in hosts {
+        refuse_guessed_settings(cluster.inventory, host, facts)?;
+        if let Some(expired_file) = expired_source(host, facts, now) {
+            return Err(refused(AdoptionObstacle::ExpiredCertificate {
+                path: expired_file.to_owned(),
+                host: host.name.clone(),
+            }));
+        }
+        require_replaceable_unit(host, facts, remarks)?;
+    }
+    Ok(())
+}
+
+/// Requires that etcd-ha's systemd unit can replace the one of an adopted member, and that a rollback can bring the old one back.
+/// Warns of what the replacement means for the user.
+pub(crate) fn require_replaceable_unit(host: &Host, facts: &HostFacts, remarks: &mut Vec<Remark>) -> Result<(), Halt> {
+    if let Some(other_file) = &facts.path_problems.beside_log {
+        return Err(refused(AdoptionObstacle::SharedLogFolder {
+            host: host.name.clone(),
+            other_file: quoted(other_file),
+        }));
+    }
+    refuse_shared_drop_ins(host, facts)?;
+    remarks.push(Remark::Warning(TURN_OFF.to_owned()));
+    let running_version = facts.service.started.as_ref().and_then(|started| started.version.as_ref());
+    let serves_v2_by_default = running_version.is_some_and(version::is_old);
+    if serves_v2_by_default && !host.settings.contains_key("enable-v2") {
+        let warning = "the v2 API ends: health checks and clients that call `/v2/…` get 404";
+        remarks.push(Remark::Warning(warning.to_owned()));
+    }
+    Ok(())
+}
+
+/// Refuses a host whose settings `adopt` could only guess, and tells the user to adopt again. A takeover would otherwise start the
+/// member with the guesses.
+pub(crate) fn refuse_guessed_settings(inventory: &Inventory, host: &Host, facts: &HostFacts) -> Result<(), Halt> {
+    if !is_guessed(host, facts) {
+        return Ok(());
+    }
+    let adopt_command = adopt_again(inventory, "");
+    Err(refused(AdoptionObstacle::NotRead { host: host.name.clone(), adopt_command }))
+}
+
+/// Refuses a systemd drop-in of the member's unit, or of its template, that lies outside the unit's own drop-in folder. A takeover
+/// and its rollback handle only that folder, so the drop-in would stay in effect.
+fn refuse_shared_drop_ins(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
+    let layout = HostLayout::of(host);
+    let own_folder = format!("{}.d/", layout.unit_file());
+    let mut folder_names = vec![format!("/{}.d/", layout.unit)];
+    if let Some((template, _instance)) = host.service.split_once('@') {
+        folder_names.push(format!("/{template}@.service.d/"));
+    }
+    for path in facts.unit.drop_ins.split(' ') {
+        let is_for_this_unit = folder_names.iter().any(|folder_name| path.contains(folder_name));
+        if is_for_this_unit && !path.starts_with(&own_folder) {
+            return Err(refused(AdoptionObstacle::SharedDropIn {
+                path: path.to_owned(),
+                name: host.name.clone(),
+                own: own_folder,
+            }));
+        }
+    }
+    Ok(())
+}

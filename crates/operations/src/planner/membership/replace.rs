@@ -1,0 +1,249 @@
+//! The passes of `replace`: a new member on the same host, or on another one.
+
+use super::{build_edit_after_leave, plan_leave};
+use crate::planner::as_running::derive_running_inventory;
+use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::guards::found_certificates::can_issue;
+use crate::planner::pass::{Edit, Pass, Step};
+use crate::planner::repair::{dispute, suspicion};
+use crate::playbook::Playbook;
+use crate::request::NamedHost;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::Found;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::own_writes::Suspicion;
+use model::cluster::replacement::{Order, Refused, Replacement};
+use model::host::OtherHost;
+use model::inventory::{Inventory, with_address, with_host, without_certificates, without_host};
+use std::slice;
+use std::sync::Arc;
+
+/// The move of a member to another host, with the inventory at each of its stages.
+struct HostMove<'a> {
+    /// Has an address only if the user has taken the host out of the inventory already.
+    old_host: NamedHost,
+    new_name: &'a str,
+    /// The inventory's text with the new host, and still with the old one.
+    text_with_both: String,
+    /// The inventory's text after the move.
+    final_text: String,
+    final_inventory: Arc<Inventory>,
+}
+
+/// Plans a new member on the host `name`, in the place of its present one.
+pub(super) fn plan_replacement_in_place(
+    inventory: &Arc<Inventory>,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    name: &str,
+) -> Result<Vec<Pass>, Halt> {
+    let join = plan_join(inventory, cluster, name)?;
+    if !has_intact_but_disputed_data(inventory, cluster, evidence, name)? {
+        return Ok(vec![join]);
+    }
+    // The join refuses a host with intact data, so the old member leaves in a pass of its own.
+    let mut preparation = plan_preparation_for_join(&join, name);
+    preparation.playbook = preparation.playbook.accepting_intact_data();
+    let host = NamedHost { name: name.to_owned(), address: None };
+    let leave = plan_leave(inventory, &host, Playbook::built_in("remove")?.without_health())?;
+    Ok(vec![preparation, leave, join])
+}
+
+/// Plans the move of the member on the host `old_name` to `new_host`. If the old member serves, the new one joins first, so that
+/// the cluster can spare a member all the time. Otherwise the old one leaves first.
+pub(super) fn plan_move_to_host(
+    inventory: &Arc<Inventory>,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    old_name: &str,
+    new_host: &NamedHost,
+) -> Result<Vec<Pass>, Halt> {
+    if inventory.host(&new_host.name).is_none() && new_host.address.is_none() {
+        return Err(Refused::NoAddress(new_host.name.clone()).into());
+    }
+    evidence.require_members_and_hashes()?;
+    let Some(health) = cluster.members.as_deref() else { return Err(Refused::NoHost(old_name.to_owned()).into()) };
+    let replacement = Replacement {
+        old: old_name,
+        name: &new_host.name,
+        address: new_host.address.as_deref(),
+        serves: does_member_serve(inventory, health, evidence, old_name)?,
+        stopped: is_member_only_stopped(inventory, cluster, evidence, old_name)?,
+    };
+    let order = replacement.order(inventory, health)?;
+    if order == Order::JoinOnly {
+        return Ok(vec![plan_join(inventory, cluster, &new_host.name)?]);
+    }
+    let host_move = prepare_host_move(inventory, cluster, health, old_name, new_host)?;
+    refuse_move_to_same_data(health, evidence, &host_move)?;
+    if order == Order::JoinFirst {
+        plan_join_then_leave(inventory, cluster, host_move)
+    } else {
+        plan_leave_then_join(inventory, cluster, host_move)
+    }
+}
+
+/// Works out the inventory at each stage of a member's move from the host `old_name` to `new_host`. Refuses if the inventory's
+/// text cannot be edited that way.
+fn prepare_host_move<'a>(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    health: &ClusterHealth,
+    old_name: &str,
+    new_host: &'a NamedHost,
+) -> Result<HostMove<'a>, Halt> {
+    let text_with_both = write_new_host_into_text(inventory, cluster, old_name, new_host).ok_or(Refused::NoPlace)?;
+    let must_delete_old_entry = inventory.host(old_name).is_some() && new_host.name != old_name;
+    let final_text = if must_delete_old_entry {
+        without_host(&text_with_both, old_name).ok_or(Refused::NoPlace)?
+    } else {
+        text_with_both.clone()
+    };
+    let final_inventory = Arc::new(inventory.edited(&final_text)?);
+    // If the user has deleted the old host from the inventory already, etcd's member list has its address.
+    let deleted_host = health.unknown_hosts().into_iter().find(|host| host.name == old_name);
+    let old_host = NamedHost { name: old_name.to_owned(), address: deleted_host.map(|host| host.address) };
+    Ok(HostMove { old_host, new_name: &new_host.name, text_with_both, final_text, final_inventory })
+}
+
+/// Returns the inventory's text with `new_host` in it: as a new entry or, if it keeps the name `old_name`, as the new address of
+/// that entry. `None` if the text cannot be edited.
+fn write_new_host_into_text(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    old_name: &str,
+    new_host: &NamedHost,
+) -> Option<String> {
+    let text = inventory.written();
+    let Some(new_address) = &new_host.address else { return Some(text.to_owned()) };
+    let Some(existing_entry) = inventory.host(&new_host.name) else {
+        return with_host(text, &new_host.name, new_address);
+    };
+    if new_host.name != old_name {
+        // The user has added the new host already.
+        return Some(text.to_owned());
+    }
+    let moved_text = with_address(text, old_name, new_address)?;
+    // The entry's certificate files are gone with the old host, so etcd-ha issues new ones if it can.
+    let gets_new_certificates = can_issue(cluster, existing_entry);
+    let text_without_files = without_certificates(&moved_text, |name| gets_new_certificates && name == old_name);
+    Some(text_without_files.unwrap_or(moved_text))
+}
+
+/// Plans a move in which the new member joins before the old one leaves. Each pass writes its change into the inventory's file.
+fn plan_join_then_leave(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    host_move: HostMove<'_>,
+) -> Result<Vec<Pass>, Halt> {
+    let HostMove { old_host, new_name, text_with_both, final_text, .. } = host_move;
+    let inventory_with_both = Arc::new(inventory.edited(&text_with_both)?);
+    let mut join = plan_join(&inventory_with_both, cluster, new_name)?;
+    if text_with_both != inventory.written() {
+        let by_hand = format!("add `{new_name}` to its `hosts` by hand");
+        join.edit = Some(Edit { old: inventory.written().to_owned(), new: text_with_both, by_hand, notes: Vec::new() });
+    }
+    let mut leave = plan_leave(&inventory_with_both, &old_host, Playbook::built_in("remove")?)?;
+    leave.edit = Some(build_edit_after_leave(&inventory_with_both, &old_host.name, final_text));
+    Ok(vec![join, leave])
+}
+
+/// Plans a move in which the old member leaves before the new one joins. The new host is prepared first, so that a problem there
+/// ends the run before the member list changes.
+fn plan_leave_then_join(
+    inventory: &Arc<Inventory>,
+    cluster: &Cluster<'_>,
+    host_move: HostMove<'_>,
+) -> Result<Vec<Pass>, Halt> {
+    let HostMove { old_host, new_name, final_text, final_inventory, .. } = host_move;
+    let join = plan_join(&final_inventory, cluster, new_name)?;
+    let preparation = plan_preparation_for_join(&join, new_name);
+    let mut leave = plan_leave(inventory, &old_host, Playbook::built_in("remove")?.without_health())?;
+    leave.edit = Some(build_edit_after_leave(inventory, &old_host.name, final_text));
+    Ok(vec![preparation, leave, join])
+}
+
+/// Plans the pass in which the host `name` gets a new member, with the version and the settings that the cluster runs. The host
+/// may still have the data of a removed member.
+fn plan_join(inventory: &Inventory, cluster: &Cluster<'_>, name: &str) -> Result<Pass, Halt> {
+    let running = derive_running_inventory(inventory, cluster, Some(name));
+    let playbook = Playbook::built_in("replace")?;
+    let mut pass = Pass::new(Step::Join(name.to_owned()), playbook, &Arc::new(running.inventory)).on(name);
+    pass.warnings.extend(running.warning);
+    Ok(pass)
+}
+
+/// Returns the first part of a join as a pass of its own: it checks the host, and gives it its files.
+fn plan_preparation_for_join(join: &Pass, host_name: &str) -> Pass {
+    Pass { step: Step::Prepare(host_name.to_owned()), playbook: join.playbook.clone().preparation(), ..join.clone() }
+}
+
+/// Whether the member on the host `name` looks intact, but may have writes that the others lack. Such a member must not start,
+/// since the leader could overwrite those writes.
+fn has_intact_but_disputed_data(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    name: &str,
+) -> Result<bool, Halt> {
+    let Some(host) = inventory.host(name) else { return Ok(false) };
+    let looks_intact = suspicion(cluster, host) != Some(Suspicion::Differs);
+    if !looks_intact {
+        return Ok(false);
+    }
+    let possible_own_writes = dispute(cluster, evidence, host)?;
+    Ok(possible_own_writes.is_some())
+}
+
+/// Whether the member called `name` serves, as seen from this machine or from the other hosts.
+fn does_member_serve(
+    inventory: &Inventory,
+    health: &ClusterHealth,
+    evidence: &Evidence,
+    name: &str,
+) -> Result<bool, Halt> {
+    let host = match inventory.host(name) {
+        Some(host) if !health.has_wrong_data(name) => host,
+        // No host of the inventory has this member's data, so it can only serve outside of the inventory.
+        _ => return Ok(health.unknown_hosts().iter().any(|host| host.name == name && host.serves)),
+    };
+    if health.member(name).is_some_and(MemberHealth::serves) {
+        return Ok(true);
+    }
+    // This machine may be the only one that cannot reach the member, so the other hosts ask it.
+    let asked_member = [OtherHost::of(host)];
+    let answers = evidence.answering(&asked_member)?;
+    let Some((_, report)) = answers.first() else { return Ok(false) };
+    // An answer without a report is a refusal of our credentials, and counts as serving.
+    Ok(report.is_none_or(|report| report.status.leader.is_some()))
+}
+
+/// Whether the member on the host `name` is stopped and has sound data, so that a plain start would bring it back.
+fn is_member_only_stopped(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    name: &str,
+) -> Result<bool, Halt> {
+    let Some(host) = inventory.host(name) else { return Ok(false) };
+    let Ok(facts) = cluster.facts.of(name).required() else { return Ok(false) };
+    let has_data = facts.has_wal() && !Found::on(host, facts).is_lost();
+    let has_wrong_data = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(name));
+    if !facts.unit.stopped() || !has_data || has_wrong_data {
+        return Ok(false);
+    }
+    Ok(!has_intact_but_disputed_data(inventory, cluster, evidence, name)?)
+}
+
+/// Refuses a move if the new host has the old member's data: it is the old host under another address, or a clone of it.
+fn refuse_move_to_same_data(health: &ClusterHealth, evidence: &Evidence, host_move: &HostMove<'_>) -> Result<(), Halt> {
+    let new_host = host_move.final_inventory.host(host_move.new_name).ok_or(Refused::NoPlace)?;
+    let reached_hosts = evidence.reached(slice::from_ref(new_host))?;
+    let Some((_, facts)) = reached_hosts.first() else { return Ok(()) };
+    let Some(wal_on_new_host) = Found::on(new_host, facts).wal else { return Ok(()) };
+    let old_name = &host_move.old_host.name;
+    if health.list().iter().any(|member| member.name == *old_name && member.id == wal_on_new_host.member) {
+        return Err(Refused::SameData(old_name.clone()).into());
+    }
+    Ok(())
+}

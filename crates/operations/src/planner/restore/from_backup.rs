@@ -1,0 +1,185 @@
+//! The restore of a backup.
+
+use super::build_restore_pass;
+use super::inventory::{choose_inventory_for_data, choose_inventory_for_restore};
+use super::record::{NewRestore, prepare_new_restore};
+use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
+use crate::planner::next_pass::Remark;
+use crate::planner::pass::Pass;
+use crate::request::Request;
+use backup::LATEST;
+use diagnosis::cause::Obstacle;
+use diagnosis::refusal::RestoreObstacle;
+use diagnosis::undo::require_hosts;
+use model::cluster::Cluster;
+use model::cluster::left_out::retirement;
+use model::cluster::restore::{Action, LastRestore, Restore};
+use model::host::{RestoreRecord, Stage};
+use model::inventory::Host;
+
+const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.\n\
+    If keys were only deleted, `etcd-ha undelete` or `backup put-back` brings them back without an outage.";
+
+/// The backup that the user wants to restore.
+pub(super) struct RequestedBackup<'a> {
+    /// `latest`, a name, a path or a URL. `None` means the backup of an interrupted restore.
+    pub name: Option<&'a str>,
+    /// Whether to restore although the last restore has the same data, or is unfinished.
+    pub again: bool,
+    /// Whether the backup may be that of another cluster.
+    pub allows_other_cluster: bool,
+}
+
+/// Plans the pass that restores a backup, or that finishes an interrupted restore of it. The pass has the text on what will be
+/// lost, which the user confirms.
+pub(super) fn plan_restore_of_backup(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    wanted: &RequestedBackup<'_>,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    let restore = match find_restore_to_resume(cluster, evidence, wanted)? {
+        Some(interrupted_restore) => interrupted_restore,
+        None => prepare_restore_of_backup(request, cluster, evidence, wanted, gone_hosts, remarks)?,
+    };
+    let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
+    let comparison_with_cluster = evidence.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
+    // A dry run asks for no confirmation, so it shows the comparison as a note.
+    if request.dry_run && !comparison_with_cluster.is_empty() {
+        remarks.push(Remark::Note(comparison_with_cluster.clone()));
+    }
+    let mut loss = comparison_with_cluster + SINCE_BACKUP;
+    let had_serving_members = restore.record.serving > 0;
+    if had_serving_members {
+        loss += "\nAfterwards, `restore --undo` returns to the present data.";
+    }
+    build_restore_pass(restore, &inventory, &loss)
+}
+
+/// Returns the interrupted restore that the request goes on with: the user has named no backup, or one with the same data.
+/// `None` if there is no such restore, if it is being undone, or if it cannot be finished.
+fn find_restore_to_resume(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    wanted: &RequestedBackup<'_>,
+) -> Result<Option<Restore>, Halt> {
+    let Some(last_restore) = cluster.last_restore() else { return Ok(None) };
+    let Some(unfinished) = last_restore.unfinished() else { return Ok(None) };
+    if unfinished.undoing || must_begin_anew(cluster, &last_restore, wanted) {
+        return Ok(None);
+    }
+    if let Some(name) = wanted.name
+        && name != last_restore.record.source
+    {
+        let snapshot = evidence.snapshot(Origin::Backup(name.to_owned()))?;
+        if snapshot.sha256 != last_restore.record.sha256 {
+            return Ok(None);
+        }
+    }
+    require_hosts(&last_restore)?;
+    Ok(Some(Restore::of(Action::Restore, last_restore.record.clone())))
+}
+
+/// Whether a named backup has to be restored from the start, because the unfinished restore cannot go on: too few of its hosts are
+/// left for a quorum, or the user says `--again` and a host lacks the restored data.
+fn must_begin_anew(cluster: &Cluster<'_>, unfinished_restore: &LastRestore<'_>, wanted: &RequestedBackup<'_>) -> bool {
+    if wanted.name.is_none() {
+        return false;
+    }
+    let has_too_few_hosts = unfinished_restore.is_stranded();
+    let lacks_restored_data = !cluster.has_all_restored_data(unfinished_restore.record);
+    has_too_few_hosts || (wanted.again && lacks_restored_data)
+}
+
+/// Returns the unfinished restore that a new one gives up: on `--again`, or because it cannot go on. Refuses if an unfinished
+/// restore has to be completed or undone first. `None` if no restore is in the way.
+fn find_restore_to_give_up<'c>(
+    cluster: &'c Cluster<'_>,
+    wanted: &RequestedBackup<'_>,
+) -> Result<Option<&'c RestoreRecord>, Halt> {
+    let Some(last_restore) = cluster.last_restore() else { return Ok(None) };
+    let Some(unfinished) = last_restore.unfinished() else { return Ok(None) };
+    if wanted.again || must_begin_anew(cluster, &last_restore, wanted) {
+        return Ok(Some(last_restore.record));
+    }
+    if !last_restore.allows_another() {
+        return Err(unfinished.into());
+    }
+    Ok(None)
+}
+
+/// Checks that the wanted backup may replace the cluster's data, and prepares a new restore of it.
+fn prepare_restore_of_backup(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    wanted: &RequestedBackup<'_>,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Restore, Halt> {
+    let given_up_restore = find_restore_to_give_up(cluster, wanted)?;
+    if let Some(record) = given_up_restore {
+        remarks.push(Remark::Warning(format!("this gives up {record}, which cannot be undone afterwards")));
+    }
+    let Some(backup_name) = wanted.name else { return Err(Obstacle::NothingToContinue.into()) };
+    let snapshot = evidence.snapshot(Origin::Backup(backup_name.to_owned()))?;
+    refuse_harmful_rerun(cluster, wanted, snapshot)?;
+    if !wanted.allows_other_cluster {
+        require_backup_of_this_cluster(cluster, snapshot)?;
+    }
+    warn_of_retired_hosts(cluster, remarks);
+    // No member may contradict the snapshot.
+    evidence.require_proof()?;
+
+    let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
+    let new_restore = NewRestore { snapshot, inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
+    let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    restore.supersedes = given_up_restore.is_some();
+    Ok(restore)
+}
+
+/// Refuses the two cases in which repeating the command of a killed restore would do harm: `latest` means another backup by now,
+/// or the restore is complete already.
+fn refuse_harmful_rerun(cluster: &Cluster<'_>, wanted: &RequestedBackup<'_>, snapshot: &Snapshot) -> Result<(), Halt> {
+    let Some(last_restore) = cluster.last_restore() else { return Ok(()) };
+    let is_same_data = last_restore.record.sha256 == snapshot.sha256;
+    // The members may have taken a backup of the very data that the user wants to get rid of.
+    if !is_same_data && last_restore.is_only_staged() && wanted.name == Some(LATEST) {
+        return Err(refused(RestoreObstacle::LatestChanged {
+            restore: last_restore.record.to_string(),
+            backup: snapshot.name.clone(),
+        }));
+    }
+    // A second restore would drop what clients have written since the first.
+    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    if is_same_data && last_restore.is_at(Stage::Done) && has_quorum && !wanted.again {
+        return Err(refused(RestoreObstacle::Complete { restore: last_restore.record.to_string() }));
+    }
+    Ok(())
+}
+
+/// Refuses the backup of another cluster. Also refuses if the backups show a later CA than the PKI folder has, unless a host still
+/// shows which CA is the cluster's.
+fn require_backup_of_this_cluster(cluster: &Cluster<'_>, snapshot: &Snapshot) -> Result<(), Halt> {
+    if let Some(why) = &snapshot.foreign {
+        return Err(refused(RestoreObstacle::OtherCluster { backup: snapshot.name.clone(), why: why.clone() }));
+    }
+    let any_host_has_ca = cluster.observed().any(|(_, facts)| facts.trusted_ca().is_some());
+    if snapshot.has_later_ca && !any_host_has_ca {
+        return Err(refused(RestoreObstacle::EarlierCa));
+    }
+    Ok(())
+}
+
+/// Warns before a restore onto hosts that have left the cluster. The cluster may live on elsewhere.
+fn warn_of_retired_hosts(cluster: &Cluster<'_>, remarks: &mut Vec<Remark>) {
+    for (host, facts) in cluster.observed() {
+        let Some((why, _advice)) = retirement(host, facts) else { continue };
+        let name = &host.name;
+        remarks.push(Remark::Warning(format!(
+            "host `{name}`: {why}; if this inventory is an old copy, this restore makes a second cluster"
+        )));
+    }
+}

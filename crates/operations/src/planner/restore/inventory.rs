@@ -1,0 +1,125 @@
+//! Whether restored members get the version and the settings that the cluster runs, or those of the user's inventory.
+
+use super::side_effects;
+use crate::planner::as_running::{RunningInventory, derive_running_inventory};
+use crate::planner::evidence::{Evidence, Snapshot};
+use crate::planner::next_pass::Remark;
+use crate::request::{Data, Intent, Request};
+use backup::{LATEST, check_version};
+use model::cluster::Cluster;
+use model::cluster::restore::Restore;
+use model::cluster::space::quota_in_settings;
+use model::desired::deployed::keep_endpoints;
+use model::inventory::Inventory;
+use semver::Version;
+use std::sync::Arc;
+
+/// Chooses the version and the settings for a restore whose record exists, perhaps from an interrupted run. If the record has
+/// another version than the cluster runs, the restore was begun with the user's inventory, and has to go on with that.
+pub(super) fn choose_inventory_for_restore(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    restore: &Restore,
+    remarks: &mut Vec<Remark>,
+) -> Arc<Inventory> {
+    let running = derive_running_inventory(&request.inventory, cluster, None);
+    if running.inventory.version != restore.record.version {
+        return adapt_user_inventory(request, running.inventory);
+    }
+    // A resumed restore has no snapshot on this machine.
+    let snapshot = match &evidence.snapshot {
+        Some((_origin, snapshot)) if restore.file.is_some() => Some(snapshot),
+        _ => None,
+    };
+    choose_inventory_for_data(request, cluster, snapshot, remarks)
+}
+
+/// Chooses the version and the settings with which the members get restored data. They keep what the cluster runs, since the
+/// user's inventory may be an old copy. That inventory applies only on request, or if the data needs it.
+pub(super) fn choose_inventory_for_data(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    snapshot: Option<&Snapshot>,
+    remarks: &mut Vec<Remark>,
+) -> Arc<Inventory> {
+    let RunningInventory { inventory: running, warning } = derive_running_inventory(&request.inventory, cluster, None);
+    let user_raises_quota = find_smallest_quota(&request.inventory) > find_smallest_quota(&running);
+    let must_use_user_inventory = request.as_inventory
+        || snapshot.is_some_and(|snapshot| is_return_from_upgrade(request, &running.version, snapshot))
+        || snapshot.is_some_and(|snapshot| !can_run_snapshot(&running, snapshot))
+        || (user_raises_quota && is_recovery_of_full_database(&request.intent, cluster, &running));
+    if must_use_user_inventory {
+        return adapt_user_inventory(request, running);
+    }
+    if warning.is_none() && running.hosts == request.inventory.hosts {
+        return request.inventory.clone();
+    }
+    if let Some(mut warning) = warning {
+        warning += ", as does `--as-inventory`";
+        if user_raises_quota {
+            warning += ". The inventory also applies if the data exceeds the cluster's quota";
+        }
+        remarks.push(Remark::Warning(warning));
+    }
+    Arc::new(running)
+}
+
+/// Returns the smallest database quota of the inventory's hosts, in bytes.
+fn find_smallest_quota(inventory: &Inventory) -> Option<u64> {
+    inventory.hosts.iter().map(|host| quota_in_settings(&host.settings)).min()
+}
+
+/// Whether the snapshot is smaller than the database quota of every host.
+pub(super) fn fits_into_quota(inventory: &Inventory, snapshot: &Snapshot) -> bool {
+    find_smallest_quota(inventory).is_none_or(|quota| snapshot.size < quota)
+}
+
+/// Whether members with this inventory can take the snapshot: no later version has written it, and it is below their quota.
+fn can_run_snapshot(inventory: &Inventory, snapshot: &Snapshot) -> bool {
+    let fits_version = check_version(&snapshot.name, snapshot.version.as_ref(), &inventory.version).is_ok();
+    fits_version && fits_into_quota(inventory, snapshot)
+}
+
+/// Whether the user restores in order to take back an upgrade: the snapshot was taken right before it, and the inventory has the
+/// minor version of that time again. `latest` does not count, since it may be that snapshot by chance.
+fn is_return_from_upgrade(request: &Request, running_version: &Version, snapshot: &Snapshot) -> bool {
+    let Some(version_before) = &snapshot.before_upgrade_from else { return false };
+    if let Intent::Restore { data: Data::Backup { name: Some(name), .. }, .. } = &request.intent
+        && name == LATEST
+    {
+        return false;
+    }
+    version_before.minor == request.inventory.version.minor && version_before.minor < running_version.minor
+}
+
+/// Whether the intent recovers from a member's data while every member's database has reached the quota of `running`. A recovery
+/// asks the user before it has a snapshot to measure, so this goes by the sizes that the members report.
+fn is_recovery_of_full_database(intent: &Intent, cluster: &Cluster<'_>, running: &Inventory) -> bool {
+    if !matches!(intent, Intent::Restore { data: Data::Survivor { .. }, .. }) {
+        return false;
+    }
+    let reports = cluster.members.iter().flat_map(|health| health.reports());
+    let smallest_database = reports.map(|(_, report)| report.status.db_size).min();
+    smallest_database >= find_smallest_quota(running)
+}
+
+/// Returns the user's inventory with the endpoints and the TLS settings of the `running` cluster. The user's own could let clients
+/// back in that were locked out, so they apply only with `--as-inventory`.
+fn adapt_user_inventory(request: &Request, running: Inventory) -> Arc<Inventory> {
+    if request.as_inventory {
+        return request.inventory.clone();
+    }
+    let mut inventory = Inventory::clone(&request.inventory);
+    for (host, running_host) in inventory.hosts.iter_mut().zip(running.hosts) {
+        keep_endpoints(host, &running_host);
+        host.tls = running_host.tls;
+        host.local_plaintext = running_host.local_plaintext;
+    }
+    Arc::new(inventory)
+}
+
+/// Warns of each difference between what the members run and the inventory that a restore gives them.
+pub(super) fn warn_of_changed_settings(cluster: &Cluster<'_>, inventory: &Inventory, remarks: &mut Vec<Remark>) {
+    remarks.extend(side_effects::of_inventory(cluster, inventory).into_iter().map(Remark::Warning));
+}

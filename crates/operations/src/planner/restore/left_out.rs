@@ -1,0 +1,161 @@
+//! The hosts of the former cluster that take no part in a restore. Their members must not run beside the restored cluster.
+
+use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::next_pass::Remark;
+use diagnosis::refusal::RestoreObstacle;
+use etcd::identity::ClusterId;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::Found;
+use model::cluster::health::ClusterHealth;
+use model::cluster::left_out::{entry_for, host_of};
+use model::cluster::restore::{Action, Restore};
+use model::host::OtherHost;
+use model::inventory::{Host, Inventory};
+
+/// Refuses a restore if etcd runs on one of these hosts, which take no part in it. That member could be part of a quorum that the
+/// other hosts cannot see.
+pub(super) fn require_no_running_member(evidence: &Evidence, left_out_hosts: &[Host]) -> Result<(), Halt> {
+    for (host, facts) in evidence.reached(left_out_hosts)? {
+        let member = Found::on(host, facts);
+        if member.runs {
+            return Err(refused(RestoreObstacle::NotGone {
+                name: host.name.clone(),
+                service: host.service.to_string(),
+            }));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a restore if a member still answers on a host that the user has declared gone. Warns of the hosts that cannot be
+/// reached; this comes early, since a recovery asks the user before it has a plan.
+pub(super) fn check_hosts_declared_gone(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let gone_hosts: Vec<OtherHost> = gone_hosts.iter().map(OtherHost::of).collect();
+    if let Some(host) = find_answering_member(cluster.members.as_deref(), evidence, &gone_hosts)? {
+        return Err(refused(RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named: true }));
+    }
+    warn_of_unreachable_hosts(evidence, &gone_hosts, remarks);
+    Ok(())
+}
+
+/// Returns the first of these hosts on which a member answers, if possible under its name in etcd's member list. A member of the
+/// inventory that answers on a second address does not count.
+pub(super) fn find_answering_member(
+    health: Option<&ClusterHealth>,
+    evidence: &Evidence,
+    hosts: &[OtherHost],
+) -> Result<Option<OtherHost>, Halt> {
+    let reports_of_inventory = health.into_iter().flat_map(|health| health.reports());
+    let ids_in_inventory: Vec<_> = reports_of_inventory.map(|(_, report)| report.status.member).collect();
+    for (host, report) in evidence.answering(hosts)? {
+        // A member that refuses our credentials sends no report, but it runs.
+        let Some(report) = report else { return Ok(Some(host.clone())) };
+        let member_id = report.status.member;
+        if ids_in_inventory.contains(&member_id) {
+            continue;
+        }
+        let list_entry = report.members.iter().flatten().find(|member| member.id == member_id);
+        let host_as_listed = list_entry.and_then(host_of);
+        return Ok(Some(host_as_listed.unwrap_or_else(|| host.clone())));
+    }
+    Ok(None)
+}
+
+/// Tells `restore` about the former members that take no part in it, and on which of their hosts it can disable etcd. Those are
+/// `gone_hosts`, which the user has named, and hosts that the user has only deleted from the inventory.
+pub(super) fn add_left_out_hosts(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    gone_hosts: &[Host],
+    restore: &mut Restore,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let mut deleted_hosts = restore.left_out.clone();
+    deleted_hosts.retain(|deleted| gone_hosts.iter().all(|gone| gone.address != deleted.address));
+    let former_cluster_id = restore.record.former.cluster_id.map(ClusterId);
+    let deleted_members = find_former_members(inventory, cluster, evidence, &deleted_hosts, former_cluster_id)?;
+    require_no_running_member(evidence, &deleted_members)?;
+    warn_of_unreachable_hosts(evidence, &deleted_hosts, remarks);
+
+    let former_members = [gone_hosts, &deleted_members].concat();
+    restore.to_disable = find_hosts_to_disable(&inventory.cluster, evidence, &former_members)?;
+    restore.left_out.extend(gone_hosts.iter().map(OtherHost::of));
+    // An undo or a cancellation readmits the hosts that were left out, as far as it can reach them.
+    if restore.action != Action::Restore {
+        restore.stay_retired = find_unreachable_outsiders(inventory, evidence, &restore.record.former.left_out)?;
+    }
+    Ok(())
+}
+
+/// Returns those of the hosts that can be reached, and have a member of the cluster `cluster_name` that could start again.
+fn find_hosts_to_disable(cluster_name: &str, evidence: &Evidence, hosts: &[Host]) -> Result<Vec<Host>, Halt> {
+    let mut hosts_to_disable = Vec::new();
+    for (host, facts) in evidence.reached(hosts)? {
+        let member = Found::on(host, facts);
+        if member.cluster_name() == Some(cluster_name) {
+            hosts_to_disable.push(host.clone());
+        }
+    }
+    Ok(hosts_to_disable)
+}
+
+/// Looks at hosts that the inventory lacks, and returns those that can be reached and have data of the former cluster. If that
+/// cluster's ID is unknown, any member's data counts.
+fn find_former_members(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    hosts: &[OtherHost],
+    former_cluster_id: Option<ClusterId>,
+) -> Result<Vec<Host>, Halt> {
+    let entries: Vec<Host> = hosts.iter().filter_map(|host| entry_for(inventory, host)).collect();
+    let mut former_members = Vec::new();
+    for (host, facts) in evidence.reached(&entries)? {
+        let Some(cluster_id) = Found::on(host, facts).cluster() else { continue };
+        let is_of_former_cluster = former_cluster_id.is_none_or(|former_id| former_id == cluster_id);
+        // A host of the inventory may answer on a second address.
+        let is_in_inventory = cluster.observed().any(|(_, known)| known.system.machine_id == facts.system.machine_id);
+        if is_of_former_cluster && !is_in_inventory {
+            former_members.push(host.clone());
+        }
+    }
+    Ok(former_members)
+}
+
+/// Returns those of the hosts that the inventory lacks, and that cannot be reached.
+fn find_unreachable_outsiders(
+    inventory: &Inventory,
+    evidence: &Evidence,
+    hosts: &[OtherHost],
+) -> Result<Vec<OtherHost>, Halt> {
+    let mut outsiders = hosts.to_vec();
+    outsiders.retain(|host| inventory.hosts.iter().all(|entry| entry.address != host.address));
+    // Has the run try to connect to each of them, if it has not done so yet.
+    let entries: Vec<Host> = outsiders.iter().filter_map(|host| entry_for(inventory, host)).collect();
+    evidence.reached(&entries)?;
+    outsiders.retain(|host| !was_host_reached(evidence, host));
+    Ok(outsiders)
+}
+
+/// Whether this run has observed a host outside of the inventory.
+fn was_host_reached(evidence: &Evidence, host: &OtherHost) -> bool {
+    evidence.hosts.iter().any(|(tried_host, facts)| tried_host.address == host.address && facts.is_some())
+}
+
+/// Warns of each host that a restore leaves out and cannot reach, since its member may start again with the old data.
+fn warn_of_unreachable_hosts(evidence: &Evidence, left_out_hosts: &[OtherHost], remarks: &mut Vec<Remark>) {
+    for host in left_out_hosts {
+        if !was_host_reached(evidence, host) {
+            remarks.push(Remark::Warning(format!(
+                "`{}` cannot be reached, so its etcd cannot be disabled; if it still runs or starts again, there may be two clusters",
+                host.name
+            )));
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! What becomes of the data that a restore has put aside: the cluster returns to it, or it is deleted.
+
+use super::inventory::warn_of_changed_settings;
+use super::record::{NewRestore, prepare_new_restore};
+use super::{SINCE_RESTORE, build_empty_pass, build_restore_pass};
+use crate::planner::evidence::{Evidence, Halt, Origin, refused};
+use crate::planner::next_pass::Remark;
+use crate::planner::pass::{Pass, Step};
+use crate::playbook::Playbook;
+use crate::request::Request;
+use crate::tasks::DiscardOldData;
+use diagnosis::undo::{Undo, former_inventory, undo};
+use model::cluster::Cluster;
+use model::cluster::gate::why_keep_old_data;
+use model::cluster::restore::{Action, Restore};
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory};
+use std::sync::Arc;
+
+const LOWERS: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
+    Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
+const RETURNS_TOO: &str =
+    "Authentication, users, passwords and the version return to those from before that restore.\n";
+
+/// Plans `restore --undo`, which returns to the data from before the last restore. How it does that depends on how far that restore
+/// has come. With `allow_outage`, the cluster may be down afterwards.
+pub(super) fn plan_undo(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    allow_outage: bool,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    match undo(cluster, allow_outage)? {
+        Undo::Done => Ok(build_empty_pass("restore-undo", &request.inventory)),
+        // The restore has not stopped any member yet.
+        Undo::Cancel(record) => {
+            let loss = "This deletes only the staged files.";
+            build_restore_pass(Restore::of(Action::Cancel, record), &request.inventory, loss)
+        }
+        // An earlier undo was interrupted.
+        Undo::Resume(record) => {
+            let inventory = Arc::new(former_inventory(cluster, &record.version));
+            build_restore_pass(Restore::of(Action::Restore, record), &inventory, SINCE_RESTORE)
+        }
+        // Each host uses its old data folder again.
+        Undo::SwapBack { record, lowers: lowers_revision } => {
+            remarks.push(Remark::Note(RETURNS_TOO.to_owned()));
+            if lowers_revision {
+                remarks.push(Remark::Warning(LOWERS.to_owned()));
+            }
+            build_restore_pass(Restore::of(Action::Undo, record), &request.inventory, SINCE_RESTORE)
+        }
+        // One host's old data is restored like a backup.
+        Undo::Restore { record, inventory, holders } => {
+            announce_restore_of_old_data(cluster, &inventory, remarks);
+            let undone_restore = record.to_string();
+            let snapshot = evidence.snapshot(Origin::Before(record.into(), holders))?;
+            let new_restore =
+                NewRestore { snapshot, inventory: &inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
+            let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+            restore.record.undoes = true;
+            restore.record.source = undone_restore;
+            build_restore_pass(restore, &Arc::from(inventory), SINCE_RESTORE)
+        }
+    }
+}
+
+/// Tells the user what changes besides the keys if an undo restores the old data with `former_inventory`.
+fn announce_restore_of_old_data(cluster: &Cluster<'_>, former_inventory: &Inventory, remarks: &mut Vec<Remark>) {
+    remarks.push(Remark::Note(RETURNS_TOO.to_owned()));
+    warn_of_changed_settings(cluster, former_inventory, remarks);
+    let note = "The data from before is restored like a backup, so the revision rises.\n";
+    remarks.push(Remark::Note(note.to_owned()));
+}
+
+/// Plans the deletion of the data that earlier restores have put aside. All hosts delete at the same time, so this refuses in
+/// advance if any of them still needs its old data.
+pub(super) fn plan_discarding_of_old_data(inventory: &Arc<Inventory>, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
+    if let Some(unfinished_restore) = cluster.unfinished_restore() {
+        return Err(unfinished_restore.into());
+    }
+    for host in &cluster.inventory.hosts {
+        let may_have_old_data = cluster.node(host).facts().is_unknown_or(HostFacts::has_restore_files);
+        let member = cluster.members.as_ref().and_then(|health| health.member(&host.name));
+        if may_have_old_data && let Some(why) = why_keep_old_data(member) {
+            return Err(refused(DiscardOldData::refusal(host, why).on(&host.name)));
+        }
+    }
+    let mut pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, inventory);
+    pass.loss = Some("This deletes the old data permanently.".to_owned());
+    Ok(pass)
+}

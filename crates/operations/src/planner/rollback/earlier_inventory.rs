@@ -1,0 +1,76 @@
+//! The inventory to which a rollback leads.
+
+use super::{Member, differ_in_shared_keys};
+use crate::planner::next_pass::Remark;
+use crate::request::Request;
+use model::cluster::last_deploy::RollbackScope;
+use model::cluster::{Cluster, Fact};
+use model::desired::deployed::deployed_entry;
+use model::host::Deployed;
+use model::inventory::{ClientNetworks, Inventory};
+
+/// Builds the inventory to which a rollback leads, from the specs (the settings that each host has recorded). `members` get their
+/// earlier specs, all other members stay as they are deployed, and no new host joins.
+pub(super) fn build_earlier_inventory(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    remarks: &mut Vec<Remark>,
+) -> Inventory {
+    let mut inventory = Inventory::clone(&request.inventory);
+    inventory.hosts.retain(|host| !cluster.is_pending(host) || request.limit.contains(&host.name));
+    for host in &mut inventory.hosts {
+        let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
+        let member = members.iter().find(|member| member.host.name == host.name);
+        if let Some(earlier_spec) = member.and_then(|member| member.next_spec(cluster.inventory)) {
+            *host = earlier_spec.applied_to(host);
+        } else if let Some(deployed_host) = deployed_entry(host, facts) {
+            *host = deployed_host;
+        }
+    }
+    apply_earlier_shared_keys(&mut inventory, members, scope, remarks);
+    inventory
+}
+
+/// Gives the inventory the earlier values of the keys that all hosts share, such as `backup` and `firewall`. If the hosts' records
+/// disagree, it only warns: no single host decides what the others get.
+fn apply_earlier_shared_keys(
+    inventory: &mut Inventory,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    remarks: &mut Vec<Remark>,
+) {
+    let records = list_records_to_return_to(members, scope);
+    let Some(first_record) = records.first() else { return };
+    if differ_in_shared_keys(&records) {
+        let warning = "the hosts had different `backup` or `firewall` keys, so those of the inventory stay";
+        remarks.push(Remark::Warning(warning.to_owned()));
+        return;
+    }
+    let had_client_networks = inventory.client_networks.is_some();
+    let missing_backup_targets = first_record.spec.shared.apply_to(inventory);
+    // Without the key, the firewall would stay as it is, so it has to be opened explicitly.
+    let loses_client_networks = had_client_networks && inventory.client_networks.is_none();
+    if loses_client_networks && records.iter().all(|record| record.is_open_to_all) {
+        inventory.client_networks = Some(ClientNetworks::All);
+    }
+    let rewrites_backup_job = members.iter().any(Member::changes_more_than_files);
+    if rewrites_backup_job && !missing_backup_targets.is_empty() {
+        remarks.push(Remark::Warning(format!(
+            "the backup job keeps the inventory's targets, since no spec has credentials: to return to {}, write that into \
+             `backup.targets`, and deploy",
+            missing_backup_targets.join(", ")
+        )));
+    }
+}
+
+/// Returns the hosts' records of the settings to which a rollback leads. For the clean-up after a failed deploy, those are the
+/// present records, since the inventory may still have the values of that deploy.
+fn list_records_to_return_to<'a>(members: &[Member<'a>], scope: RollbackScope) -> Vec<&'a Deployed> {
+    if scope == RollbackScope::CleanUp {
+        let present_states = members.iter().filter_map(|member| member.facts.spec_state());
+        return present_states.map(|state| &state.deployed).collect();
+    }
+    members.iter().filter_map(|member| member.target).collect()
+}

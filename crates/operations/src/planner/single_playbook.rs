@@ -1,0 +1,25 @@
+//! The intents that run one playbook, whatever state the cluster is in.
+
+use super::evidence::Halt;
+use super::pass::{Pass, Step};
+use crate::playbook::Playbook;
+use crate::request::Request;
+
+/// Plans one run of `playbook` on the hosts within the user's `--limit`.
+pub(super) fn plan_playbook(request: &Request, playbook: Playbook) -> Pass {
+    Pass::new(Step::Play, playbook, &request.inventory).within(&request.limit)
+}
+
+/// Plans the stop of all members, or of those within the user's `--limit`.
+pub(super) fn plan_stop(request: &Request) -> Result<Pass, Halt> {
+    let playbook_name = if request.limit.is_empty() { "stop" } else { "stop-some" };
+    Ok(plan_playbook(request, Playbook::built_in(playbook_name)?))
+}
+
+/// Plans the removal of etcd from the hosts, which is always an outage.
+pub(super) fn plan_destroy(request: &Request, deletes_data: bool) -> Result<Pass, Halt> {
+    let playbook_name = if deletes_data { "destroy-data" } else { "destroy" };
+    let mut pass = plan_playbook(request, Playbook::built_in(playbook_name)?);
+    pass.outage = true;
+    Ok(pass)
+}
