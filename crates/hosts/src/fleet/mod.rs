@@ -1,34 +1,61 @@
 //! The hosts of a run, their members, and the files on the controller.
+//!
+//! [`Fleet`] owns the caches of a pass. A function takes the parts of it that it uses. It takes the whole fleet only if it
+//! uses most parts, or makes a change that outdates the caches.
 
 mod certificates;
 mod connections;
 mod controller;
 mod data;
 mod error;
+mod events;
 mod facts;
+mod forwarders;
 mod health;
 mod journals;
 mod members;
 mod options;
 mod records;
+pub mod scripts;
 mod state;
 
-pub use certificates::access::admin_access;
+pub use certificates::access::{MemberCredentials, admin_access};
 pub use certificates::credentials_input;
+pub use certificates::found_certificates::renew_adopted_certificates;
+pub use certificates::pki_record::{
+    PkiRecordScope, find_longest_revocation_list, has_certificates_on_hosts, is_pki_older_than_backup,
+    merge_pki_records, update_pki_records,
+};
 pub use connections::Connections;
+pub use connections::boot::{reboot_controller_if_requested, wait_for_boot};
 pub use controller::Controller;
 pub use controller::backup_job::load_backup_job;
 pub use controller::certified_names::{NameClaims, certificate_names, members_to_certify};
 pub use controller::chosen_release::choose_release;
 pub use data::database::stored_cluster;
-pub use data::snapshot::{Taken, main_cluster, on_disk};
+pub use data::encryption::{check_backup_identity, encrypt_backup_file};
+pub use data::snapshot::{Taken, download_snapshot, main_cluster, on_disk};
 pub use data::survivors::survivors;
-pub use data::v2_keys::V2Keys;
+pub use data::v2_keys::{V2Keys, find_v2_keys};
+pub use data::wals::{MemberWals, read_all_wals, read_member_wal, read_wal_in_folder};
 pub use error::{LONGEST, TaskError, blocking};
+pub use facts::cache::{FactsCache, make_observer, ports};
+pub use health::cache::HealthCache;
+pub use health::left_out::write_left_out_hosts;
+pub use health::quorum::find_hosts_in_quorum;
+pub use health::starting::wait_for_starting_members;
 pub use health::verdict::Depth;
-pub use journals::excerpt::Excerpt;
-pub use members::clients::first_that_answers;
+pub use journals::excerpt::{Excerpt, read_log_excerpts};
+pub use journals::why::{find_cause_in_journals, read_close_up};
+pub use members::client_addresses::list_connected_clients;
+pub use members::clients::{MemberClients, first_that_answers};
+pub use members::endpoints::test_endpoint;
+pub use members::handshakes::test_handshakes;
 pub use members::leader::{call_leader, leader_url};
+pub use members::member_list::{change_member_list, remove_from_member_list};
 pub use options::FleetOptions;
-pub use records::host_log::{Note, file as host_log_file};
-pub use state::hosts::{Fleet, ports};
+pub use records::first_spec::store_first_specs;
+pub use records::host_log::{Note, file as host_log_file, read_host_log, read_past_runs};
+pub use records::recorder::RunRecorder;
+pub use state::Fleet;
+pub use state::survey::SurveyedCluster;

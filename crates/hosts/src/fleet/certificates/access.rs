@@ -3,245 +3,335 @@
 //! The certificate is the first of these that there is: the admin's in the PKI folder, one that the folder's CA issues in memory, and
 //! a member's own from its host. The inventory's password goes with any of them.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{SUDO_LOG, Script};
+use super::member_certificate::{MemberTlsFiles, read_member_tls_files};
+use super::pki_record::{do_members_trust_other_cas, is_rotation_aborted_elsewhere};
+use crate::fleet::{Connections, Controller, FactsCache, FleetOptions, TaskError};
 use common::boxed;
 use common::error::{Explain as _, line};
 use futures::future::select_ok;
 use model::cluster::bootstrap::Found;
 use model::cluster::health::AccessDenial;
 use model::desired::sha256;
-use model::host::{ENTER, HostLayout, LAYOUT1_MARK, with_parameters};
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 use pki::{Pair, Pki, PkiError};
 use rpc::Access;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
+use tokio::sync::Mutex;
 use zeroize::Zeroizing;
 
-/// The last line of `access.sh` if it has left out the key.
-const WITHHELD: &str = "key-withheld";
-
-fn is_refused(error: &PkiError) -> bool {
-    matches!(error, PkiError::AdminExpired { .. } | PkiError::AdminRevoked(_))
+/// The credentials with which a pass calls the members.
+pub struct MemberCredentials {
+    inventory: Arc<Inventory>,
+    controller: Arc<Controller>,
+    connections: Arc<Connections>,
+    facts_cache: Arc<FactsCache>,
+    /// Whether a host's certificate may be used even if the host does not have this cluster's name.
+    may_borrow_from_any_host: bool,
+    borrowed: Mutex<BorrowedAccess>,
+    /// The error of a host that has not given its member's key, because sudo would log it.
+    withheld_key_error: OnceLock<TaskError>,
 }
 
-impl Fleet {
-    /// The admin certificate and the CA, if the PKI folder has them or can replace a refused one.
+/// The credentials that were read from a host, because those in the PKI folder are unusable.
+enum BorrowedAccess {
+    NotAsked,
+    Unavailable,
+    Available(Access),
+}
+
+impl MemberCredentials {
+    /// Reads nothing yet: the credentials are chosen when they are first needed.
+    pub(crate) fn new(
+        inventory: &Arc<Inventory>,
+        options: &FleetOptions,
+        controller: &Arc<Controller>,
+        connections: &Arc<Connections>,
+        facts_cache: &Arc<FactsCache>,
+    ) -> Self {
+        Self {
+            inventory: inventory.clone(),
+            controller: controller.clone(),
+            connections: connections.clone(),
+            facts_cache: facts_cache.clone(),
+            may_borrow_from_any_host: options.may_borrow,
+            borrowed: Mutex::new(BorrowedAccess::NotAsked),
+            withheld_key_error: OnceLock::new(),
+        }
+    }
+
+    /// Returns the admin certificate and the CA of the PKI folder, with the inventory's etcd login. If the stored certificate
+    /// has expired or is revoked, one that the CA has issued in memory replaces it.
     ///
     /// # Errors
-    /// One of them is missing or has expired.
-    pub async fn own_access(&self) -> Result<Access, TaskError> {
+    /// The folder has no valid admin certificate, and all members require TLS.
+    pub async fn load_from_pki_folder(&self) -> Result<Access, TaskError> {
         let pki = self.controller.pki().await?;
-        let admin = match (pki.stored_admin(OffsetDateTime::now_utc()), pki.new_admin()) {
-            (Ok(admin), _) => admin,
-            (Err(error), Some(new)) if is_refused(&error) => new,
-            _ if self.inventory.hosts.iter().any(|host| host.tls.serves_http()) => pki.admin(),
-            (Err(error), _) => return Err(error.into()),
+        let admin = match pki.stored_admin(OffsetDateTime::now_utc()) {
+            Ok(stored_admin) => stored_admin,
+            Err(error) => match pki.new_admin() {
+                Some(replacement) if is_admin_expired_or_revoked(&error) => replacement,
+                // A member that serves plain HTTP does not look at the certificate.
+                _ if self.inventory.hosts.iter().any(|host| host.tls.serves_http()) => pki.admin(),
+                _ => return Err(error.into()),
+            },
         };
-        self.with_login(access_with(&pki, admin)).await
+        self.add_login(access_with(&pki, admin)).await
     }
 
-    /// The same, or else what a member has, if this run may use that.
+    /// Returns valid credentials for the members: those of the PKI folder or, if they are unusable, those from a member's host.
     ///
     /// # Errors
-    /// As [`Fleet::own_access`].
+    /// Neither the folder nor a host has a usable certificate.
     #[boxed]
-    pub async fn standing_access(&self) -> Result<Access, TaskError> {
-        match self.borrowed_access().await {
-            Some(access) => self.with_login(access).await,
-            None => self.own_access().await.map_err(|error| self.with_withheld_key(error)),
+    pub async fn get_valid(&self) -> Result<Access, TaskError> {
+        if let Some(borrowed) = self.borrow_if_needed().await {
+            return self.add_login(borrowed).await;
         }
+        self.load_from_pki_folder().await.map_err(|error| self.mention_withheld_key(error))
     }
 
-    /// The same if every peer port accepts it from any host. A member logs any other certificate there as the fault of a peer.
-    pub(crate) async fn access_to_peer_ports(&self) -> Option<Access> {
-        let access = self.standing_access().await.ok()?;
-        let has_names = !pki::details(&access.certificate, OffsetDateTime::now_utc())?.names.is_empty();
-        let hosts = self.observed_hosts().await;
-        let mut cas = hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
-        let is_foreign = self.trusts_other_cas().await && !cas.all(|ca| pki::is_issued_by(&access.certificate, ca));
-        (!has_names && !is_foreign).then_some(access)
-    }
-
-    /// The admin's, or else the member's own, for a program on this host, to which no other member's key must go.
-    pub async fn access_on(&self, host: &Host) -> Result<Access, TaskError> {
-        let own = self.own_access().await;
-        let facts = self.facts(host).await?;
-        let is_of_other_ca = |own: &Access| {
-            facts.tls.certificates.get("ca").is_some_and(|ca| pki::shared_cas(&[ca, &own.ca]).is_empty())
-        };
-        if own.as_ref().is_ok_and(|own| !is_of_other_ca(own)) {
-            return own;
-        }
-        match self.access_of(host).await {
-            Ok(access) => self.with_login(access).await,
-            Err(_) => own.map_err(|error| self.with_withheld_key(error)),
-        }
-    }
-
-    /// The same even if the admin certificate is not valid.
+    /// Returns valid credentials if there are any, and otherwise the PKI folder's admin certificate, whatever its state.
     #[boxed]
-    pub(crate) async fn access(&self) -> Result<Access, TaskError> {
-        match self.standing_access().await {
-            Err(_) => self.with_login(admin_access(&*self.controller.pki().await?)).await,
-            access => access,
+    pub(crate) async fn get_even_if_invalid(&self) -> Result<Access, TaskError> {
+        if let Ok(access) = self.get_valid().await {
+            return Ok(access);
+        }
+        let pki = self.controller.pki().await?;
+        self.add_login(admin_access(&pki)).await
+    }
+
+    /// Returns the run's credentials if every member accepts them on its peer port, from any host. Otherwise `None`, because a
+    /// member logs a rejected certificate on that port as the fault of a peer.
+    pub(crate) async fn get_for_peer_ports(&self) -> Option<Access> {
+        let access = self.get_valid().await.ok()?;
+        // If a certificate has host names, etcd accepts it only from those hosts.
+        let has_host_names = !pki::details(&access.certificate, OffsetDateTime::now_utc())?.names.is_empty();
+        let observed_hosts = self.facts_cache.observed_hosts().await;
+        if do_members_trust_other_cas(&self.controller, &self.facts_cache).await {
+            let mut member_cas = observed_hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
+            if !member_cas.all(|ca| pki::is_issued_by(&access.certificate, ca)) {
+                return None;
+            }
+        }
+        if has_host_names { None } else { Some(access) }
+    }
+
+    /// Returns credentials for a program that runs on `host`: those of the PKI folder if the host trusts their CA, or else the
+    /// host's own. The key of another member must never go to this host.
+    pub async fn get_for_program_on(&self, host: &Host) -> Result<Access, TaskError> {
+        let folder_access = self.load_from_pki_folder().await;
+        let facts = self.facts_cache.get_or_observe(host).await?;
+        let host_ca = facts.tls.certificates.get("ca");
+        if let Ok(access) = &folder_access
+            && host_ca.is_none_or(|host_ca| have_common_ca(host_ca, &access.ca))
+        {
+            return folder_access;
+        }
+        match self.borrow_from(host).await {
+            Ok(host_access) => self.add_login(host_access).await,
+            Err(_) => folder_access.map_err(|error| self.mention_withheld_key(error)),
         }
     }
 
-    /// Why the members refuse the admin certificate in the PKI folder, if it has expired or is revoked.
-    pub(crate) async fn refused_admin(&self) -> Option<AccessDenial> {
-        let pki = self.controller.pki().await.ok().filter(|_| self.inventory.serves_https())?;
-        let problem = pki.stored_admin(OffsetDateTime::now_utc()).err().filter(is_refused)?.to_string();
-        Some(AccessDenial::Admin { problem, has_ca_key: !self.inventory.pki.is_without_ca_key() })
+    /// Returns why the members refuse the admin certificate in the PKI folder. `None` unless it has expired or is revoked.
+    pub(crate) async fn explain_refused_admin(&self) -> Option<AccessDenial> {
+        let pki = self.controller.pki().await.ok()?;
+        if !self.inventory.serves_https() {
+            return None;
+        }
+        let error = pki.stored_admin(OffsetDateTime::now_utc()).err()?;
+        if !is_admin_expired_or_revoked(&error) {
+            return None;
+        }
+        Some(AccessDenial::Admin { problem: error.to_string(), has_ca_key: !self.inventory.pki.is_without_ca_key() })
     }
 
-    async fn with_login(&self, access: Access) -> Result<Access, TaskError> {
+    /// Adds the inventory's etcd user and password, if it has any.
+    async fn add_login(&self, access: Access) -> Result<Access, TaskError> {
         Ok(Access { login: self.controller.login().await?.cloned(), ..access })
     }
 
-    /// A member's CA with a certificate that it accepts, if the PKI folder is lost or has another CA.
-    pub(crate) async fn borrowed_access(&self) -> Option<Access> {
-        let is_unusable = |error: &PkiError| error.is_of_lost_files() || is_refused(error);
-        let is_needed = matches!(self.own_access().await, Err(TaskError::Pki(error)) if is_unusable(&error));
-        let mut slot = self.borrowed.lock().await;
-        if slot.is_none() && is_needed {
-            *slot = Some(Arc::new(self.access_of_any().await));
+    /// Returns the credentials from a member's host that stand in for an unusable PKI folder. The hosts are asked only once.
+    /// `None` if the folder is usable, or no host has given any.
+    async fn borrow_if_needed(&self) -> Option<Access> {
+        let is_folder_unusable = match self.load_from_pki_folder().await {
+            Err(TaskError::Pki(error)) => error.is_of_lost_files() || is_admin_expired_or_revoked(&error),
+            _ => false,
+        };
+        let mut borrowed = self.borrowed.lock().await;
+        if is_folder_unusable && matches!(*borrowed, BorrowedAccess::NotAsked) {
+            *borrowed = match self.borrow_from_any_host().await {
+                Some(access) => BorrowedAccess::Available(access),
+                None => BorrowedAccess::Unavailable,
+            };
         }
-        let Access { ca, certificate, key, .. } = slot.as_deref()?.as_ref()?;
-        Some(Access { ca: ca.clone(), certificate: certificate.clone(), key: key.clone(), login: None })
+        let BorrowedAccess::Available(access) = &*borrowed else { return None };
+        Some(copy_without_login(access))
     }
 
-    /// Turns to a member's certificates if the folder's are of a CA that the member does not have, as in a copy from before a
-    /// rotation. Returns whether it did.
-    pub(crate) async fn borrow_instead_of(&self, own: &Access) -> bool {
-        let mut slot = self.borrowed.lock().await;
-        if slot.is_some() || own.certificate.is_empty() {
+    /// Switches to credentials from a member's host after the members have `rejected` those of the PKI folder. Does so only
+    /// if the folder is an outdated copy: its CA is unknown to the member, or its CA rotation was aborted from another copy.
+    /// Returns whether it has switched. The hosts are asked only once.
+    pub(crate) async fn borrow_instead_of(&self, rejected: &Access) -> bool {
+        let mut borrowed = self.borrowed.lock().await;
+        if !matches!(*borrowed, BorrowedAccess::NotAsked) || rejected.certificate.is_empty() {
             return false;
         }
-        // After an outage, a folder that is ahead of the members fits them again.
-        let is_aborted = self.is_at_aborted_rotation().await;
-        if self.is_rotating() && !is_aborted {
+        let is_rotation_aborted = is_rotation_aborted_elsewhere(&self.inventory, &self.facts_cache).await;
+        // During a rotation, the folder may be ahead of the members, and fits them again after an outage.
+        if self.is_rotating_ca() && !is_rotation_aborted {
             return false;
         }
-        let is_other = |theirs: &Access| is_aborted || pki::shared_cas(&[&theirs.ca, &own.ca]).is_empty();
-        let theirs = self.access_of_any().await.filter(is_other);
-        slot.insert(Arc::new(theirs)).is_some()
+        if let Some(host_access) = self.borrow_from_any_host().await
+            && (is_rotation_aborted || !have_common_ca(&host_access.ca, &rejected.ca))
+        {
+            *borrowed = BorrowedAccess::Available(host_access);
+            return true;
+        }
+        *borrowed = BorrowedAccess::Unavailable;
+        false
     }
 
-    fn is_rotating(&self) -> bool {
+    /// Keeps using what an earlier pass has borrowed. Its open connections would hide that the PKI folder does not fit.
+    pub(crate) async fn copy_borrowed_from(&self, earlier: &Self) {
+        if let BorrowedAccess::Available(access) = &*earlier.borrowed.lock().await {
+            *self.borrowed.lock().await = BorrowedAccess::Available(copy_without_login(access));
+        }
+    }
+
+    /// Drops the credentials from a host, so that the PKI folder is tried again.
+    pub(crate) async fn forget_borrowed(&self) {
+        *self.borrowed.lock().await = BorrowedAccess::NotAsked;
+    }
+
+    fn is_rotating_ca(&self) -> bool {
         pki::Stage::read(&self.inventory.pki).is_ok_and(|stage| stage.is_some())
     }
 
-    async fn access_of_any(&self) -> Option<Access> {
-        let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.access_of(host)));
-        select_ok(attempts).await.ok().map(|(access, _)| access)
+    /// Asks all hosts at once for their members' credentials, and returns the first that arrive.
+    async fn borrow_from_any_host(&self) -> Option<Access> {
+        let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.borrow_from(host)));
+        let (access, _slower_attempts) = select_ok(attempts).await.ok()?;
+        Some(access)
     }
 
-    /// Adds to an error of the PKI folder why no member's key takes its place, if sudo's log is the reason.
-    fn with_withheld_key(&self, error: TaskError) -> TaskError {
-        let (TaskError::Pki(_), Some(withheld)) = (&error, self.withheld_key.get()) else { return error };
-        let hint = format!("put the current PKI folder back, or {}", withheld.hint().unwrap_or_default());
-        TaskError::problem(error.exit(), format!("{}; {}", line(&error), line(withheld)), hint)
-    }
-
-    async fn access_of(&self, host: &Host) -> Result<Access, TaskError> {
-        if !self.options.may_borrow && !self.is_rotating() {
-            let facts = self.facts(host).await?;
-            let is_ours = Found::on(host, &facts).cluster_name() == Some(&self.inventory.cluster) && facts.has_wal();
-            let is_new_with_files = host.tls.files.is_some() && !facts.has_wal();
-            if !is_ours && !is_new_with_files {
-                return Err(TaskError::unobserved(host));
-            }
+    /// Reads the CA of the host's member, and returns it with a client certificate that the member accepts: an admin
+    /// certificate of that CA if this machine has one, or else the member's own.
+    async fn borrow_from(&self, host: &Host) -> Result<Access, TaskError> {
+        if !self.may_borrow_from(host).await? {
+            return Err(TaskError::unobserved(host));
         }
-        let (job, files) = (HostLayout::of(host).backup_folder(), host.tls.files.as_ref());
-        // Unlike a server certificate, that of a peer is always valid for a client. An adopted one may be unused.
-        let own = if host.adopted.is_some() || host.tls.has_peer_ca() { "server" } else { "peer" };
-        let found = |name: &str| {
-            files
-                .and_then(|files| files.by_name().into_iter().find(|(own, _)| *own == name))
-                .map_or("", |(_, path)| path)
-        };
-        let text = with_parameters(
-            &[
-                ("CONFIG", &host.paths.config),
-                ("JOB", &job),
-                ("WITHHELD", &WITHHELD),
-                ("LAYOUT1_MARK", &LAYOUT1_MARK),
-                ("FOUND_CA", &found("ca.pem")),
-                ("FOUND_CERTIFICATE", &found(&format!("{own}.pem"))),
-                ("FOUND_KEY", &found(&format!("{own}-key.pem"))),
-            ],
-            &[ENTER, SUDO_LOG, include_str!("access.sh")].concat(),
-        );
-        let connection = self.connection(host).await?;
-        let answer = Zeroizing::new(connection.run(Script::new("read the member's certificate", &text)).await?);
-        let decode =
-            |line: &[u8]| Some(Zeroizing::new(String::from_utf8(data_encoding::BASE64.decode(line).ok()?).ok()?));
-        let files: Option<Vec<_>> = answer.split(|byte| *byte == b'\n').take(3).map(decode).collect();
-        let Some([ca, certificate, key]) = files.as_deref() else { return Err(TaskError::unobserved(host)) };
+        let connection = self.connections.get(host).await?;
+        let MemberTlsFiles { ca, certificate, key } = read_member_tls_files(&connection, host).await?;
         // With etcd's authentication, only the admin certificate has all rights.
-        let folder = self.controller.pki().await.ok();
-        let is_revoked = |admin: &Pair| folder.as_ref().is_some_and(|pki| pki.revocations().has(&admin.certificate));
-        let stored = pki::admin_accepted_by(&self.inventory.pki, ca, OffsetDateTime::now_utc())
-            .filter(|admin| !is_revoked(admin));
-        let new =
-            folder.as_ref().and_then(|pki| pki.new_admin()).filter(|admin| pki::is_issued_by(&admin.certificate, ca));
-        let (certificate, key) = match stored.or_else(|| new.cloned()) {
-            Some(admin) => (admin.certificate, Zeroizing::new(admin.key.expose().to_owned())),
-            None if answer.trim_ascii_end().ends_with(WITHHELD.as_bytes()) => {
-                let error = self.withheld_key.get_or_init(|| connection.output_logged("read the member's key").into());
-                return Err(TaskError::explained(error));
-            }
-            None => (pki::only_certificates(certificate), key.clone()),
+        if let Some(admin) = self.find_admin_issued_by(&ca).await {
+            let key = Zeroizing::new(admin.key.expose().to_owned());
+            return Ok(Access { ca, certificate: admin.certificate, key, login: None });
+        }
+        let Some(key) = key else {
+            // The host has withheld the key, because sudo would log it. Later messages mention this error.
+            let error =
+                self.withheld_key_error.get_or_init(|| connection.output_logged("read the member's key").into());
+            return Err(TaskError::explained(error));
         };
-        Ok(Access { ca: ca.to_string(), certificate, key, login: None })
+        Ok(Access { ca, certificate, key, login: None })
     }
 
-    /// A sentence for the user if the PKI folder does not fit the members.
-    pub async fn lost_pki_warning(&self) -> Option<String> {
-        // Such a cluster needs no folder.
+    /// Whether the run may use the certificate on `host` as its own. A wrong address in the inventory must not give the run
+    /// access to another cluster.
+    async fn may_borrow_from(&self, host: &Host) -> Result<bool, TaskError> {
+        if self.may_borrow_from_any_host || self.is_rotating_ca() {
+            return Ok(true);
+        }
+        let facts = self.facts_cache.get_or_observe(host).await?;
+        if !facts.has_wal() {
+            // A host without data counts only if the inventory names its certificate files.
+            return Ok(host.tls.files.is_some());
+        }
+        let data_dir = Found::on(host, &facts);
+        Ok(data_dir.cluster_name() == Some(&self.inventory.cluster))
+    }
+
+    /// Finds an admin certificate that `ca` has issued: a stored one that is not revoked, or else one that exists only in memory.
+    async fn find_admin_issued_by(&self, ca: &str) -> Option<Pair> {
+        let loaded_pki = self.controller.pki().await;
+        let stored_admin = pki::admin_accepted_by(&self.inventory.pki, ca, OffsetDateTime::now_utc());
+        let Ok(pki) = loaded_pki else { return stored_admin };
+        if let Some(admin) = stored_admin
+            && !pki.revocations().has(&admin.certificate)
+        {
+            return Some(admin);
+        }
+        pki.new_admin().filter(|admin| pki::is_issued_by(&admin.certificate, ca)).cloned()
+    }
+
+    /// Extends an error of the PKI folder if a member's key could have replaced the folder, but its host has withheld the key
+    /// because sudo would log it. Returns any other error unchanged.
+    fn mention_withheld_key(&self, error: TaskError) -> TaskError {
+        if !matches!(error, TaskError::Pki(_)) {
+            return error;
+        }
+        let Some(key_error) = self.withheld_key_error.get() else { return error };
+        let message = format!("{}; {}", line(&error), line(key_error));
+        let hint = format!("put the current PKI folder back, or {}", key_error.hint().unwrap_or_default());
+        TaskError::problem(error.exit(), message, hint)
+    }
+
+    /// Returns a warning if the run has to use a member's credentials, because the PKI folder lacks the admin certificate or the CA.
+    pub async fn describe_lost_pki(&self) -> Option<String> {
+        // A cluster with certificates from an external CA needs no PKI folder.
         if self.inventory.orders_certificates() {
             return None;
         }
-        let theirs = self.borrowed_access().await?.ca;
-        let (folder, file) = (self.inventory.pki.dir.display(), self.inventory.shell_path());
-        if self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &theirs)) {
-            let is_missing = self.refused_admin().await.is_none();
-            return is_missing
-                .then(|| format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"));
+        let members_ca = self.borrow_if_needed().await?.ca;
+        let folder = self.inventory.pki.dir.display();
+        let file = self.inventory.shell_path();
+        let has_members_ca = self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &members_ca));
+        if has_members_ca {
+            // An expired or revoked admin certificate has its own message.
+            if self.explain_refused_admin().await.is_some() {
+                return None;
+            }
+            return Some(format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"));
         }
-        let key = if self.inventory.pki.dir.join("ca.pem").exists() && self.controller.pki().await.is_err() {
-            " or its key"
-        } else {
-            ""
-        };
+        let may_lack_key = self.inventory.pki.dir.join("ca.pem").exists() && self.controller.pki().await.is_err();
+        let or_key = if may_lack_key { " or its key" } else { "" };
         Some(format!(
-            "`{folder}` lacks the cluster's CA{key}, so the members' own certificates were used; put the folder back, or change to \
+            "`{folder}` lacks the cluster's CA{or_key}, so the members' own certificates were used; put the folder back, or change to \
              a new CA with `etcd-ha certs rotate-ca -i {file}`"
         ))
     }
 
-    /// The SHA-256 of the members' CA file, by which a backup names its cluster.
-    pub async fn ca_digest(&self) -> Result<String, TaskError> {
-        Ok(match self.borrowed_access().await {
-            Some(access) => sha256(access.ca),
-            None => sha256(self.controller.pki().await?.ca_pem()),
-        })
+    /// Returns the SHA-256 of the members' CA file, by which a backup names its cluster.
+    pub async fn current_ca_digest(&self) -> Result<String, TaskError> {
+        if let Some(borrowed) = self.borrow_if_needed().await {
+            return Ok(sha256(borrowed.ca));
+        }
+        Ok(sha256(self.controller.pki().await?.ca_pem()))
     }
 
-    /// The same with those from before each renewal and rotation.
-    pub async fn ca_digests(&self) -> Result<BTreeSet<String>, TaskError> {
-        Ok(pki::former_cas(&self.inventory.pki)?.into_iter().chain([self.ca_digest().await?]).collect())
+    /// Returns the SHA-256 of the members' CA file, and of each CA file that they had before a renewal or rotation.
+    pub async fn all_ca_digests(&self) -> Result<BTreeSet<String>, TaskError> {
+        let mut digests = pki::former_cas(&self.inventory.pki)?;
+        digests.insert(self.current_ca_digest().await?);
+        Ok(digests)
     }
+}
 
-    /// Has the next calls to the members use the files that the PKI folder has now.
-    pub async fn forget_certificates(&self) {
-        self.controller.forget_pki().await;
-        *self.borrowed.lock().await = None;
-        self.forget_answers().await;
-    }
+fn is_admin_expired_or_revoked(error: &PkiError) -> bool {
+    matches!(error, PkiError::AdminExpired { .. } | PkiError::AdminRevoked(_))
+}
+
+/// Whether two PEM bundles have a CA in common.
+fn have_common_ca(bundle: &str, other_bundle: &str) -> bool {
+    !pki::shared_cas(&[bundle, other_bundle]).is_empty()
+}
+
+/// Copies the certificates and the key, but not the etcd user and password.
+pub(crate) fn copy_without_login(access: &Access) -> Access {
+    Access { ca: access.ca.clone(), certificate: access.certificate.clone(), key: access.key.clone(), login: None }
 }
 
 /// The admin certificate and the CA of a PKI.

@@ -1,20 +1,18 @@
 //! Gives an etcdctl on a host the controller's credentials, through the input of its script.
 
-use model::host::with_parameters;
+use crate::fleet::scripts::ReadCredentialsScript;
 use rpc::Access;
 use zeroize::Zeroizing;
 
 /// The beginning of the script.
 pub fn script(access: &Access) -> String {
-    with_parameters(
-        &[
-            ("CA_SIZE", &access.ca.len()),
-            ("CERTIFICATE_SIZE", &access.certificate.len()),
-            ("KEY_SIZE", &access.key.len()),
-            ("HAS_LOGIN", &access.login.is_some()),
-        ],
-        include_str!("credentials_input.sh"),
-    )
+    ReadCredentialsScript {
+        ca_size: &access.ca.len(),
+        certificate_size: &access.certificate.len(),
+        key_size: &access.key.len(),
+        has_login: &access.login.is_some(),
+    }
+    .text()
 }
 
 /// The beginning of its input.

@@ -1,92 +1,112 @@
 //! Renews the certificates of adopted members in their files. etcd reads those at each handshake, so no member has to restart.
 
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::events::warn_about_host;
+use crate::fleet::scripts::{ReadCaKeyScript, ReplaceCertificateScript};
+use crate::fleet::{Connections, FactsCache, Fleet, TaskError};
 use crate::host::Script;
 use diagnosis::refusal::CertificateObstacle;
 use model::cluster::adopted::leaves;
-use model::host::{ENTER, with_parameters};
+use model::host::HostFacts;
 use model::inventory::Host;
+use pki::{Passphrase, Signers};
+use report::Reporter;
 use std::sync::Arc;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
-impl Fleet {
-    /// The CA files on the hosts that have a key beside them, each with that key. The keys are only kept in memory.
-    async fn found_authorities(&self) -> Result<Vec<(String, Zeroizing<String>)>, TaskError> {
-        let mut found: Vec<(String, Zeroizing<String>)> = Vec::new();
-        for (host, facts) in self.observed_hosts().await {
-            for (name, path) in host.tls.files.iter().flat_map(|files| files.by_name()) {
-                let Some((ca, key)) = facts.tls.sources.get(name).zip(facts.tls.ca_keys.get(path)) else {
-                    continue;
-                };
-                if found.iter().any(|(known, key)| {
-                    pki::is_key_of(key, &ca.certificates, self.started) && *known == ca.certificates
-                }) {
-                    continue;
-                }
-                let text =
-                    with_parameters(&[("FILE", key)], &[ENTER, "read_file \"$FILE\" | head -c 65536\n"].concat());
-                let key = Zeroizing::new(
-                    self.connection(host)
-                        .await?
-                        .run(Script::read_only("read the CA key", &text).printing_secrets())
-                        .await?,
-                );
-                found.push((ca.certificates.clone(), String::from_utf8_lossy(&key).into_owned().into()));
-            }
-        }
-        Ok(found)
-    }
+/// A CA file and its private key, as PEM, in the form that [`Signers::new`] takes.
+type CaWithKey = (String, Zeroizing<String>);
 
-    /// Signs the certificates on all observed hosts again, and then writes them.
-    ///
-    /// # Errors
-    /// There is no key for one of them, and nothing was written; or a host failed.
-    pub async fn renew_found_certificates(&self) -> Result<(), TaskError> {
-        let (found, settings) = (Arc::new(self.found_authorities().await?), self.inventory.pki.clone());
-        let signers = self
-            .controller
-            .with_passphrase(move |passphrase| {
-                pki::Signers::new(&settings, &found, passphrase, OffsetDateTime::now_utc())
-            })
-            .await?;
-        let (hosts, mut scripts) = (self.observed_hosts().await, Vec::new());
-        for (host, facts) in &hosts {
-            for (path, text) in leaves(host, facts) {
-                match signers.renewed(text) {
-                    Some(renewed) => scripts.push((*host, script(host, path, &renewed))),
-                    // The peers may have a CA of their own.
-                    None if pki::not_after(text).is_some_and(|end| end > self.started) => {
-                        self.warn(&host.name, format!("`{path}` is not renewed: no key of its CA was found"));
-                    }
-                    None => {
-                        return Err(TaskError::refused(CertificateObstacle::NoIssuerKey {
-                            path: path.to_string(),
-                            host: host.name.clone(),
-                        }));
-                    }
-                }
-            }
-        }
-        for (host, text) in scripts {
-            let connection = self.connection(host).await?;
-            self.count_write();
-            connection.run(Script::new("renew a certificate", &text)).await?;
-            self.forget(host).await;
-        }
-        if let Some((host, _)) = hosts.first() {
-            self.warn(
-                &host.name,
-                "only the members' certificates are renewed; those of clients may expire at the same time".to_owned(),
-            );
-        }
-        Ok(signers.renew_admin()?)
-    }
+/// The new content for a certificate file on a host.
+struct RenewedCertificate<'a> {
+    host: &'a Host,
+    path: &'a str,
+    pem: String,
 }
 
-fn script(host: &Host, path: &str, renewed: &str) -> String {
-    with_parameters(
-        &[("FILE", &path), ("CERTIFICATE", &renewed), ("CONFIG", &host.paths.config)],
-        &[ENTER, include_str!("found_certificates.sh")].concat(),
-    )
+/// Renews the certificates of members that another tool has set up, in their present files. Signs all of them before it writes any.
+///
+/// # Errors
+/// An expired certificate has no CA key, and nothing was written; or a host failed.
+pub async fn renew_adopted_certificates(fleet: &Fleet) -> Result<(), TaskError> {
+    let ca_keys = Arc::new(collect_ca_keys(&fleet.connections, &fleet.facts_cache, fleet.started).await?);
+    let settings = fleet.inventory.pki.clone();
+    let load_signers =
+        move |passphrase: Option<&Passphrase>| Signers::new(&settings, &ca_keys, passphrase, OffsetDateTime::now_utc());
+    let signers = fleet.controller.with_passphrase(load_signers).await?;
+
+    let hosts = fleet.facts_cache.observed_hosts().await;
+    let renewed_certificates = sign_certificates_again(&fleet.reporter, &signers, &hosts, fleet.started)?;
+    for RenewedCertificate { host, path, pem } in renewed_certificates {
+        let script = ReplaceCertificateScript { file: &path, certificate: &pem, config: &host.paths.config }.text();
+        let connection = fleet.connection(host).await?;
+        fleet.count_write();
+        connection.run(Script::new("renew a certificate", &script)).await?;
+        fleet.forget(host).await;
+    }
+    if let Some((first_host, _)) = hosts.first() {
+        let message = "only the members' certificates are renewed; those of clients may expire at the same time";
+        fleet.warn(&first_host.name, message.to_owned());
+    }
+    Ok(signers.renew_admin()?)
+}
+
+/// Returns the CA files on the observed hosts that have a private key beside them, each with its key. The keys stay in memory.
+async fn collect_ca_keys(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    now: OffsetDateTime,
+) -> Result<Vec<CaWithKey>, TaskError> {
+    let mut ca_keys: Vec<CaWithKey> = Vec::new();
+    for (host, facts) in facts_cache.observed_hosts().await {
+        let Some(tls_files) = &host.tls.files else { continue };
+        for (file_name, path) in tls_files.by_name() {
+            let Some(key_path) = facts.tls.ca_keys.get(path) else { continue };
+            let Some(ca_file) = facts.tls.sources.get(file_name) else { continue };
+            let ca = &ca_file.certificates;
+            let has_key_already = ca_keys.iter().any(|(known_ca, key)| known_ca == ca && pki::is_key_of(key, ca, now));
+            if !has_key_already {
+                let key = download_ca_key(connections, host, key_path).await?;
+                ca_keys.push((ca.clone(), key));
+            }
+        }
+    }
+    Ok(ca_keys)
+}
+
+/// Reads the private key of a CA from a file on the host.
+async fn download_ca_key(connections: &Connections, host: &Host, path: &str) -> Result<Zeroizing<String>, TaskError> {
+    let text = ReadCaKeyScript { file: &path }.text();
+    let connection = connections.get(host).await?;
+    let output = Zeroizing::new(connection.run(Script::read_only("read the CA key", &text).printing_secrets()).await?);
+    Ok(Zeroizing::new(String::from_utf8_lossy(&output).into_owned()))
+}
+
+/// Renews the hosts' leaf certificates in memory. If `signers` lack the CA key for a certificate that is still valid, that is
+/// only a warning, since the peers may have a CA of their own.
+///
+/// # Errors
+/// `signers` lack the CA key for a certificate that has expired.
+fn sign_certificates_again<'a>(
+    reporter: &Reporter,
+    signers: &Signers,
+    hosts: &'a [(&Host, Arc<HostFacts>)],
+    now: OffsetDateTime,
+) -> Result<Vec<RenewedCertificate<'a>>, TaskError> {
+    let mut renewed_certificates = Vec::new();
+    for (host, facts) in hosts {
+        for (path, old_pem) in leaves(host, facts) {
+            if let Some(pem) = signers.renewed(old_pem) {
+                renewed_certificates.push(RenewedCertificate { host, path, pem });
+                continue;
+            }
+            let is_still_valid = pki::not_after(old_pem).is_some_and(|expiry| expiry > now);
+            if !is_still_valid {
+                let obstacle = CertificateObstacle::NoIssuerKey { path: path.to_owned(), host: host.name.clone() };
+                return Err(TaskError::refused(obstacle));
+            }
+            warn_about_host(reporter, &host.name, format!("`{path}` is not renewed: no key of its CA was found"));
+        }
+    }
+    Ok(renewed_certificates)
 }

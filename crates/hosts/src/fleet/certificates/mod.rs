@@ -3,4 +3,6 @@
 pub mod access;
 pub mod credentials_input;
 pub mod found_certificates;
+pub mod local_pki;
+pub mod member_certificate;
 pub mod pki_record;

@@ -1,117 +1,163 @@
 //! Compares the PKI folder with what the hosts have, and keeps their record of it.
 
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::scripts::AppendPkiRecordScript;
+use crate::fleet::{Connections, Controller, FactsCache, MemberCredentials, TaskError};
 use crate::host::Script;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
-use model::cluster::LocalPki;
 use model::cluster::bootstrap::Found;
 use model::desired::sha256;
-use model::host::{ENTER, HostFacts, Installation, with_parameters};
-use model::inventory::Host;
-use pki::{Record, Rotation, format_time};
+use model::host::{HostFacts, Installation};
+use model::inventory::{Host, Inventory};
+use pki::{Record, Rotation};
 use std::sync::Arc;
 
-/// The subcommands of `certs` that change whom the members trust, as the hosts' logs name them.
-const CHANGES_TRUST: [&str; 2] = ["rotate-ca", "renew"];
+/// What the hosts are to record about the PKI folder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PkiRecordScope {
+    /// The client certificates that were issued.
+    Clients,
+    /// Also the CA rotation that is under way.
+    ClientsAndRotation,
+}
 
-impl Fleet {
-    /// Whether an observed member has another CA file than the PKI folder would give it.
-    pub(crate) async fn trusts_other_cas(&self) -> bool {
-        let hosts = self.observed_hosts().await;
-        let mut theirs = hosts.iter().filter_map(|(_, facts)| facts.trusted_ca()).peekable();
-        if theirs.peek().is_none() {
-            return false;
-        }
-        match self.controller.pki().await {
-            Ok(pki) => theirs.any(|trusted| trusted != sha256(pki.ca_pem())),
-            Err(error) => matches!(error, TaskError::Pki(error) if error.is_of_lost_files()),
-        }
+/// Whether an observed member has another CA file than the PKI folder would give it. Also true if the folder's files are lost.
+pub(super) async fn do_members_trust_other_cas(controller: &Controller, facts_cache: &FactsCache) -> bool {
+    let observed_hosts = facts_cache.observed_hosts().await;
+    let trusted_digests: Vec<&str> = observed_hosts.iter().filter_map(|(_, facts)| facts.trusted_ca()).collect();
+    if trusted_digests.is_empty() {
+        return false;
     }
+    match controller.pki().await {
+        Ok(pki) => trusted_digests.iter().any(|digest| *digest != sha256(pki.ca_pem())),
+        Err(TaskError::Pki(error)) => error.is_of_lost_files(),
+        Err(_) => false,
+    }
+}
 
-    /// Who last changed whom the members trust, and when. Reads no log while the folder's own rotation explains a difference.
-    pub(crate) async fn last_pki_change(&self, pki: &LocalPki) -> Option<String> {
-        let hosts = self.observed_hosts().await;
-        let (host, _) = hosts.iter().find(|(host, facts)| pki.lacks_ca_of(host, facts))?;
-        let notes = self.notes(host).await.ok()?;
-        let last = notes.iter().rfind(|note| CHANGES_TRUST.contains(&note.command.as_str()))?;
-        Some(format!("{} ran `etcd-ha certs {}` on {}", last.by, last.command, format_time(last.time)))
-    }
+/// Returns the observed hosts on which etcd-ha, with its current file layout, has set up a member of this cluster with TLS.
+/// Only those hosts keep a record of the certificates that were issued.
+async fn find_managed_tls_hosts<'a>(
+    inventory: &Inventory,
+    facts_cache: &'a FactsCache,
+) -> Vec<(&'a Host, Arc<HostFacts>)> {
+    let mut hosts = facts_cache.observed_hosts().await;
+    hosts.retain(|(_, facts)| !facts.installation().is_foreign() && facts.installation() != Installation::Layout1);
+    hosts.retain(|(_, facts)| facts.trusted_ca().is_some());
+    hosts.retain(|(host, facts)| Found::on(host, facts).cluster_name() == Some(&inventory.cluster));
+    hosts
+}
 
-    /// The hosts that were observed, and have our files for a member of this cluster with certificates.
-    async fn recording_hosts(&self) -> Vec<(&Host, Arc<HostFacts>)> {
-        let mut hosts = self.observed_hosts().await;
-        hosts.retain(|(host, facts)| {
-            let is_ours = !facts.installation().is_foreign() && facts.installation() != Installation::Layout1;
-            is_ours
-                && facts.trusted_ca().is_some()
-                && Found::on(host, facts).cluster_name() == Some(&self.inventory.cluster)
-        });
-        hosts
-    }
+/// Whether an observed host has certificates that etcd-ha has installed for this cluster.
+pub async fn has_certificates_on_hosts(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
+    !find_managed_tls_hosts(inventory, facts_cache).await.is_empty()
+}
 
-    pub async fn has_certificates_on_hosts(&self) -> bool {
-        !self.recording_hosts().await.is_empty()
+/// Returns the union of the observed hosts' records of client certificates and CA rotations.
+pub async fn merge_pki_records(inventory: &Inventory, facts_cache: &FactsCache) -> Record {
+    let mut record = Record::default();
+    for (_, facts) in find_managed_tls_hosts(inventory, facts_cache).await {
+        record = record.merged(&facts.tls.pki_record);
     }
+    record
+}
 
-    /// The union of their records.
-    pub async fn pki_record(&self) -> Record {
-        self.recording_hosts().await.iter().fold(Record::default(), |all, (_, facts)| all.merged(&facts.tls.pki_record))
-    }
+/// Whether a run with another copy of the PKI folder has aborted the CA rotation that is under way in this copy.
+pub(super) async fn is_rotation_aborted_elsewhere(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
+    let Ok(Some(rotation)) = Rotation::read(&inventory.pki) else { return false };
+    facts_cache.observe_all().await;
+    merge_pki_records(inventory, facts_cache).await.is_aborted(&rotation.id)
+}
 
-    /// Whether another copy of the PKI folder has aborted the rotation that is under way in this one.
-    pub(crate) async fn is_at_aborted_rotation(&self) -> bool {
-        let Ok(Some(rotation)) = Rotation::read(&self.inventory.pki) else { return false };
-        join_all(self.inventory.hosts.iter().map(|host| self.facts(host))).await;
-        self.pki_record().await.is_aborted(&rotation.id)
-    }
+/// Whether the PKI folder is an outdated copy: its CA dates from before the backup, and it has never had the backup's CA.
+/// False if that cannot be told.
+pub async fn is_pki_older_than_backup(
+    inventory: &Inventory,
+    controller: &Controller,
+    credentials: &MemberCredentials,
+    backup: &Manifest,
+) -> bool {
+    let pki = controller.pki().await;
+    let Ok(known_ca_digests) = credentials.all_ca_digests().await else { return false };
+    let Ok(pki) = pki else { return false };
+    let Some(backup_ca_digest) = &backup.ca else { return false };
 
-    /// Whether the PKI folder has a CA from before a backup, and has never had the backup's.
-    pub async fn is_older_than(&self, backup: &Manifest) -> bool {
-        let is_ours = self.inventory.hosts.iter().all(|host| host.tls.is_issued() && host.adopted.is_none());
-        let (Ok(pki), Ok(known), Some(ca)) = (self.controller.pki().await, self.ca_digests().await, &backup.ca) else {
-            return false;
-        };
-        let is_earlier = pki::details(pki.ca_pem(), backup.taken).is_some_and(|own| own.not_before < backup.taken);
-        is_ours && is_earlier && !pki.creates_ca() && !known.contains(ca) && *ca != sha256("")
+    let folder_issues_all_certificates =
+        inventory.hosts.iter().all(|host| host.tls.is_issued() && host.adopted.is_none());
+    let backup_has_no_ca = *backup_ca_digest == sha256("");
+    if !folder_issues_all_certificates || pki.creates_ca() || backup_has_no_ca {
+        return false;
     }
+    let ca_predates_backup = pki::details(pki.ca_pem(), backup.taken).is_some_and(|ca| ca.not_before < backup.taken);
+    ca_predates_backup && !known_ca_digests.contains(backup_ca_digest)
+}
 
-    /// The longest revocation list of the PKI folder and the observed hosts, in base64.
-    pub async fn revocation_list(&self, source: &Host) -> String {
-        // The folder may be an old copy.
-        let _ = self.facts(source).await;
-        let own = self.controller.pki().await.map(|pki| pki.revocations().clone()).unwrap_or_default();
-        let hosts = self.recording_hosts().await;
-        let longer = hosts.iter().filter(|(_, facts)| facts.tls.revoked.len() > own.serials.len());
-        let longest = longer.max_by_key(|(_, facts)| facts.tls.revoked.len());
-        data_encoding::BASE64.encode(longest.map_or(&own.der, |(_, facts)| &facts.tls.revocation_list))
+/// Returns the longest certificate revocation list of the PKI folder and the observed hosts, in Base64, for a backup's manifest.
+pub async fn find_longest_revocation_list(
+    inventory: &Inventory,
+    controller: &Controller,
+    facts_cache: &FactsCache,
+    backup_source: &Host,
+) -> String {
+    // The folder may be an old copy, so at least one host should be observed.
+    let _ = facts_cache.get_or_observe(backup_source).await;
+    let folder_list = controller.pki().await.map(|pki| pki.revocations().clone()).unwrap_or_default();
+    let hosts = find_managed_tls_hosts(inventory, facts_cache).await;
+    let host_with_longest_list = hosts.iter().max_by_key(|(_, facts)| facts.tls.revoked.len());
+    if let Some((_, facts)) = host_with_longest_list
+        && facts.tls.revoked.len() > folder_list.serials.len()
+    {
+        return data_encoding::BASE64.encode(&facts.tls.revocation_list);
     }
+    data_encoding::BASE64.encode(&folder_list.der)
+}
 
-    /// Adds to each observed host's record what the others have, the folder's client certificates and, with `rotation`, its rotation.
-    /// Returns the number of hosts that have all of it.
-    ///
-    /// # Errors
-    /// The PKI folder cannot be read, or a host cannot be written to.
-    pub async fn record_pki(&self, rotation: bool) -> Result<usize, TaskError> {
-        let (hosts, settings) = (self.recording_hosts().await, &self.inventory.pki);
-        if hosts.is_empty() {
-            return Ok(0);
-        }
-        let mut all = self.pki_record().await.merged(&Record::of_clients(settings)?);
-        if let Some(rotation) = Rotation::read(settings)?.filter(|_| rotation) {
-            all = all.with_rotation(&rotation);
-        }
-        let add = async |(host, facts): &(&Host, Arc<HostFacts>)| {
-            let lines = all.lines_beyond(&facts.tls.pki_record);
-            if !lines.is_empty() {
-                let parameters: [(&str, &dyn std::fmt::Display); 2] =
-                    [("CONFIG", &host.paths.config), ("ADDED", &lines)];
-                let text = with_parameters(&parameters, &[ENTER, include_str!("pki_record.sh")].concat());
-                self.connection(host).await?.run(Script::new("record the certificates", &text)).await?;
-                self.observe_again(host).await;
-            }
-            Ok(1)
-        };
-        join_all(hosts.iter().map(add)).await.into_iter().sum()
+/// Completes each observed host's record of issued certificates, from the other hosts and the PKI folder. Users with another
+/// copy of the folder learn from this record what their copy lacks. Returns the number of hosts with the complete record.
+///
+/// # Errors
+/// The PKI folder cannot be read, or a host cannot be written to.
+pub async fn update_pki_records(
+    inventory: &Inventory,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    scope: PkiRecordScope,
+) -> Result<usize, TaskError> {
+    let hosts = find_managed_tls_hosts(inventory, facts_cache).await;
+    if hosts.is_empty() {
+        return Ok(0);
     }
+    let record_of_hosts = merge_pki_records(inventory, facts_cache).await;
+    let mut complete_record = record_of_hosts.merged(&Record::of_clients(&inventory.pki)?);
+    if let Some(rotation) = Rotation::read(&inventory.pki)?
+        && scope == PkiRecordScope::ClientsAndRotation
+    {
+        complete_record = complete_record.with_rotation(&rotation);
+    }
+    let mut updates = Vec::new();
+    for (host, facts) in &hosts {
+        let missing_lines = complete_record.lines_beyond(&facts.tls.pki_record);
+        updates.push(append_to_pki_record(connections, facts_cache, host, missing_lines));
+    }
+    for result in join_all(updates).await {
+        result?;
+    }
+    Ok(hosts.len())
+}
+
+/// Appends `lines` to the host's record of issued certificates. Does not contact the host if there are none.
+async fn append_to_pki_record(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    host: &Host,
+    lines: String,
+) -> Result<(), TaskError> {
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let script = AppendPkiRecordScript { config: &host.paths.config, added: &lines }.text();
+    let connection = connections.get(host).await?;
+    connection.run(Script::new("record the certificates", &script)).await?;
+    facts_cache.mark_outdated(host).await;
+    Ok(())
 }

@@ -1,57 +1,86 @@
-//! Waits for a host that boots.
+//! Reboots this machine after a run, and waits for a host that boots.
 
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::events::{report_progress, warn_about_host};
+use crate::fleet::{Connections, Controller, FactsCache, TaskError};
+use common::error::line;
 use model::inventory::Host;
+use report::Reporter;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The pause between two attempts to connect.
-const PAUSE: Duration = Duration::from_secs(1);
-
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the members of other clusters on the host may take to start.
-const NEIGHBOURS: Duration = Duration::from_secs(60);
+const OTHER_MEMBERS_START_LIMIT: Duration = Duration::from_secs(60);
+const SECONDS_PER_MINUTE: u64 = 60;
 
-impl Fleet {
-    /// Has this machine reboot after the run, if a task has asked for that and the other members can still spare it.
-    pub async fn reboot_controller(&self, is_healthy: bool) {
-        let Some((host, script)) = self.controller.own_reboot.get() else { return };
-        if !is_healthy {
-            return self
-                .warn(&host.name, "it does not reboot, since the run has not ended with a healthy cluster".to_owned());
-        }
-        let scheduled = async {
-            Ok::<_, TaskError>(self.connection(host).await?.run_after_release("schedule the reboot", script).await?)
+/// Has the machine on which etcd-ha runs reboot after the run, if a task has asked for that. The machine is also a host of
+/// the cluster, and only a healthy cluster can spare its member. A failure is only a warning.
+pub async fn reboot_controller_if_requested(
+    controller: &Controller,
+    connections: &Connections,
+    reporter: &Reporter,
+    is_cluster_healthy: bool,
+) {
+    let Some((host, script)) = controller.own_reboot.get() else { return };
+    if !is_cluster_healthy {
+        let message = "it does not reboot, since the run has not ended with a healthy cluster";
+        warn_about_host(reporter, &host.name, message.to_owned());
+        return;
+    }
+    if let Err(error) = schedule_reboot(connections, host, script).await {
+        warn_about_host(reporter, &host.name, format!("it does not reboot: {}", line(&error)));
+    }
+}
+
+/// Has the host run the reboot `script` once this run has released its lock there.
+async fn schedule_reboot(connections: &Connections, host: &Host, script: &str) -> Result<(), TaskError> {
+    let connection = connections.get(host).await?;
+    connection.run_after_release("schedule the reboot", script).await?;
+    Ok(())
+}
+
+/// Waits until the host has a new boot ID. Connecting to the host also locks it again. Returns false if the host is not back
+/// within `limit`.
+///
+/// # Errors
+/// Another run has locked the host meanwhile.
+pub async fn wait_for_boot(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    reporter: &Reporter,
+    host: &Host,
+    old_boot_id: &str,
+    limit: Duration,
+) -> Result<bool, TaskError> {
+    let started = Instant::now();
+    let mut first_seen_rebooted = None;
+    while started.elapsed() < limit {
+        report_progress(reporter, &host.name, "reboot", &describe_wait(started.elapsed()));
+        tokio::time::sleep(RECONNECT_INTERVAL).await;
+        connections.disconnect(host).await;
+        facts_cache.mark_outdated(host).await;
+        let facts = match facts_cache.get_or_observe(host).await {
+            Ok(facts) => facts,
+            Err(error) if error.is_of_lock() => return Err(error),
+            Err(_) => continue,
         };
-        if let Err(error) = scheduled.await {
-            self.warn(&host.name, format!("it does not reboot: {}", common::error::line(&error)));
+        if facts.system.boot_id == old_boot_id {
+            continue;
+        }
+        // The host may also run members of other clusters, which get some time to start before the next host reboots.
+        let time_since_reboot = first_seen_rebooted.get_or_insert_with(Instant::now).elapsed();
+        let other_members_run = facts.neighbours.units.values().all(|runs| *runs);
+        if other_members_run || time_since_reboot > OTHER_MEMBERS_START_LIMIT {
+            return Ok(true);
         }
     }
+    Ok(false)
+}
 
-    /// Waits until the host has booted again, and takes its lock again. `before` is its last boot ID. Returns false if it does not
-    /// come back within `limit`.
-    ///
-    /// # Errors
-    /// Another run has locked the host meanwhile.
-    pub async fn wait_for_boot(&self, host: &Host, before: &str, limit: Duration) -> Result<bool, TaskError> {
-        let (started, mut back) = (Instant::now(), None);
-        while started.elapsed() < limit {
-            let minutes = started.elapsed().as_secs() / 60;
-            let since = if minutes > 0 { format!(", for {minutes} min") } else { String::new() };
-            self.progress(&host.name, "reboot", format!("waiting until the host is back{since}"));
-            tokio::time::sleep(PAUSE).await;
-            self.connections.disconnect(host).await;
-            self.observe_again(host).await;
-            match self.facts(host).await {
-                Ok(facts) if facts.system.boot_id != before => {
-                    let back = back.get_or_insert_with(Instant::now);
-                    if facts.neighbours.units.values().all(|runs| *runs) || back.elapsed() > NEIGHBOURS {
-                        return Ok(true);
-                    }
-                }
-                Err(error) if error.is_of_lock() => return Err(error),
-                Ok(_) | Err(_) => {}
-            }
-        }
-        Ok(false)
+/// Returns the progress message for a host that is still rebooting.
+fn describe_wait(elapsed: Duration) -> String {
+    match elapsed.as_secs() / SECONDS_PER_MINUTE {
+        0 => "waiting until the host is back".to_owned(),
+        minutes => format!("waiting until the host is back, for {minutes} min"),
     }
 }

@@ -51,7 +51,11 @@ impl Connections {
     /// # Errors
     /// Another run holds a lock. No lock is held then.
     pub async fn lock_where_possible(&self) -> Result<(), TaskError> {
-        if self.locking.load(Ordering::SeqCst) { Ok(()) } else { self.lock_all(false).await.map_err(TaskError::Host) }
+        if self.rules.locking.load(Ordering::SeqCst) {
+            Ok(())
+        } else {
+            self.lock_all(false).await.map_err(TaskError::Host)
+        }
     }
 
     /// Whether this run has taken the lock of the host.
@@ -71,7 +75,7 @@ impl Connections {
         {
             return Err(error.clone());
         }
-        self.locking.store(true, Ordering::SeqCst);
+        self.rules.locking.store(true, Ordering::SeqCst);
         let reached = hosts.into_iter().zip(connections);
         let reached: Vec<_> = reached.filter_map(|(host, connection)| Some((host, connection.ok()?))).collect();
         // One host after the other tries, until the first lock is taken or refused. The others start their shells meanwhile.
@@ -102,7 +106,7 @@ impl Connections {
         let rank = |error: &Arc<HostError>| !matches!(**error, HostError::Locked { .. });
         let taken = failures.min_by_key(rank).map_or(Ok(()), Err);
         if taken.is_err() {
-            self.locking.store(false, Ordering::SeqCst);
+            self.rules.locking.store(false, Ordering::SeqCst);
             self.unlock().await;
         }
         taken
@@ -155,7 +159,7 @@ impl Connections {
     /// Locks a host that this run reaches only now, or again.
     pub(super) async fn lock_late(&self, host: &Host, connection: &Connection) -> Result<(), HostError> {
         match (&self.options.run, self.link(host)) {
-            (Some(run), Some(link)) if self.locking.load(Ordering::SeqCst) => {
+            (Some(run), Some(link)) if self.rules.locking.load(Ordering::SeqCst) => {
                 self.hold_lock(link, host, connection, run).await
             }
             _ => Ok(()),

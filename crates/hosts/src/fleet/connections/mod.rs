@@ -25,32 +25,49 @@ pub(crate) struct Link {
     pub locked: AtomicBool,
 }
 
+/// The rules for connecting to a host. All passes of a run share them.
+pub(crate) struct ConnectionRules {
+    /// Limits how many hosts are connected to or observed at once.
+    permits: Semaphore,
+    /// Whether a host must be locked before anything is done there.
+    locking: AtomicBool,
+}
+
+impl ConnectionRules {
+    pub(crate) fn new(max_parallel_hosts: usize) -> Self {
+        Self { permits: Semaphore::new(max_parallel_hosts.max(1)), locking: AtomicBool::new(false) }
+    }
+}
+
 /// The connections of one pass. Once the run has taken its locks, none is handed out without its host's lock.
 pub struct Connections {
-    pub(crate) inventory: Arc<Inventory>,
+    inventory: Arc<Inventory>,
     reporter: Reporter,
-    pub(crate) options: FleetOptions,
+    options: FleetOptions,
     /// By the name of the host.
-    pub(crate) links: BTreeMap<String, Arc<Link>>,
-    /// Limits how many hosts are connected to or observed at once.
-    permits: Arc<Semaphore>,
-    /// Whether a host must be locked before anything is done there.
-    pub(crate) locking: Arc<AtomicBool>,
+    links: BTreeMap<String, Arc<Link>>,
+    rules: Arc<ConnectionRules>,
 }
 
 impl Connections {
-    pub(crate) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
-        let links = inventory.hosts.iter().map(|host| (host.name.clone(), Arc::default())).collect();
-        let permits = Arc::new(Semaphore::new(options.forks.max(1)));
-        Self { inventory, reporter, options, links, permits, locking: Arc::default() }
+    /// Opens no connection yet. `links` has an entry for each host name, with any connection that the run has opened before.
+    pub(crate) fn new(
+        inventory: &Arc<Inventory>,
+        reporter: &Reporter,
+        options: &FleetOptions,
+        links: BTreeMap<String, Arc<Link>>,
+        rules: &Arc<ConnectionRules>,
+    ) -> Self {
+        Self {
+            inventory: inventory.clone(),
+            reporter: reporter.clone(),
+            options: options.clone(),
+            links,
+            rules: rules.clone(),
+        }
     }
 
-    /// Takes over the limit and the locking of an earlier pass.
-    pub(crate) fn follow(&mut self, earlier: &Self) {
-        (self.permits, self.locking) = (earlier.permits.clone(), earlier.locking.clone());
-    }
-
-    pub(crate) fn link(&self, host: &Host) -> Option<&Link> {
+    fn link(&self, host: &Host) -> Option<&Link> {
         self.links.get(&host.name).map(AsRef::as_ref)
     }
 
@@ -58,11 +75,14 @@ impl Connections {
     /// another while holding one.
     pub(crate) async fn permit(&self) -> Option<SemaphorePermit<'_>> {
         // The semaphore is never closed.
-        self.permits.acquire().await.ok()
+        self.rules.permits.acquire().await.ok()
     }
 
     /// The connection to `host`, opened by the first call.
-    pub(crate) async fn get(&self, host: &Host) -> Result<Connection, TaskError> {
+    ///
+    /// # Errors
+    /// The host cannot be reached. Later calls fail with the same cause, without another attempt.
+    pub async fn get(&self, host: &Host) -> Result<Connection, TaskError> {
         let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
         if let Some(known) = known(&*link.connection.lock().await) {
             return known;

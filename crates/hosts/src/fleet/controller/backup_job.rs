@@ -1,9 +1,9 @@
 //! Reads the credentials of the members' backup job.
 
+use crate::fleet::scripts::ReceiveFromMemberScript;
 use common::shell::quote;
 use common::storage::{DEFAULT_REGION, Keys, Login, SecretSource};
 use model::desired::BackupJob;
-use model::host::{RECEIVE, with_parameters};
 use model::inventory::{BackupSettings, Place};
 use storage::{Credentials, StorageError, load_credentials_for_members, read_secret};
 use zeroize::Zeroizing;
@@ -49,8 +49,7 @@ pub fn load_backup_job(settings: &BackupSettings) -> Result<BackupJob, StorageEr
             (Place::Ssh { target: ssh, folder }, Some(Login::Keys(Keys { source: Some(source), .. }))) => {
                 add("key", format!("{}\n", read_secret(source)?.trim_end()).into());
                 add("known_hosts", format!("target {}\n", target.public_key.as_deref().unwrap_or_default()).into());
-                let receive = ["set -eu\nread -r NAME SHA256\n", RECEIVE].concat();
-                add("receive.sh", with_parameters(&[("FOLDER", folder), ("REPLACE", &"")], &receive).into());
+                add("receive.sh", ReceiveFromMemberScript { folder, replace: &"" }.text().into());
                 let destination = format!("{}@{}", ssh.user.as_deref().unwrap_or("root"), ssh.address);
                 format!(r#"DESTINATION={} PORT={}; "${{action}}_ssh""#, quote(&destination), ssh.port.unwrap_or(22))
             }

@@ -23,7 +23,7 @@ use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
 use tokio::sync::{Mutex, OnceCell};
 
-type SeenList = (Option<String>, Revocations);
+pub(crate) type SeenList = (Option<String>, Revocations);
 
 /// Each part is loaded when it is first needed. None of them needs a host.
 pub struct Controller {
@@ -32,7 +32,7 @@ pub struct Controller {
     options: FleetOptions,
     pki: Mutex<Option<Arc<Pki>>>,
     /// The revocation lists that the run has seen, each with the CA file of its host. A backup's has none.
-    pub(crate) lists: Arc<Mutex<Vec<SeenList>>>,
+    lists: Arc<Mutex<Vec<SeenList>>>,
     pub claims: Mutex<NameClaims>,
     archives: Mutex<BTreeMap<Arch, Archive>>,
     backup_job: OnceCell<BackupJob>,
@@ -44,19 +44,24 @@ pub struct Controller {
 }
 
 impl Controller {
-    pub(crate) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
-        let (pki, lists, claims, archives, backup_job, login, snapshot) = Default::default();
+    /// Loads nothing yet. `revocation_lists` are the lists that the run has seen so far.
+    pub(crate) fn new(
+        inventory: &Arc<Inventory>,
+        reporter: &Reporter,
+        options: &FleetOptions,
+        revocation_lists: &Arc<Mutex<Vec<SeenList>>>,
+    ) -> Self {
         Self {
-            inventory,
-            reporter,
-            options,
-            pki,
-            lists,
-            claims,
-            archives,
-            backup_job,
-            login,
-            snapshot,
+            inventory: inventory.clone(),
+            reporter: reporter.clone(),
+            options: options.clone(),
+            pki: Mutex::default(),
+            lists: revocation_lists.clone(),
+            claims: Mutex::default(),
+            archives: Mutex::default(),
+            backup_job: OnceCell::new(),
+            login: OnceCell::new(),
+            snapshot: OnceLock::new(),
             own_reboot: OnceLock::new(),
         }
     }

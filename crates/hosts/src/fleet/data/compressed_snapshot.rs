@@ -1,10 +1,12 @@
 //! Has a host compress its member's snapshot. etcd cannot do that, and neither can SSH, which sees only TLS.
 
+use crate::fleet::scripts::CompressedSnapshotScript;
 use crate::fleet::{TaskError, credentials_input};
-use crate::host::{Connection, Stream, UNTRUSTED};
+use crate::host::{Connection, Stream};
+use common::script::ScriptSection;
 use flate2::write::GzDecoder;
 use model::desired::config::{own_address, ways_to};
-use model::host::{HostLayout, with_parameters};
+use model::host::HostLayout;
 use model::inventory::Host;
 use rpc::Access;
 use ssh::Said;
@@ -34,10 +36,8 @@ impl CompressedSnapshot {
         // Only TLS shows a certificate's user.
         let endpoint = if access.is_some() { ways_to(host, false).swap_remove(0) } else { own_address(host) };
         let credentials = access.map(credentials_input::script).unwrap_or_default();
-        let text = with_parameters(
-            &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &endpoint.url())],
-            &[UNTRUSTED, &credentials, include_str!("compressed_snapshot.sh")].concat(),
-        );
+        let text = CompressedSnapshotScript { active: &HostLayout::of(host).active(), endpoint: &endpoint.url() }
+            .preceded_by(ScriptSection::from_code(credentials));
         let mut stream = connection.stream_secrets("send a snapshot", &text).await?;
         if let Some(access) = access {
             connection.check_trust()?;

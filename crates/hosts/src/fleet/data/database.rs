@@ -1,8 +1,8 @@
 //! Reads the member list from a database on a host, without fetching more of the file than the pages that lead to it.
 
+use crate::fleet::scripts::ReadDatabaseScript;
 use crate::host::{Connection, HostError, Script};
 use etcd::snapshot::StoredCluster;
-use model::host::with_parameters;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 
@@ -47,11 +47,9 @@ impl Seek for Parts {
 /// # Errors
 /// The host cannot be reached.
 pub async fn stored_cluster(connection: &Connection, data: &str) -> Result<Option<StoredCluster>, HostError> {
-    const READ: &str = "[ -f \"$FILE\" ] || exit 0\nstat -L -c %s \"$FILE\"\n\
-                        dd if=\"$FILE\" bs=\"$SIZE\" skip=\"$PART\" count=1 2>/dev/null | base64 -w 0\n";
     let (file, mut parts, mut next) = (format!("{data}/member/snap/db"), Parts::default(), 0);
     for _ in 0..PARTS {
-        let text = with_parameters(&[("FILE", &file), ("SIZE", &PART), ("PART", &next)], READ);
+        let text = ReadDatabaseScript { file: &file, size: &PART, part: &next }.text();
         let answer = connection.run(Script::read_only("read the member list", &text).printing_secrets()).await?;
         let answer = String::from_utf8_lossy(&answer);
         let Some((Ok(size @ ..LARGEST), bytes)) = answer.split_once('\n').map(|(size, rest)| (size.parse(), rest))

@@ -1,76 +1,108 @@
 //! Examines the data files of a member that crashes, if its journal does not say why.
 
-use super::database::stored_cluster;
-use crate::fleet::state::hosts::member_in;
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{AS_USER, Script};
+use crate::fleet::facts::cache::Examination;
+use crate::fleet::scripts::ExamineDatabaseScript;
+use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, read_wal_in_folder, stored_cluster};
+use crate::host::Script;
 use diagnosis::why::crash_cause;
 use etcd::signature::Specificity;
 use etcd::snapshot::reports_damage;
-use etcd::wal::Wal;
 use futures::future::join_all;
-use model::host::{DataFile, HostFacts, HostLayout, with_parameters};
+use model::cluster::bootstrap::wal_head;
+use model::host::{DataFile, HostFacts, HostLayout};
 use model::inventory::Host;
 use std::time::Duration;
 
-/// The time limit for reading a database.
-const LIMIT: Duration = Duration::from_secs(60);
+const DATABASE_CHECK_LIMIT: Duration = Duration::from_secs(60);
+/// The output of `examine.sh` if a process has the database open.
+const DATABASE_IN_USE: &str = "in use";
 
-impl Fleet {
-    /// Reads the files of each observed member that crashes for an unknown reason, once per run. Its facts then name the damaged one.
-    pub async fn examine_crashing(&self) {
-        let hosts = self.observed_hosts().await;
-        join_all(hosts.iter().map(|(host, facts)| self.examine(host, facts))).await;
+/// Checks the data files of each observed member that crashes for an unknown reason. Its facts then name the damaged file.
+pub(crate) async fn examine_crashing_members(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    health_cache: &HealthCache,
+) {
+    let observed_hosts = facts_cache.observed_hosts().await;
+    let examinations = observed_hosts.iter().map(async |(host, facts)| {
+        if needs_examination(health_cache, facts).await {
+            examine_member_once(connections, facts_cache, host, facts).await;
+        }
+    });
+    join_all(examinations).await;
+}
+
+/// Whether a member crashes at its start, and a check of its data files could tell more than its journal does.
+async fn needs_examination(health_cache: &HealthCache, facts: &HostFacts) -> bool {
+    if !facts.unit.fails_to_start() || !facts.has_data() {
+        return false;
     }
-
-    async fn examine(&self, host: &Host, facts: &HostFacts) {
-        if !facts.unit.fails_to_start() || !facts.has_data() {
-            return;
-        }
-        let is_due = match crash_cause(facts) {
-            Some(cause) if cause.needs_new_member => false,
-            // One cause can hide another. Without a quorum, the choices depend on whose data is intact.
-            Some(cause) if cause.specificity == Specificity::Cause => {
-                !self.standing_cluster(None).await.is_ok_and(|health| health.has_quorum())
-            }
-            _ => true,
-        };
-        let Some((state, id)) = self.state(host).zip(member_in(facts)).filter(|_| is_due) else { return };
-        if state.examined.lock().await.is_some_and(|(examined, _)| examined == id) {
-            return;
-        }
-        let Ok(damaged) = self.damaged_file(host, facts).await else { return };
-        *state.examined.lock().await = Some((id, damaged));
-        if damaged.is_some() {
-            self.observe_again(host).await;
-            // A host that stops answering fails where its facts are needed.
-            let _ = self.facts(host).await;
-        }
+    let Some(logged_error) = crash_cause(facts) else { return true };
+    if logged_error.needs_new_member {
+        // The data is known to be unusable.
+        return false;
     }
+    let names_root_cause = logged_error.specificity == Specificity::Cause;
+    if !names_root_cause {
+        return true;
+    }
+    // A known cause can hide damage. That matters only without a quorum, when a rescue depends on whose data is intact.
+    let has_quorum = health_cache.get().await.is_ok_and(|health| health.has_quorum());
+    !has_quorum
+}
 
-    async fn damaged_file(&self, host: &Host, facts: &HostFacts) -> Result<Option<DataFile>, TaskError> {
-        let layout = HostLayout::of(host);
-        // Such a host may have no tool for that.
-        if facts.installation().is_foreign()
-            && stored_cluster(&self.connection(host).await?, &host.paths.data).await?.is_none()
-        {
+/// Checks the member's data files for damage, unless this run has done so, and stores the result in `facts_cache`.
+async fn examine_member_once(connections: &Connections, facts_cache: &FactsCache, host: &Host, facts: &HostFacts) {
+    let Some(wal_header) = wal_head(facts) else { return };
+    if facts_cache.find_examination(host, facts).await.is_some() {
+        return;
+    }
+    let Ok(damaged_file) = find_damaged_file(connections, host, facts).await else { return };
+    facts_cache.store_examination(host, Examination { member: wal_header.member, damaged_file }).await;
+    if damaged_file.is_some() {
+        // Only new facts include the damage. A host that stops answering fails where its facts are needed.
+        facts_cache.mark_outdated(host).await;
+        let _ = facts_cache.get_or_observe(host).await;
+    }
+}
+
+/// Checks the member's database, and then its write-ahead log. `None` if neither is damaged, or the database is in use.
+async fn find_damaged_file(
+    connections: &Connections,
+    host: &Host,
+    facts: &HostFacts,
+) -> Result<Option<DataFile>, TaskError> {
+    // A host that another tool has set up may lack etcd's check program, so try to read the member list from the file.
+    if facts.installation().is_foreign() {
+        let connection = connections.get(host).await?;
+        if stored_cluster(&connection, &host.paths.data).await?.is_none() {
             return Ok(Some(DataFile::Database));
         }
-        let text = with_parameters(
-            &[
-                ("ACCOUNT", &facts.data_user(host)),
-                ("BIN", &format!("{}/bin", layout.active())),
-                ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
-                ("LIMIT", &LIMIT.as_secs()),
-            ],
-            &[AS_USER, include_str!("examine.sh")].concat(),
-        );
-        let script = Script::read_only("examine the database", &text).extend_limit(LIMIT);
-        let answer = self.connection(host).await?.run(script).await?;
-        Ok(match String::from_utf8_lossy(&answer).trim() {
-            "in use" => None,
-            errors if reports_damage(errors) => Some(DataFile::Database),
-            _ => self.wal_in(host, &layout.wal).await?.filter(Wal::is_damaged).map(|_| DataFile::Log),
-        })
     }
+    let check_output = run_database_check(connections, host, facts).await?;
+    if check_output == DATABASE_IN_USE {
+        return Ok(None);
+    }
+    if reports_damage(&check_output) {
+        return Ok(Some(DataFile::Database));
+    }
+    let wal = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+    if wal.is_some_and(|wal| wal.is_damaged()) {
+        return Ok(Some(DataFile::Log));
+    }
+    Ok(None)
+}
+
+/// Has etcd's own tool check the member's database file on the host, and returns the errors that it prints.
+async fn run_database_check(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<String, TaskError> {
+    let text = ExamineDatabaseScript {
+        account: &facts.data_user(host),
+        bin: &format!("{}/bin", HostLayout::of(host).active()),
+        database: &format!("{}/member/snap/db", host.paths.data),
+        limit: &DATABASE_CHECK_LIMIT.as_secs(),
+    }
+    .text();
+    let script = Script::read_only("examine the database", &text).extend_limit(DATABASE_CHECK_LIMIT);
+    let output = connections.get(host).await?.run(script).await?;
+    Ok(String::from_utf8_lossy(&output).trim().to_owned())
 }

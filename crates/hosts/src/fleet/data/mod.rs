@@ -1,7 +1,8 @@
 //! Reads the members' databases and write-ahead logs.
 
-pub mod compressed_snapshot;
+mod compressed_snapshot;
 pub mod database;
+pub mod encryption;
 pub mod examine;
 pub mod snapshot;
 pub mod survivors;

@@ -1,22 +1,24 @@
 //! Downloads a member's snapshot.
 
 use super::compressed_snapshot::CompressedSnapshot;
-use crate::fleet::{Fleet, TaskError, blocking};
+use crate::fleet::{FactsCache, Fleet, MemberCredentials, TaskError, blocking};
+use crate::host::Connection;
 use common::error::line;
+use etcd::api::CallError;
 use etcd::identity::ClusterId;
-use etcd::snapshot::{Contents, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure};
+use etcd::snapshot::{Contents, NewSnapshot, SnapshotError, SnapshotStore};
 use model::cluster::health::ClusterHealth;
 use model::inventory::Host;
+use rpc::MemberClient;
 use std::path::Path;
 use std::time::Duration;
-use storage::encryption::encrypt;
 
 /// The maximum pause of a member while it sends a snapshot.
-const SILENCE: Duration = Duration::from_secs(30);
+const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// The number of bytes that are written to the disk at once.
 const PART: usize = 1 << 20;
 /// The size in bytes from which a database is compressed on its way from a far host. For less, it does not pay to start a script.
-const COMPRESSED_FROM: u64 = 4 << 20;
+const MIN_SIZE_TO_COMPRESS: u64 = 4 << 20;
 
 /// A verified snapshot. It has all raft entries up to `applied`.
 pub struct Taken {
@@ -32,81 +34,121 @@ pub fn main_cluster(members: &ClusterHealth) -> Option<ClusterId> {
     ids.iter().copied().find(|id| ids.iter().all(|other| other == id || count(other) < count(id)))
 }
 
-impl Fleet {
-    /// Checks that the inventory's private key can decrypt new backups.
-    ///
-    /// # Errors
-    /// It cannot.
-    pub async fn check_identity(&self) -> Result<(), TaskError> {
-        let inventory = self.inventory.clone();
-        Ok(blocking(move || {
-            storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)
-        })
-        .await??)
-    }
+/// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. A distant host compresses a large
+/// snapshot. If backups are encrypted, the plain file has no name, and cannot be saved.
+/// `progress` receives the number of bytes that have arrived, and of all bytes.
+pub async fn download_snapshot(
+    fleet: &Fleet,
+    host: &Host,
+    folder: &Path,
+    progress: &dyn Fn(u64, u64),
+) -> Result<Taken, TaskError> {
+    let member = fleet.member(host).await?;
+    let expected = ask_expected_contents(&member).await.map_err(|error| member_error(host, error))?;
+    let is_worth_compressing = !fleet.options.direct && expected.database_size >= MIN_SIZE_TO_COMPRESS;
+    let are_backups_encrypted = !fleet.inventory.backup.recipients.is_empty();
+    let download = SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, progress };
 
-    /// Encrypts a file for the inventory's recipients. Returns the size and the SHA-256 of the result.
-    pub async fn encrypt(&self, from: &Path, to: &Path) -> Result<(u64, String), TaskError> {
-        let (recipients, from, to) = (self.inventory.backup.recipients.clone(), from.to_owned(), to.to_owned());
-        Ok(blocking(move || encrypt(&recipients, &from, &to).and_then(|()| Ok(measure(Reader::open(&to)?)?))).await??)
-    }
-
-    /// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. If backups are encrypted, the file cannot be saved.
-    /// `progress` receives the number of bytes that have arrived, and of all bytes.
-    pub async fn take_snapshot(
-        &self,
-        host: &Host,
-        folder: &Path,
-        progress: &dyn Fn(u64, u64),
-    ) -> Result<Taken, TaskError> {
-        let member = self.member(host).await?;
-        let failed = |source| TaskError::Member { member: host.name.clone(), source };
-        // The snapshot must have everything that was acknowledged before or, without a quorum, everything that the member has.
-        let status = member.report().await.map_err(failed)?.status;
-        let acknowledged = if status.leader.is_some() { member.acknowledged_revision().await.ok() } else { None };
-        let before = match acknowledged {
-            Some(revision) => revision,
-            None => member.revision().await.map_err(failed)?,
-        };
-        let status = member.report().await.map_err(failed)?.status;
-        let is_plain = self.inventory.backup.recipients.is_empty();
-        let create = || {
-            let store = SnapshotStore::new(folder.to_path_buf());
-            on_disk(host, move || if is_plain { store.create() } else { store.create_unnamed() })
-        };
-        let applied = status.applied_index;
-        let verify = |mut draft: NewSnapshot| {
-            on_disk(host, move || draft.verify(before).map(|contents| Taken { draft, contents, applied }))
-        };
-        let connection = self.connections.existing(host).filter(|connection| connection.session().is_far());
-        if let Some(connection) = connection.filter(|_| !self.options.direct && status.db_size >= COMPRESSED_FROM) {
-            let compressed = async {
-                let draft = create().await?;
-                // With authentication, the member's own certificate has no right to snapshots.
-                let has_users = !member.users().await.map_err(failed)?.is_empty();
-                let access = if has_users { Some(self.access_on(host).await?) } else { None };
-                let running = self.as_served(host).await;
-                let mut download =
-                    CompressedSnapshot::start(&connection, &running, access.as_ref(), status.db_size, SILENCE).await?;
-                verify(receive(host, draft, async || download.next().await, progress).await?).await
-            };
+    if is_worth_compressing
+        && let Some(ssh) = fleet.connections.existing(host)
+        && ssh.session().is_far()
+    {
+        match Box::pin(download.receive_compressed(&ssh, &fleet.credentials, &fleet.facts_cache)).await {
+            Ok(snapshot) => return Ok(snapshot),
+            // sudo would log the compressed data, but sees nothing of a plain download. That needs no warning.
+            Err(error) if error.is_output_logged() => {}
             // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.
-            match Box::pin(compressed).await {
-                Ok(taken) => return Ok(taken),
-                // The plain snapshot comes through a tunnel, of which sudo sees nothing.
-                Err(error) if error.is_output_logged() => {}
-                Err(error) => {
-                    self.warn(
-                        &host.name,
-                        format!("a compressed snapshot failed, and a plain one follows: {}", line(&error)),
-                    );
-                }
+            Err(error) => {
+                let message = format!("a compressed snapshot failed, and a plain one follows: {}", line(&error));
+                fleet.warn(&host.name, message);
             }
         }
-        let draft = create().await?;
-        let mut download = member.snapshot(SILENCE).await.map_err(failed)?;
-        verify(receive(host, draft, async || download.next().await.map_err(failed), progress).await?).await
     }
+    download.receive_plain().await
+}
+
+/// The state of a member just before its snapshot.
+#[derive(Clone, Copy)]
+struct ExpectedContents {
+    min_revision: i64,
+    applied_index: u64,
+    /// In bytes.
+    database_size: u64,
+}
+
+/// Asks a member what its next snapshot must contain: all writes that the cluster has acknowledged or, without a quorum,
+/// all that the member has.
+async fn ask_expected_contents(member: &MemberClient) -> Result<ExpectedContents, CallError> {
+    let has_leader = member.report().await?.status.leader.is_some();
+    let min_revision = if has_leader && let Ok(acknowledged_revision) = member.acknowledged_revision().await {
+        acknowledged_revision
+    } else {
+        member.revision().await?
+    };
+    // The status is read again, so that the applied index includes that revision.
+    let status = member.report().await?.status;
+    Ok(ExpectedContents { min_revision, applied_index: status.applied_index, database_size: status.db_size })
+}
+
+/// The download of one member's snapshot.
+struct SnapshotTransfer<'a> {
+    host: &'a Host,
+    member: MemberClient,
+    expected: ExpectedContents,
+    folder: &'a Path,
+    are_backups_encrypted: bool,
+    progress: &'a dyn Fn(u64, u64),
+}
+
+impl SnapshotTransfer<'_> {
+    /// Downloads the snapshot through etcd's API, and verifies it.
+    async fn receive_plain(&self) -> Result<Taken, TaskError> {
+        let file = self.create_file().await?;
+        let mut stream = self.member.snapshot(IDLE_LIMIT).await.map_err(|error| member_error(self.host, error))?;
+        let next_part = async || stream.next().await.map_err(|error| member_error(self.host, error));
+        let file = receive(self.host, file, next_part, self.progress).await?;
+        self.verify_file(file).await
+    }
+
+    /// Has the host take the snapshot with etcdctl and send it compressed. Stores it uncompressed, and verifies it.
+    async fn receive_compressed(
+        &self,
+        ssh: &Connection,
+        credentials: &MemberCredentials,
+        facts_cache: &FactsCache,
+    ) -> Result<Taken, TaskError> {
+        let file = self.create_file().await?;
+        // If etcd has users, the member's own certificate has no right to snapshots, so etcdctl needs other credentials.
+        let etcd_users = self.member.users().await.map_err(|error| member_error(self.host, error))?;
+        let access = if etcd_users.is_empty() { None } else { Some(credentials.get_for_program_on(self.host).await?) };
+        let observed_host = facts_cache.with_observed_endpoints(self.host).await;
+        let expected_size = self.expected.database_size;
+        let mut stream =
+            CompressedSnapshot::start(ssh, &observed_host, access.as_ref(), expected_size, IDLE_LIMIT).await?;
+        let file = receive(self.host, file, async || stream.next().await, self.progress).await?;
+        self.verify_file(file).await
+    }
+
+    /// Creates the temporary file. If backups are encrypted, it gets no name, so that a crash leaves no plain data behind.
+    async fn create_file(&self) -> Result<NewSnapshot, TaskError> {
+        let store = SnapshotStore::new(self.folder.to_path_buf());
+        let is_unnamed = self.are_backups_encrypted;
+        on_disk(self.host, move || if is_unnamed { store.create_unnamed() } else { store.create() }).await
+    }
+
+    /// Checks, on a thread that may block, that the downloaded snapshot is intact and has at least the expected revision.
+    async fn verify_file(&self, mut file: NewSnapshot) -> Result<Taken, TaskError> {
+        let expected = self.expected;
+        let verify = move || {
+            let contents = file.verify(expected.min_revision)?;
+            Ok(Taken { draft: file, contents, applied: expected.applied_index })
+        };
+        on_disk(self.host, verify).await
+    }
+}
+
+fn member_error(host: &Host, source: CallError) -> TaskError {
+    TaskError::Member { member: host.name.clone(), source }
 }
 
 /// Writes each part of a download while the next one arrives. `next` returns some bytes, and the number of bytes after them.

@@ -1,23 +1,17 @@
 //! Finds the keys of etcd's v2 store. No snapshot of the database has them, and etcd 3.6 does not start with them.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{SUDO_LOG, Script, UNTRUSTED};
-use model::host::{HostLayout, with_parameters};
+use crate::fleet::scripts::V2KeysScript;
+use crate::fleet::{Connections, TaskError};
+use crate::host::Script;
+use model::host::HostLayout;
 use model::inventory::Host;
 use report::{count, one_line};
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// The maximum number of paths from the snapshot, and from the log.
-const MOST: usize = 10_000;
+const MAX_PATHS: usize = 10_000;
 const SHOWN: usize = 3;
-/// Most clusters have no such keys, and then the output has nothing that sudo must not log.
-const SCRIPT: &str = concat!(
-    "v2_changes() {\n",
-    include_str!("v2_keys.sh"),
-    "}\nchanges=$(v2_changes)\n",
-    "if [ -n \"$changes\" ]; then refuse_logged_output; printf '%s\\n' \"$changes\"; fi\n"
-);
 
 /// The paths of keys, without their folders. Those that have expired since the last raft snapshot may be among them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,20 +45,15 @@ impl fmt::Display for V2Keys {
     }
 }
 
-impl Fleet {
-    /// The v2 keys in the files of the host's member.
-    ///
-    /// # Errors
-    /// The host cannot be reached.
-    pub async fn v2_keys(&self, host: &Host) -> Result<Option<V2Keys>, TaskError> {
-        let wal = HostLayout::of(host).wal;
-        let text = with_parameters(
-            &[("DATA", &host.paths.data), ("WAL", &wal), ("MOST", &MOST)],
-            &[UNTRUSTED, SUDO_LOG, SCRIPT].concat(),
-        );
-        let answer = self.connection(host).await?.run(Script::read_only("look for v2 keys", &text)).await?;
-        Ok(V2Keys::read(&String::from_utf8_lossy(&answer)))
-    }
+/// Searches the data files of the host's member for keys of etcd's v2 store. `None` if there are none.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn find_v2_keys(connections: &Connections, host: &Host) -> Result<Option<V2Keys>, TaskError> {
+    let script = V2KeysScript { data: &host.paths.data, wal: &HostLayout::of(host).wal, most: &MAX_PATHS }.text();
+    let connection = connections.get(host).await?;
+    let output = connection.run(Script::read_only("look for v2 keys", &script)).await?;
+    Ok(V2Keys::read(&String::from_utf8_lossy(&output)))
 }
 
 #[cfg(test)]

@@ -1,73 +1,95 @@
 //! Reads the newest WAL files of the members.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{Script, UNTRUSTED};
+use crate::fleet::scripts::ReadWalScript;
+use crate::fleet::{Connections, FactsCache, TaskError};
+use crate::host::Script;
 use etcd::wal::Wal;
 use futures::future::join_all;
-use model::host::{HostLayout, with_parameters};
+use model::host::HostLayout;
 use model::inventory::Host;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
 /// The number of bytes per script. In Base64, they stay below the maximum output of a script.
-const PART: usize = 1 << 20;
+const PART_SIZE: usize = 1 << 20;
 /// The maximum number of parts of a file. etcd starts a new file after 64 MiB.
-const PARTS: usize = 128;
+const MAX_PARTS: usize = 128;
 
-impl Fleet {
-    /// The newest WAL file of each member, by host. Files that cannot be read are left out.
-    pub async fn wals(&self) -> BTreeMap<String, Wal> {
-        self.wals_and_refusal().await.0
-    }
-
-    /// The files of [`Fleet::wals`], and the error if sudo's log keeps a host from sending its own, which may be the newest.
-    pub async fn wals_and_refusal(&self) -> (BTreeMap<String, Wal>, Option<TaskError>) {
-        let hosts = &self.inventory.hosts;
-        let mut wals = BTreeMap::new();
-        let mut refusal = None;
-        for (host, wal) in hosts.iter().zip(join_all(hosts.iter().map(|host| self.wal(host))).await) {
-            match wal {
-                Ok(Some(wal)) => _ = wals.insert(host.name.clone(), wal),
-                Err(error) if error.is_output_logged() => _ = refusal.get_or_insert(error),
-                Ok(None) | Err(_) => {}
-            }
-        }
-        (wals, refusal)
-    }
-
-    pub async fn wal(&self, host: &Host) -> Result<Option<Wal>, TaskError> {
-        if self.facts(host).await?.data.is_none() {
-            return Ok(None);
-        }
-        self.wal_in(host, &HostLayout::of(host).wal).await
-    }
-
-    /// The newest WAL file in a folder of the host.
-    pub async fn wal_in(&self, host: &Host, folder: &str) -> Result<Option<Wal>, TaskError> {
-        let connection = self.connection(host).await?;
-        let mut wal: Option<Wal> = None;
-        for part in 0..PARTS {
-            let parameters: [(&str, &dyn Display); 3] = [("FOLDER", &folder), ("SIZE", &PART), ("PART", &part)];
-            let text = with_parameters(&parameters, &[UNTRUSTED, include_str!("read_wal.sh")].concat());
-            let answer =
-                connection.run(Script::read_only("read the newest WAL file", &text).printing_secrets()).await?;
-            let Some((name, bytes)) = read(&answer) else { return Ok(None) };
-            if wal.is_none() {
-                wal = Wal::named(&name);
-            }
-            if !wal.as_mut().is_some_and(|wal| wal.read(&bytes)) {
-                break;
-            }
-        }
-        Ok(wal)
-    }
+/// The newest file of each member's write-ahead log.
+#[derive(Default)]
+pub struct MemberWals {
+    pub by_host: BTreeMap<String, Wal>,
+    /// The error of a host that has withheld its file, because sudo would log it. That file may be the newest of all.
+    pub refusal: Option<TaskError>,
 }
 
-/// Parses the file's name, and the bytes after it.
-fn read(answer: &[u8]) -> Option<(String, Vec<u8>)> {
-    let text = std::str::from_utf8(answer).ok()?;
-    let (name, bytes) = text.split_once('\n')?;
-    Some((name.to_owned(), data_encoding::BASE64.decode(bytes.trim().as_bytes()).ok()?))
+struct WalFilePart {
+    file_name: String,
+    bytes: Vec<u8>,
+}
+
+/// Reads the newest file of each member's write-ahead log. Files that cannot be read are left out.
+pub async fn read_all_wals(connections: &Connections, facts_cache: &FactsCache) -> MemberWals {
+    let hosts = facts_cache.hosts();
+    let results = join_all(hosts.iter().map(|host| read_member_wal(connections, facts_cache, host))).await;
+    let mut wals = MemberWals::default();
+    for (host, result) in hosts.iter().zip(results) {
+        match result {
+            Ok(Some(wal)) => {
+                wals.by_host.insert(host.name.clone(), wal);
+            }
+            // The host has a file, but withholds it because sudo would log it. The caller has to know that.
+            Err(error) if error.is_output_logged() => {
+                wals.refusal.get_or_insert(error);
+            }
+            Ok(None) | Err(_) => {}
+        }
+    }
+    wals
+}
+
+/// Reads the newest file of the write-ahead log of the host's member. `None` if the host has no such file.
+pub async fn read_member_wal(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    host: &Host,
+) -> Result<Option<Wal>, TaskError> {
+    let facts = facts_cache.get_or_observe(host).await?;
+    if facts.data.is_none() {
+        return Ok(None);
+    }
+    read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await
+}
+
+/// Reads the newest write-ahead log file in a folder of the host, in parts, since a script's output is limited.
+/// `None` if the folder has no such file.
+pub async fn read_wal_in_folder(
+    connections: &Connections,
+    host: &Host,
+    folder: &str,
+) -> Result<Option<Wal>, TaskError> {
+    let connection = connections.get(host).await?;
+    let mut wal: Option<Wal> = None;
+    for part_number in 0..MAX_PARTS {
+        let script = ReadWalScript { folder: &folder, size: &PART_SIZE, part: &part_number }.text();
+        let output = connection.run(Script::read_only("read the newest WAL file", &script).printing_secrets()).await?;
+        let Some(part) = parse_wal_part(&output) else { return Ok(None) };
+        if part_number == 0 {
+            wal = Wal::named(&part.file_name);
+        }
+        let Some(wal) = &mut wal else { return Ok(None) };
+        let needs_next_part = wal.read(&part.bytes);
+        if !needs_next_part {
+            break;
+        }
+    }
+    Ok(wal)
+}
+
+/// Parses a line with the file's name, and the bytes in Base64 after it.
+fn parse_wal_part(output: &[u8]) -> Option<WalFilePart> {
+    let (file_name, base64) = str::from_utf8(output).ok()?.split_once('\n')?;
+    let bytes = data_encoding::BASE64.decode(base64.trim().as_bytes()).ok()?;
+    Some(WalFilePart { file_name: file_name.to_owned(), bytes })
 }
 
 #[cfg(test)]

@@ -1,129 +1,101 @@
 //! Finds out to which cluster the hosts belong. All hosts decide this together.
 
-use crate::fleet::error::TaskError;
-use crate::fleet::state::hosts::{Bootstrap, Fleet};
-use common::boxed;
-use diagnosis::split;
+use crate::fleet::{FactsCache, TaskError};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use model::cluster::bootstrap::split::{Split, add_answering_members};
-use model::cluster::bootstrap::{Found, membership, membership_of_some};
-use model::cluster::health::ClusterHealth;
-use model::desired::Membership;
-use model::host::HostFacts;
-use model::inventory::Host;
+use model::cluster::bootstrap::{BootstrapError, Found, membership, membership_of_some};
+use model::cluster::restore::Restore;
+use model::desired::{Founding, Membership};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use tokio::time::Instant;
+use tokio::sync::Mutex;
 
-/// How long a search for a second cluster waits for the facts of a host, after the login.
-const OBSERVATION_LIMIT: Duration = Duration::from_secs(20);
+/// The cluster to which the hosts belong, or why this is unclear.
+type Bootstrap = Result<Membership, Vec<BootstrapError>>;
 
-impl Fleet {
-    /// The data on the hosts that can be observed, if there may be a second cluster. Empty if the members' answers rule that out,
-    /// so that a healthy cluster costs no observation.
-    #[boxed(?Send)]
-    pub async fn look_for_second_cluster(&self) -> Vec<Found> {
-        let members = self.standing_cluster(None).await.ok();
-        if members.as_ref().is_some_and(|members| members.all_answer_for_one_cluster()) {
-            return Vec::new();
+/// Keeps the decision until the facts about a host change.
+pub(crate) struct MembershipCache {
+    facts_cache: Arc<FactsCache>,
+    /// The cluster that the run's restore creates.
+    restored_cluster: Option<ClusterId>,
+    new_cluster_settings: Founding,
+    cached: Mutex<Option<CachedMembership>>,
+}
+
+struct CachedMembership {
+    facts_epoch: u64,
+    membership: Bootstrap,
+}
+
+/// The data directories of the hosts that have facts.
+#[derive(Default)]
+struct InspectedDataDirs {
+    contents: Vec<Found>,
+    /// Whether a host cannot be observed any more, so that its earlier facts were used.
+    has_outdated_facts: bool,
+    /// The error of the first host without any facts.
+    first_error: Option<TaskError>,
+}
+
+impl MembershipCache {
+    /// Creates an empty cache. `new_cluster_settings` apply if the hosts turn out to have no cluster yet.
+    pub(crate) fn new(
+        facts_cache: &Arc<FactsCache>,
+        restore: Option<&Restore>,
+        new_cluster_settings: &Founding,
+    ) -> Self {
+        Self {
+            facts_cache: facts_cache.clone(),
+            restored_cluster: restore.map(|restore| ClusterId(restore.record.cluster_id)),
+            new_cluster_settings: new_cluster_settings.clone(),
+            cached: Mutex::default(),
         }
-        let observe = async |host| {
-            let facts = self.within(host, OBSERVATION_LIMIT, self.facts(host)).await.ok()?;
-            Some(Found::on(host, &facts))
-        };
-        let mut found = join_all(self.inventory.hosts.iter().map(observe)).await.into_iter().flatten().collect();
-        if let Some(members) = &members {
-            add_answering_members(&mut found, &self.inventory, members);
-        }
-        found
     }
 
-    /// The clusters on the hosts, if only the user can choose between them.
-    pub async fn split(&self) -> Option<Split> {
-        Split::among(&self.look_for_second_cluster().await)
-    }
-
-    /// The members' answers, in which strays are set apart even if no host was observed before.
+    /// Decides from the hosts' data directories whether they belong to an existing cluster, or are to form a new one.
+    /// The inner result is an error if the directories contradict each other. It is cached until a host's facts change.
     ///
     /// # Errors
-    /// A certificate is missing or has expired.
-    pub async fn members_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        let members = self.standing_cluster(None).await?;
-        self.look_for_second_cluster().await;
-        if self.has_several_clusters().await {
-            return self.standing_cluster(Some(Instant::now())).await;
-        }
-        Ok(members)
-    }
-
-    /// The members' answers, for a command that must not choose a side.
-    ///
-    /// # Errors
-    /// Also if only the user can tell which cluster is right.
-    pub async fn members_of_one_cluster(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        let members = self.members_without_strays().await?;
-        match self.split().await {
-            Some(split) => Err(split::refusal(split).into()),
-            None => Ok(members),
-        }
-    }
-
-    /// Finds out to which cluster the hosts' data directories belong.
-    ///
-    /// # Errors
-    /// A host cannot be observed, and the others do not suffice.
-    pub async fn membership(&self) -> Result<Bootstrap, TaskError> {
+    /// A host cannot be observed, and the others do not suffice to decide.
+    pub(crate) async fn get(&self) -> Result<Bootstrap, TaskError> {
         // During a restore, the hosts have data of two clusters. They are to form the restored one.
-        if let Some(restore) = &self.options.restore {
-            return Ok(Ok(Membership::Standing(ClusterId(restore.record.cluster_id))));
+        if let Some(cluster_id) = self.restored_cluster {
+            return Ok(Ok(Membership::Standing(cluster_id)));
         }
-        let mut slot = self.membership.lock().await;
-        let epoch = self.epoch.load(Ordering::SeqCst);
-        if let Some((made, membership)) = &*slot
-            && *made == epoch
+        let mut cached = self.cached.lock().await;
+        let facts_epoch = self.facts_cache.epoch();
+        if let Some(cached) = &*cached
+            && cached.facts_epoch == facts_epoch
         {
-            return Ok(membership.clone());
+            return Ok(cached.membership.clone());
         }
-        let hosts = &self.inventory.hosts;
-        let observations = join_all(hosts.iter().map(|host| self.latest_facts(host))).await;
-        let (mut known, mut current, mut failure) = (Vec::new(), true, None);
-        for (host, observation) in hosts.iter().zip(observations) {
-            match observation {
-                Ok((facts, is_current)) => {
-                    known.push(Found::on(host, &facts));
-                    current &= is_current;
-                }
-                Err(error) => failure = failure.or(Some(error)),
-            }
+        let data_dirs = inspect_data_dirs(&self.facts_cache).await;
+        if let Some(error) = data_dirs.first_error {
+            return membership_of_some(&data_dirs.contents, self.new_cluster_settings.clone()).ok_or(error);
         }
-        if let Some(error) = failure {
-            return membership_of_some(&known, self.fresh.clone()).ok_or(error);
-        }
-        let membership = membership(&known, self.fresh.clone());
+        let membership = membership(&data_dirs.contents, self.new_cluster_settings.clone());
         // A host that cannot be observed now may answer the next time.
-        if current {
-            *slot = Some((epoch, membership.clone()));
+        if !data_dirs.has_outdated_facts {
+            *cached = Some(CachedMembership { facts_epoch, membership: membership.clone() });
         }
         Ok(membership)
     }
+}
 
-    /// The current facts about the host, and true. If it cannot be observed any more, its previous facts, and false: they
-    /// let the other hosts complete the play.
-    async fn latest_facts(&self, host: &Host) -> Result<(Arc<HostFacts>, bool), TaskError> {
-        let state = self.state(host).ok_or_else(|| TaskError::unobserved(host))?;
-        let last = self.last_facts(host).await;
-        // Otherwise every task would wait for a host that does not respond.
-        if last.is_none() && state.unreachable.load(Ordering::Relaxed) {
-            return Err(TaskError::unobserved(host));
-        }
-        match self.facts(host).await {
-            Ok(facts) => Ok((facts, true)),
+/// Finds out what etcd's data directory contains on each host. A host that no longer answers counts with its previous facts.
+async fn inspect_data_dirs(facts_cache: &FactsCache) -> InspectedDataDirs {
+    let hosts = facts_cache.hosts();
+    let observations = join_all(hosts.iter().map(|host| facts_cache.get_current_or_previous(host))).await;
+    let mut data_dirs = InspectedDataDirs::default();
+    for (host, observation) in hosts.iter().zip(observations) {
+        match observation {
+            Ok(newest) => {
+                data_dirs.contents.push(Found::on(host, &newest.facts));
+                data_dirs.has_outdated_facts |= !newest.is_current;
+            }
             Err(error) => {
-                state.unreachable.store(last.is_none(), Ordering::Relaxed);
-                last.map(|last| (last, false)).ok_or(error)
+                data_dirs.first_error.get_or_insert(error);
             }
         }
     }
+    data_dirs
 }

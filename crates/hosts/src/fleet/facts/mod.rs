@@ -1,4 +1,4 @@
 //! What the observations of the hosts have shown.
 
-pub mod as_served;
+pub mod cache;
 pub mod membership;

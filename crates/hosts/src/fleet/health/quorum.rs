@@ -1,11 +1,12 @@
 //! Finds out on the hosts whether their members have a quorum. That they refuse the controller says nothing about it.
 
-use crate::fleet::state::hosts::Fleet;
-use crate::host::{AS_USER, Script, UNTRUSTED};
+use crate::fleet::scripts::AskQuorumScript;
+use crate::fleet::{Connections, FactsCache};
+use crate::host::Script;
 use futures::future::join_all;
 use model::desired::config::own_address;
 use model::desired::deployed::as_deployed;
-use model::host::{USER, with_parameters};
+use model::host::{HostFacts, USER};
 use model::inventory::Host;
 
 const CONFIRMED: &str = "a quorum has confirmed the read";
@@ -15,36 +16,53 @@ fn shows_quorum(said: &str) -> bool {
     [CONFIRMED, "etcdserver: user name", "etcdserver: permission denied"].iter().any(|words| said.contains(words))
 }
 
-impl Fleet {
-    /// The hosts whose members are part of a quorum.
-    pub async fn hosts_in_quorum(&self) -> Vec<String> {
-        let hosts = self.inventory.hosts.iter();
-        let answers = hosts.map(async |host| shows_quorum(&self.read_on(host, None).await?).then(|| host.name.clone()));
-        join_all(answers).await.into_iter().flatten().collect()
+/// Returns the names of the hosts whose members are part of a quorum. Each host asks its own member, so this works even if
+/// the members refuse this machine's certificate.
+pub async fn find_hosts_in_quorum(connections: &Connections, facts_cache: &FactsCache) -> Vec<String> {
+    let hosts = facts_cache.hosts();
+    let answers = join_all(hosts.iter().map(|host| is_own_member_in_quorum(connections, facts_cache, host))).await;
+    let mut host_names = Vec::new();
+    for (host, is_in_quorum) in hosts.iter().zip(answers) {
+        if is_in_quorum {
+            host_names.push(host.name.clone());
+        }
     }
+    host_names
+}
 
-    /// Whether a member elsewhere is part of a quorum, as far as the inventory's hosts can ask it with their own certificates.
-    pub(crate) async fn is_in_quorum(&self, url: &str) -> bool {
-        let answers = join_all(self.inventory.hosts.iter().map(|host| self.read_on(host, Some(url)))).await;
-        answers.iter().flatten().any(|said| shows_quorum(said))
+/// Whether the host finds its own member in a quorum. False if the member does not run, or the host cannot be asked.
+async fn is_own_member_in_quorum(connections: &Connections, facts_cache: &FactsCache, host: &Host) -> bool {
+    let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
+    if !facts.unit.ready() {
+        return false;
     }
+    // The inventory may have a new address that is not deployed yet.
+    let deployed_host = as_deployed(host, &facts);
+    let url = own_address(deployed_host.as_ref().unwrap_or(host)).url();
+    does_quorum_confirm_read(connections, host, &facts, &url).await
+}
 
-    /// Without `url`, the host asks its own member.
-    async fn read_on(&self, host: &Host, url: Option<&str>) -> Option<String> {
-        let facts = self.facts(host).await.ok().filter(|facts| url.is_some() || facts.unit.ready())?;
-        let etcdctl = format!("{}/etcdctl", facts.generation()?.release_folder()?);
-        let endpoint = own_address(as_deployed(host, &facts).as_ref().unwrap_or(host)).url();
-        let text = with_parameters(
-            &[
-                ("ACCOUNT", &USER),
-                ("CONFIG", &host.paths.config),
-                ("ETCDCTL", &etcdctl),
-                ("ENDPOINT", &url.unwrap_or(&endpoint)),
-                ("CONFIRMED", &CONFIRMED),
-            ],
-            &[UNTRUSTED, AS_USER, include_str!("quorum.sh")].concat(),
-        );
-        let said = self.connection(host).await.ok()?.run(Script::read_only("ask for a quorum", &text)).await.ok()?;
-        Some(String::from_utf8_lossy(&said).into_owned())
+/// Whether any of the inventory's hosts, with its own certificate, finds the member at `url` in a quorum.
+pub(crate) async fn is_member_in_quorum(connections: &Connections, facts_cache: &FactsCache, url: &str) -> bool {
+    let attempts = facts_cache.hosts().iter().map(async |host| {
+        let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
+        does_quorum_confirm_read(connections, host, &facts, url).await
+    });
+    join_all(attempts).await.contains(&true)
+}
+
+/// Has etcdctl on `host` make a linearizable read at `url`, which needs a quorum. False also if etcdctl cannot be run.
+async fn does_quorum_confirm_read(connections: &Connections, host: &Host, facts: &HostFacts, url: &str) -> bool {
+    let Some(release_folder) = facts.generation().and_then(|active| active.release_folder()) else { return false };
+    let script = AskQuorumScript {
+        account: &USER,
+        config: &host.paths.config,
+        etcdctl: &format!("{release_folder}/etcdctl"),
+        endpoint: &url,
+        confirmed: &CONFIRMED,
     }
+    .text();
+    let Ok(connection) = connections.get(host).await else { return false };
+    let Ok(output) = connection.run(Script::read_only("ask for a quorum", &script)).await else { return false };
+    shows_quorum(&String::from_utf8_lossy(&output))
 }

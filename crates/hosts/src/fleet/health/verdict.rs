@@ -1,27 +1,20 @@
 //! Collects all evidence for the verdict on a cluster: also that which the members' usual answers lack.
 
-use crate::fleet::{Fleet, TaskError};
+use super::compare::{ComparedBy, are_databases_small, compare_members, find_readable_hosts};
+use super::left_out::find_rival_members;
+use crate::fleet::{FactsCache, HealthCache, MemberClients, TaskError};
 use common::boxed;
 use etcd::api::{CallError, Report};
 use futures::future::join_all;
-use futures::{StreamExt as _, stream};
 use model::cluster::bootstrap::Found;
-use model::cluster::compare::{Answer, Comparison, shared_revision};
 use model::cluster::health::ClusterHealth;
 use model::cluster::space::known_quota;
 use model::host::OtherHost;
 use model::inventory::Host;
-use rpc::MemberClient;
-use std::ops::RangeInclusive;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The size in bytes up to which a database is always hashed. A member reads all its data for a hash, which delays its writes.
-const SMALL_DATABASE: u64 = 128 << 20;
-
-/// The pause between two comparisons of the members.
-pub(crate) const PAUSE: Duration = Duration::from_millis(300);
 
 /// How long the end of a run waits for a member whose host has no SSH, and may be dead.
 const RELAY_LIMIT: Duration = Duration::from_secs(3);
@@ -35,155 +28,163 @@ pub enum Depth {
     Hashes,
 }
 
-/// The hosts whose members serve linearizable reads to this machine.
-fn readable(health: &ClusterHealth) -> Vec<String> {
-    health
-        .reports()
-        .filter(|(_, report)| report.read.is_ok() && !report.denied)
-        .map(|(probe, _)| probe.host.clone())
-        .collect()
+/// What a pass has compared, so that it does not repeat the work.
+#[derive(Default)]
+pub(super) struct ComparisonHistory {
+    /// `None` after a change.
+    last: Option<ComparisonScope>,
+    /// The hosts of the last comparison by hash.
+    hashed_hosts: Vec<String>,
+    /// The hosts that a restore left out, and that did not answer.
+    silent_left_out_hosts: BTreeSet<OtherHost>,
 }
 
-fn is_small(health: &ClusterHealth) -> bool {
-    health.reports().all(|(_, report)| report.status.db_in_use <= SMALL_DATABASE)
+struct ComparisonScope {
+    hosts: Vec<String>,
+    method: ComparedBy,
 }
 
-impl Fleet {
-    /// The health of the cluster, after its members' data was compared. Uses the facts of the hosts that were observed.
-    ///
-    /// # Errors
-    /// There are no certificates to ask the members with.
-    #[boxed(?Send)]
-    pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.require_known_formats()?;
-        // The members may have been asked before their hosts were observed.
-        let again = self.has_several_clusters().await;
-        let health = self.standing_cluster(again.then(Instant::now)).await?;
-        let (hosts, by_hash) = (readable(&health), depth == Depth::Hashes || is_small(&health));
-        let mut compared = self.compared.lock().await;
-        if !compared.current.as_ref().is_some_and(|(last, hashed)| *last == hosts && (*hashed || !by_hash)) {
-            let (comparison, rivals) = tokio::join!(self.compare(&health, by_hash), self.rivals(&mut compared.silent));
-            let at_quota = self.at_quota(&health).await;
-            let observed = self.observed_hosts().await;
-            let gone = observed.iter().filter(|(host, facts)| Found::runs_without_files(host, facts));
-            let mut findings = self.findings.lock().await;
-            findings.record(&comparison, &health);
-            (findings.at_quota, findings.rivals) = (at_quota, rivals);
-            findings.files_gone = gone.map(|(host, _)| host.name.clone()).collect();
-            if by_hash {
-                compared.hashed.clone_from(&hosts);
-            }
-            compared.current = Some((hosts, by_hash));
-        }
-        if let Some((_, cached)) = &mut *self.cluster.lock().await {
-            *cached = Arc::new(ClusterHealth::clone(cached).with_findings(&*self.findings.lock().await));
-        }
-        self.cluster(None).await
+impl ComparisonHistory {
+    /// Whether the last comparison had the same hosts as `scope`, and was at least as thorough.
+    fn covers(&self, scope: &ComparisonScope) -> bool {
+        let Some(last) = &self.last else { return false };
+        last.hosts == scope.hosts && (last.method == ComparedBy::Hash || scope.method == ComparedBy::Revision)
     }
 
-    /// The verdict at the end of a run. Members whose hosts have no SSH are asked through the other hosts, so it is not for the gate.
+    fn record(&mut self, scope: ComparisonScope) {
+        if scope.method == ComparedBy::Hash {
+            self.hashed_hosts.clone_from(&scope.hosts);
+        }
+        self.last = Some(scope);
+    }
+}
+
+impl HealthCache {
+    /// Returns the health of the cluster, including whether all members have the same data. A comparison is not repeated
+    /// while nothing changes. Small databases are always compared by hash, since that is cheap.
     ///
     /// # Errors
     /// There are no certificates to ask the members with.
     #[boxed(?Send)]
-    pub async fn closing_verdict(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        let health = self.verdict(Depth::Quick).await?;
-        if health.reports().next().is_none() {
+    pub async fn get_with_data_compared(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.facts_cache.require_known_formats()?;
+        // Cached answers may be from before the hosts showed that some members belong to another cluster.
+        let since = if self.has_several_clusters().await { Some(Instant::now()) } else { None };
+        let health = self.get_not_older_than(since).await?;
+
+        let method = if depth == Depth::Hashes || are_databases_small(&health) {
+            ComparedBy::Hash
+        } else {
+            ComparedBy::Revision
+        };
+        let scope = ComparisonScope { hosts: find_readable_hosts(&health), method };
+        let mut history = self.comparisons.lock().await;
+        if !history.covers(&scope) {
+            self.collect_findings(&health, method, &mut history.silent_left_out_hosts).await;
+            history.record(scope);
+        }
+        self.apply_findings_to_cached_health().await;
+        self.get_with_any_credentials(None).await
+    }
+
+    /// Looks for the problems that a member's status does not show, and stores them: differing data, rivals (members that
+    /// still serve the cluster from before a restore), full databases and deleted data files.
+    /// `silent_hosts` are not searched for rivals again, and the search adds to them.
+    async fn collect_findings(
+        &self,
+        health: &ClusterHealth,
+        method: ComparedBy,
+        silent_hosts: &mut BTreeSet<OtherHost>,
+    ) {
+        let (comparison, rivals) = tokio::join!(
+            compare_members(&self.inventory, &self.clients, health, method, self.options.call_limit),
+            find_rival_members(&self.inventory, &self.facts_cache, &self.clients, silent_hosts),
+        );
+        let hosts_at_quota = find_hosts_at_quota(&self.facts_cache, health).await;
+        let hosts_without_files = find_hosts_running_without_files(&self.facts_cache).await;
+
+        let mut findings = self.findings.lock().await;
+        findings.record(&comparison, health);
+        findings.rivals = rivals;
+        findings.at_quota = hosts_at_quota;
+        findings.files_gone = hosts_without_files;
+    }
+
+    /// Returns the health to report at the end of a run. Members whose hosts have no SSH are asked through the other hosts.
+    /// The run cannot manage such members, so this result must not decide whether a change is safe.
+    ///
+    /// # Errors
+    /// There are no certificates to ask the members with.
+    #[boxed(?Send)]
+    pub async fn get_for_end_of_run(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        let health = self.get_with_data_compared(Depth::Quick).await?;
+        let any_member_answers = health.reports().next().is_some();
+        if !any_member_answers {
             return Ok(health);
         }
-        let lacks_ssh = |host: &&Host| {
-            health.member(&host.name).is_some_and(|member| matches!(member.probe.report, Err(CallError::Ssh(_))))
-        };
-        let ask =
-            async |host| tokio::time::timeout(RELAY_LIMIT, self.answering(&[OtherHost::of(host)])).await.ok()?.pop();
-        let answers = join_all(self.inventory.hosts.iter().filter(lacks_ssh).map(ask)).await;
-        let answers: Vec<_> = answers.into_iter().flatten().collect();
-        Ok(if answers.is_empty() { health } else { Arc::new(health.with_relayed(&answers)) })
-    }
-
-    /// Compares the members' hashes if one serves that the last such comparison has missed.
-    pub(crate) async fn hash_all(&self, since: Option<Instant>) -> Result<(), TaskError> {
-        let hosts = readable(&*self.standing_cluster(since).await?);
-        let hashed = self.compared.lock().await.hashed.clone();
-        if hosts.iter().all(|host| hashed.contains(host)) {
-            Ok(())
-        } else {
-            self.verdict(Depth::Hashes).await.map(drop)
+        let hosts_without_ssh = self.inventory.hosts.iter().filter(|host| has_ssh_failed(&health, host));
+        let calls = hosts_without_ssh.map(|host| ask_through_other_hosts(&self.clients, host));
+        let relayed_answers: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
+        if relayed_answers.is_empty() {
+            return Ok(health);
         }
+        Ok(Arc::new(health.with_relayed(&relayed_answers)))
     }
 
-    /// The hosts whose database has reached the quota with which its member runs.
-    async fn at_quota(&self, health: &ClusterHealth) -> Vec<String> {
-        let mut full = Vec::new();
-        for host in &self.inventory.hosts {
-            let Some(Ok(report)) = health.member(&host.name).map(|member| &member.probe.report) else { continue };
-            let facts = self.last_facts(host).await;
-            if known_quota(report, facts.as_deref()).is_some_and(|quota| report.status.db_size >= quota) {
-                full.push(host.name.clone());
-            }
+    /// Compares the hashes of the members' data, unless the last such comparison included all members that serve now.
+    /// `since` is the earliest time from which the members' cached answers count.
+    pub(crate) async fn ensure_hashes_are_compared(&self, since: Option<Instant>) -> Result<(), TaskError> {
+        let health = self.get_not_older_than(since).await?;
+        let hashed_hosts = self.comparisons.lock().await.hashed_hosts.clone();
+        let are_all_hashed = find_readable_hosts(&health).iter().all(|host| hashed_hosts.contains(host));
+        if !are_all_hashed {
+            self.get_with_data_compared(Depth::Hashes).await?;
         }
-        full
+        Ok(())
     }
 
-    /// Compares the members' data at one revision. A compaction can disturb that, so a contradiction has to show twice.
-    async fn compare(&self, health: &ClusterHealth, by_hash: bool) -> Comparison {
-        let names = readable(health);
-        let hosts: Vec<&Host> = self.inventory.hosts.iter().filter(|host| names.contains(&host.name)).collect();
-        // etcd has the call for a hash since 3.3.
-        let lacks_hash =
-            |report: &Report| report.status.version.starts_with("3.1.") || report.status.version.starts_with("3.2.");
-        let by_hash = by_hash && !health.reports().any(|(_, report)| lacks_hash(report));
-        let at_once = if is_small(health) { hosts.len().max(1) } else { 1 };
-        let (started, mut contradicted) = (Instant::now(), false);
-        loop {
-            let members = self.revisions(&hosts).await;
-            let revision = shared_revision(&members.iter().flatten().map(|(_, own)| own.clone()).collect::<Vec<_>>());
-            let answers = members.into_iter().map(async |member| match member {
-                Err(error) => Answer::Failed(error),
-                Ok((_, own)) if !own.contains(&revision) => Answer::Apart(*own.end()),
-                Ok(_) if !by_hash || hosts.len() == 1 => Answer::SameRevision,
-                Ok((member, own)) => hash_at(&member, revision, own.start() == own.end()).await,
-            });
-            let answers: Vec<Answer> = stream::iter(answers).buffered(at_once).collect().await;
-            let answers: Vec<_> = hosts.iter().map(|host| host.name.clone()).zip(answers).collect();
-            let comparison = Comparison::of(revision, &answers);
-            let is_final = match comparison.contradiction() {
-                Some(_) => std::mem::replace(&mut contradicted, true),
-                None => !comparison.transient || started.elapsed() > self.options.call_limit,
-            };
-            if is_final {
-                return comparison;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
+    pub(crate) async fn forget_last_comparison(&self) {
+        self.comparisons.lock().await.last = None;
     }
 
-    /// Each member with its revisions at two linearizable reads. All first reads end before the second ones begin.
-    async fn revisions(&self, hosts: &[&Host]) -> Vec<Result<(MemberClient, RangeInclusive<i64>), CallError>> {
-        let first = hosts.iter().map(async |host| {
-            let member = self.member(host).await.map_err(|error| match error {
-                TaskError::Member { source, .. } => source,
-                error => CallError::Ssh(common::error::line(&error)),
-            })?;
-            Ok((member.acknowledged_revision().await?, member))
-        });
-        let second = join_all(first).await.into_iter().map(async |first: Result<_, CallError>| {
-            let (first, member) = first?;
-            let second = member.acknowledged_revision().await?;
-            Ok((member, first..=second))
-        });
-        join_all(second).await
+    pub(crate) async fn forget_all_comparisons(&self) {
+        *self.comparisons.lock().await = ComparisonHistory::default();
     }
 }
 
-/// A member's hash at a revision. For the revision of a compaction, as after a restore, etcd answers only if asked for the newest.
-async fn hash_at(member: &MemberClient, revision: i64, is_idle: bool) -> Answer {
-    if is_idle {
-        match member.hash_and_revision(0).await {
-            Ok((hash, newest)) if newest == revision => return Answer::Hash(hash),
-            Ok(_) => {}
-            Err(error) => return Answer::Failed(error),
+fn has_ssh_failed(health: &ClusterHealth, host: &Host) -> bool {
+    health.member(&host.name).is_some_and(|member| matches!(member.probe.report, Err(CallError::Ssh(_))))
+}
+
+/// Asks the host's member without SSH to that host. `None` if it does not answer within [`RELAY_LIMIT`].
+async fn ask_through_other_hosts(clients: &MemberClients, host: &Host) -> Option<(OtherHost, Option<Report>)> {
+    let hosts = [OtherHost::of(host)];
+    let mut answers = tokio::time::timeout(RELAY_LIMIT, clients.find_answering_members(&hosts)).await.ok()?;
+    answers.pop()
+}
+
+/// Returns the names of the hosts whose database has reached the size quota with which its member runs.
+async fn find_hosts_at_quota(facts_cache: &FactsCache, health: &ClusterHealth) -> Vec<String> {
+    let mut full_hosts = Vec::new();
+    for host in facts_cache.hosts() {
+        let Some(member) = health.member(&host.name) else { continue };
+        let Ok(report) = &member.probe.report else { continue };
+        let facts = facts_cache.last_observed(host).await;
+        let Some(quota) = known_quota(report, facts.as_deref()) else { continue };
+        if report.status.db_size >= quota {
+            full_hosts.push(host.name.clone());
         }
     }
-    member.hash_kv(revision).await.map_or_else(Answer::Failed, Answer::Hash)
+    full_hosts
+}
+
+/// Returns the names of the observed hosts whose member still runs although its data files are deleted.
+async fn find_hosts_running_without_files(facts_cache: &FactsCache) -> Vec<String> {
+    let mut host_names = Vec::new();
+    for (host, facts) in facts_cache.observed_hosts().await {
+        if Found::runs_without_files(host, &facts) {
+            host_names.push(host.name.clone());
+        }
+    }
+    host_names
 }

@@ -1,11 +1,12 @@
 //! Reads the symptoms in a member's log, of any size: from the journal, from a file, or from the log of a static pod.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{AS_USER, Lines};
+use crate::fleet::scripts::ExcerptScript;
+use crate::fleet::{Connections, TaskError};
+use crate::host::{Lines, Stream};
 use common::error::ExitStatus;
 use etcd::symptom::{Event, WORDS};
 use flate2::write::GzDecoder;
-use model::host::{HostFacts, HostLayout, with_parameters};
+use model::host::{HostFacts, HostLayout};
 use model::inventory::Host;
 use ssh::Said;
 use std::io::Write as _;
@@ -15,7 +16,9 @@ use time::format_description::well_known::Rfc3339;
 
 const LONGEST_LINE: usize = 256 << 10;
 /// So many compressed bytes become at most a few megabytes.
-const PIECE: usize = 4 << 10;
+const MAX_BYTES_TO_DECOMPRESS: usize = 4 << 10;
+/// The line with which `excerpt.sh` reports that it could not read the whole log.
+const FAILURE_MARKER: &[u8] = b"# failed";
 
 /// What a host sends. Times are in seconds since 1970, by its clock.
 #[derive(Debug, PartialEq)]
@@ -69,46 +72,62 @@ fn seconds(text: &str) -> Option<f64> {
     )
 }
 
-impl Fleet {
-    /// Passes on the symptoms in a period. From files, also others may come.
-    pub async fn excerpt(
-        &self,
-        host: &Host,
-        facts: &HostFacts,
-        period: Range<f64>,
-        take: &mut dyn FnMut(Excerpt),
-    ) -> Result<(), TaskError> {
-        let script = with_parameters(
-            &[
-                ("UNIT", &HostLayout::of(host).unit),
-                ("FILE", &host.log_file().unwrap_or_default()),
-                ("ACCOUNT", &facts.data_user(host)),
-                ("MAY_BE_POD", &host.is_read_only()),
-                ("SINCE", &period.start.max(0.0).floor()),
-                ("UNTIL", &period.end.max(0.0).ceil()),
-                ("WORDS", &WORDS.join("\n")),
-            ],
-            &[AS_USER, include_str!("excerpt.sh")].concat(),
-        );
-        let incomplete =
-            || TaskError::problem(ExitStatus::Failed, "the log was not read to its end", "try `etcd-ha logs`");
-        let mut stream = self.connection(host).await?.stream("read the journal", &script).await?;
-        let (mut decoder, mut lines, mut has_failed) = (GzDecoder::new(Vec::new()), Lines::default(), false);
-        while let Some(said) = stream.next().await? {
-            let Said::Out(bytes) = said else { continue };
-            for piece in bytes.chunks(PIECE) {
-                decoder.write_all(piece).and_then(|()| decoder.flush()).map_err(|_| incomplete())?;
-                for line in lines.take(decoder.get_ref(), LONGEST_LINE).iter().flatten() {
-                    has_failed |= line == b"# failed";
-                    Excerpt::read(&String::from_utf8_lossy(line)).into_iter().for_each(&mut *take);
-                }
-                decoder.get_mut().clear();
-            }
-            // Lets the other hosts and the time limit take their turns.
-            tokio::task::yield_now().await;
-        }
-        if has_failed || decoder.try_finish().is_err() { Err(incomplete()) } else { Ok(()) }
+/// Searches the log of the host's member for known symptoms, and passes each to `on_excerpt` as it arrives.
+/// `period` is in seconds since 1970, by the host's clock. A log file, unlike the journal, may also yield lines outside of it.
+pub async fn read_log_excerpts(
+    connections: &Connections,
+    host: &Host,
+    facts: &HostFacts,
+    period: Range<f64>,
+    on_excerpt: &mut dyn FnMut(Excerpt),
+) -> Result<(), TaskError> {
+    let script = ExcerptScript {
+        unit: &HostLayout::of(host).unit,
+        file: &host.log_file().unwrap_or_default(),
+        account: &facts.data_user(host),
+        may_be_pod: &host.is_read_only(),
+        since: &period.start.max(0.0).floor(),
+        until: &period.end.max(0.0).ceil(),
+        words: &WORDS.join("\n"),
     }
+    .text();
+    let stream = connections.get(host).await?.stream("read the journal", &script).await?;
+    decode_excerpts(stream, on_excerpt).await
+}
+
+/// Decompresses a gzip stream of log lines, in small steps to limit the memory, and passes each known line to `on_excerpt`.
+///
+/// # Errors
+/// The stream is damaged or ends early, or the host reports that it could not read the whole log.
+async fn decode_excerpts(mut stream: Stream, on_excerpt: &mut dyn FnMut(Excerpt)) -> Result<(), TaskError> {
+    let mut decoder = GzDecoder::new(Vec::new());
+    let mut line_splitter = Lines::default();
+    let mut has_host_failed = false;
+    while let Some(output) = stream.next().await? {
+        let Said::Out(stdout) = output else { continue };
+        for compressed in stdout.chunks(MAX_BYTES_TO_DECOMPRESS) {
+            decoder.write_all(compressed).map_err(|_| incomplete_log_error())?;
+            decoder.flush().map_err(|_| incomplete_log_error())?;
+            let decompressed = decoder.get_mut();
+            for line in line_splitter.take(decompressed, LONGEST_LINE).iter().flatten() {
+                has_host_failed |= line == FAILURE_MARKER;
+                if let Some(excerpt) = Excerpt::read(&String::from_utf8_lossy(line)) {
+                    on_excerpt(excerpt);
+                }
+            }
+            decompressed.clear();
+        }
+        // Lets the other hosts and the time limit take their turns.
+        tokio::task::yield_now().await;
+    }
+    if has_host_failed || decoder.try_finish().is_err() {
+        return Err(incomplete_log_error());
+    }
+    Ok(())
+}
+
+fn incomplete_log_error() -> TaskError {
+    TaskError::problem(ExitStatus::Failed, "the log was not read to its end", "try `etcd-ha logs`")
 }
 
 #[cfg(test)]

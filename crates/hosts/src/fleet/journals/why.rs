@@ -1,7 +1,6 @@
 //! Reads the journals that may show why a member is not healthy.
 
-use crate::fleet::error::TaskError;
-use crate::fleet::state::hosts::{Fleet, ports};
+use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, ports};
 use crate::host::close_up;
 use common::boxed;
 use diagnosis::why::{Journal, Why, why};
@@ -11,31 +10,37 @@ use model::inventory::Host;
 use std::time::Duration;
 
 /// How long to wait for journals.
-const LIMIT: Duration = Duration::from_secs(4);
+const JOURNAL_LIMIT: Duration = Duration::from_secs(4);
 
-impl Fleet {
-    /// Takes a close-up of a host.
-    ///
-    /// # Errors
-    /// The host cannot be reached.
-    pub async fn close_up(&self, host: &Host) -> Result<CloseUp, TaskError> {
-        let connection = self.connection(host).await?;
-        Ok(close_up(&connection, &HostLayout::of(host), &ports(host)).await?)
-    }
+/// Reads a close-up of a host: details that a usual observation lacks, such as its member's journal and who holds its ports.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn read_close_up(connections: &Connections, host: &Host) -> Result<CloseUp, TaskError> {
+    let connection = connections.get(host).await?;
+    Ok(close_up(&connection, &HostLayout::of(host), &ports(host)).await?)
+}
 
-    /// Finds out within a few seconds why the member on `host` is not healthy, from the journals of all hosts.
-    #[boxed(?Send)]
-    pub async fn why(&self, host: &Host) -> Option<Why> {
-        let close_up = async |host| tokio::time::timeout(LIMIT, self.close_up(host)).await.ok()?.ok();
-        let hosts = &self.inventory.hosts;
-        let (facts, close_ups) = tokio::join!(self.facts(host), join_all(hosts.iter().map(close_up)));
-        let facts = facts.ok()?;
-        let cluster = self.cluster(None).await.ok()?;
-        let journals: Vec<Journal<'_>> = hosts
-            .iter()
-            .zip(&close_ups)
-            .filter_map(|(host, near)| Some(Journal { host, near: near.as_ref()? }))
-            .collect();
-        why(host, &facts, &cluster.hosts_by_id(), &journals)
+/// Finds out within a few seconds why the member on `unhealthy_host` is not healthy. Reads the journals of all hosts, since
+/// the cause may show only on a peer. `None` if no journal tells.
+#[boxed(?Send)]
+pub async fn find_cause_in_journals(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    health_cache: &HealthCache,
+    unhealthy_host: &Host,
+) -> Option<Why> {
+    let hosts = facts_cache.hosts();
+    let journal_reads = hosts.iter().map(|host| tokio::time::timeout(JOURNAL_LIMIT, read_close_up(connections, host)));
+    let (facts, results) = tokio::join!(facts_cache.get_or_observe(unhealthy_host), join_all(journal_reads));
+    let facts = facts.ok()?;
+    let health = health_cache.get_with_any_credentials(None).await.ok()?;
+    let mut journals = Vec::new();
+    for (host, result) in hosts.iter().zip(&results) {
+        // Hosts that time out or fail are left out.
+        if let Ok(Ok(details)) = result {
+            journals.push(Journal { host, near: details });
+        }
     }
+    why(unhealthy_host, &facts, &health.hosts_by_id(), &journals)
 }

@@ -1,11 +1,12 @@
 //! The clients that are connected to the members.
 
-use crate::fleet::Fleet;
-use crate::host::{ORIGIN, Script};
+use crate::fleet::scripts::ListClientsScript;
+use crate::fleet::{Connections, FactsCache, FleetOptions};
+use crate::host::Script;
 use futures::future::join_all;
 use model::cluster::offer::{ClientConnection, listeners};
 use model::desired::served::present_options;
-use model::host::with_parameters;
+use model::host::HostFacts;
 use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -13,29 +14,55 @@ use std::net::{IpAddr, SocketAddr};
 /// The programs through which etcd-ha itself calls a member on its host.
 const TUNNELS: [&str; 5] = ["sshd", "sshd-session", "dropbear", "bash", "cat"];
 
-impl Fleet {
-    /// The connections to each member's ports for clients and metrics, by host. Hosts that do not tell are left out.
-    pub async fn client_addresses(&self) -> BTreeMap<String, BTreeSet<ClientConnection>> {
-        let of_host = async |host: &Host| {
-            let options = present_options(&*self.facts(host).await.ok()?).unwrap_or_default();
-            let all =
-                ["listen-client-urls", "listen-metrics-urls"].into_iter().flat_map(|name| listeners(&options, name));
-            let mut ports: BTreeSet<u16> = all.map(|listener| listener.socket.port()).collect();
-            if ports.is_empty() {
-                ports.insert(host.client_port);
-            }
-            let filter: Vec<String> = ports.iter().map(|port| format!("sport = :{port} or dport = :{port}")).collect();
-            let text = [ORIGIN, "echo \"$from\"\nss -Htnp state established \"( $FILTER )\"\n"].concat();
-            let text = with_parameters(&[("FILTER", &filter.join(" or "))], &text);
-            let answer =
-                self.connection(host).await.ok()?.run(Script::read_only("list the clients", &text)).await.ok()?;
-            let answer = String::from_utf8_lossy(&answer);
-            let (controller, sockets) = answer.split_once('\n')?;
-            let own = if self.options.direct { controller.parse().ok() } else { None };
-            Some((host.name.clone(), connections(sockets, &ports, own)))
-        };
-        join_all(self.inventory.hosts.iter().map(of_host)).await.into_iter().flatten().collect()
+/// Lists the connections to each member's ports for clients and metrics, by host name. Hosts that do not tell are left out.
+pub async fn list_connected_clients(
+    ssh: &Connections,
+    facts_cache: &FactsCache,
+    options: &FleetOptions,
+) -> BTreeMap<String, BTreeSet<ClientConnection>> {
+    let hosts = facts_cache.hosts();
+    let answers = join_all(hosts.iter().map(|host| list_clients_of_host(ssh, facts_cache, options, host))).await;
+    let mut clients_by_host = BTreeMap::new();
+    for (host, answer) in hosts.iter().zip(answers) {
+        if let Some(clients) = answer {
+            clients_by_host.insert(host.name.clone(), clients);
+        }
     }
+    clients_by_host
+}
+
+/// Runs `ss` on the host to list the clients that are connected to its member. `None` if that fails.
+async fn list_clients_of_host(
+    ssh: &Connections,
+    facts_cache: &FactsCache,
+    options: &FleetOptions,
+    host: &Host,
+) -> Option<BTreeSet<ClientConnection>> {
+    let facts = facts_cache.get_or_observe(host).await.ok()?;
+    let ports = find_ports_for_clients(host, &facts);
+    let port_filters: Vec<String> = ports.iter().map(|port| format!("sport = :{port} or dport = :{port}")).collect();
+    let script = ListClientsScript { filter: &port_filters.join(" or ") }.text();
+    let connection = ssh.get(host).await.ok()?;
+    let output = connection.run(Script::read_only("list the clients", &script)).await.ok()?;
+
+    let output = String::from_utf8_lossy(&output);
+    let (controller_address, socket_lines) = output.split_once('\n')?;
+    // With `--direct`, one connection from this machine is etcd-ha's own, and is no client.
+    let own_address = if options.direct { controller_address.parse().ok() } else { None };
+    Some(parse_client_connections(socket_lines, &ports, own_address))
+}
+
+/// Returns the ports on which the member serves clients and metrics. If its options do not tell, the inventory's client port.
+fn find_ports_for_clients(host: &Host, facts: &HostFacts) -> BTreeSet<u16> {
+    let etcd_options = present_options(facts).unwrap_or_default();
+    let mut ports = BTreeSet::new();
+    for option_name in ["listen-client-urls", "listen-metrics-urls"] {
+        ports.extend(listeners(&etcd_options, option_name).iter().map(|listener| listener.socket.port()));
+    }
+    if ports.is_empty() {
+        ports.insert(host.client_port);
+    }
+    ports
 }
 
 /// A line of `ss -p`.
@@ -55,7 +82,11 @@ impl<'a> Socket<'a> {
 
 /// The connections to these ports, without those of etcd's HTTP gateway and of etcd-ha. `direct` is the address from which
 /// etcd-ha has one connection of its own.
-fn connections(text: &str, ports: &BTreeSet<u16>, mut direct: Option<IpAddr>) -> BTreeSet<ClientConnection> {
+fn parse_client_connections(
+    text: &str,
+    ports: &BTreeSet<u16>,
+    mut direct: Option<IpAddr>,
+) -> BTreeSet<ClientConnection> {
     let sockets: Vec<Socket<'_>> = text.lines().filter_map(Socket::read).collect();
     let programs: BTreeMap<SocketAddr, &str> = sockets.iter().map(|socket| (socket.own, socket.program)).collect();
     let mut connections = BTreeSet::new();
@@ -96,7 +127,7 @@ mod tests {
             (&local("sshd"), None),
             ("nonsense", None),
         ] {
-            let found = super::connections(text, &[2379].into(), Some([10, 0, 0, 7].into()));
+            let found = super::parse_client_connections(text, &[2379].into(), Some([10, 0, 0, 7].into()));
             assert_eq!(found.first().map(|connection| connection.client.to_string()).as_deref(), want, "{text}");
         }
     }

@@ -1,44 +1,55 @@
 //! Calls a member as a client does that connects anew.
 
-use crate::fleet::Fleet;
+use super::handshakes::{CallOutcome, NO_PADDING};
+use crate::fleet::{Connections, MemberCredentials};
 use common::boxed;
 use etcd::api::Admission;
 use model::cluster::offer::Endpoint;
 use model::inventory::Host;
-use rpc::handshake::probe;
+use rpc::handshake::{Handshake, probe};
 use std::time::Duration;
 
-impl Fleet {
-    /// Calls the endpoint from a host. `None` if that cannot be tried from there.
-    #[boxed(?Send)]
-    pub async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, limit: Duration) -> Option<Result<(), String>> {
-        let (connection, address) = (self.connections.existing(from)?, endpoint.address.to_string());
-        let stream = match tokio::time::timeout(limit, connection.session().reach(&address, endpoint.port)).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) if error.is_tunnel_refused() => return Some(Err("the connection is refused".to_owned())),
-            Ok(Err(_)) => return None,
-            Err(_) => {
-                return Some(Err(format!(
-                    "it or the SSH server of `{}` did not answer within {} s",
-                    from.name,
-                    limit.as_secs()
-                )));
-            }
-        };
-        if !endpoint.has_tls {
-            return Some(Ok(()));
-        }
-        let access = if endpoint.has_certificate { Some(self.standing_access().await.ok()?) } else { None };
-        let handshake = match probe(stream, &address, access.as_ref(), 0, limit).await {
-            Ok(handshake) => handshake,
-            Err(error) => return Some(Err(error.to_string())),
-        };
-        let served = pki::Profile::of_der(handshake.chain.first()?)?;
-        match (handshake.admission, endpoint.names.iter().find(|name| !served.covers(name))) {
-            (Admission::Granted, None) => Some(Ok(())),
-            (Admission::Granted, Some(name)) => Some(Err(format!("its certificate is not valid for {name}"))),
-            (Admission::Refused(why), _) => Some(Err(why)),
-            (Admission::Unknown(_), _) => None,
-        }
+/// Tests whether a client on the host `from` can connect to `endpoint`, including the TLS handshake.
+/// Returns the reason if it cannot, and `None` if the test itself is not possible from that host.
+#[boxed(?Send)]
+pub async fn test_endpoint(
+    connections: &Connections,
+    credentials: &MemberCredentials,
+    from: &Host,
+    endpoint: &Endpoint,
+    limit: Duration,
+) -> Option<CallOutcome> {
+    let ssh = connections.existing(from)?;
+    let address = endpoint.address.to_string();
+    let Ok(tunnel) = tokio::time::timeout(limit, ssh.session().reach(&address, endpoint.port)).await else {
+        let reason = format!("it or the SSH server of `{}` did not answer within {} s", from.name, limit.as_secs());
+        return Some(Err(reason));
+    };
+    let stream = match tunnel {
+        Ok(stream) => stream,
+        Err(error) if error.is_tunnel_refused() => return Some(Err("the connection is refused".to_owned())),
+        Err(_) => return None,
+    };
+    if !endpoint.has_tls {
+        return Some(Ok(()));
+    }
+    let client_certificate = if endpoint.has_certificate { Some(credentials.get_valid().await.ok()?) } else { None };
+    match probe(stream, &address, client_certificate.as_ref(), NO_PADDING, limit).await {
+        Ok(handshake) => judge_client_handshake(handshake, endpoint),
+        Err(error) => Some(Err(error.to_string())),
+    }
+}
+
+/// Succeeds if the member has admitted the client, and its certificate covers all names of the endpoint.
+/// `None` if the handshake does not tell.
+fn judge_client_handshake(handshake: Handshake, endpoint: &Endpoint) -> Option<CallOutcome> {
+    let server_certificate = pki::Profile::of_der(handshake.chain.first()?)?;
+    match handshake.admission {
+        Admission::Unknown(_) => None,
+        Admission::Refused(reason) => Some(Err(reason)),
+        Admission::Granted => match endpoint.names.iter().find(|name| !server_certificate.covers(name)) {
+            Some(missing_name) => Some(Err(format!("its certificate is not valid for {missing_name}"))),
+            None => Some(Ok(())),
+        },
     }
 }

@@ -1,118 +1,150 @@
 //! Opens new connections as the members and their clients do: from a member's host, and with its certificate.
 
-use crate::fleet::Fleet;
-use crate::host::Script;
+use crate::fleet::certificates::member_certificate::load_peer_access;
+use crate::fleet::{Connections, Controller, FactsCache, Fleet, MemberClients};
 use common::boxed;
 use etcd::api::{Admission, CallError, MemberUrl};
 use futures::future::join_all;
 use model::cluster::handshakes::{Call, Handshakes};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::desired::served::present_options;
-use model::host::{ENTER, with_parameters};
 use model::inventory::Host;
 use rpc::Access;
-use rpc::handshake::probe;
-use zeroize::Zeroizing;
+use rpc::handshake::{Handshake, probe};
+use std::time::Duration;
 
-/// `None` if a call cannot be tested, or fails for another reason than TLS.
-type Tested = Option<Result<(), String>>;
+/// Success, or the reason why a test connection was refused.
+pub(super) type CallOutcome = Result<(), String>;
 
-/// A member that ends in the middle of a handshake seems to refuse it, but cannot do so twice.
-async fn confirmed(test: impl AsyncFn() -> Tested) -> Tested {
+/// The padding of a test request, in bytes.
+pub(super) const NO_PADDING: usize = 0;
+
+/// Tests the TLS handshakes between the member on `host` and each other serving member, in both directions, and that of a
+/// client. Calls that cannot be tested are left out.
+///
+/// With `staged_generation`, the member calls with the certificate of that configuration, which is uploaded but not yet active.
+#[boxed(?Send)]
+pub async fn test_handshakes(fleet: &Fleet, host: &Host, staged_generation: Option<&str>) -> Handshakes {
+    let Ok(health) = fleet.health_cache.get().await else { return Handshakes::new() };
+    let peer_test = PeerHandshakeTest {
+        controller: &fleet.controller,
+        connections: &fleet.connections,
+        facts_cache: &fleet.facts_cache,
+        health: &health,
+        tested_host: host,
+        staged_generation,
+        limit: fleet.options.call_limit,
+    };
+    let peer_calls = join_all(peer_test.serving_hosts().map(|caller| peer_test.test_calls_from(caller)));
+    let client_call = repeat_if_refused(async || call_as_client(&fleet.clients, host).await);
+    let (peer_outcomes, client_outcome) = tokio::join!(peer_calls, client_call);
+
+    let mut outcomes: Handshakes = peer_outcomes.into_iter().flatten().collect();
+    if let Some(outcome) = client_outcome {
+        outcomes.insert(Call { from: None, to: host.name.clone() }, outcome);
+    }
+    outcomes
+}
+
+/// Tests a handshake, and once more if it is refused. A member that stops in the middle of a handshake seems to refuse it,
+/// but cannot do so twice.
+async fn repeat_if_refused(test: impl AsyncFn() -> Option<CallOutcome>) -> Option<CallOutcome> {
     match test().await? {
         Ok(()) => Some(Ok(())),
         Err(_) => test().await,
     }
 }
 
-impl Fleet {
-    /// Tests the calls between this member and the others that serve, and that of a client. With `staged`, the member calls
-    /// with the certificate of that generation.
-    #[boxed(?Send)]
-    pub async fn handshakes(&self, host: &Host, staged: Option<&str>) -> Handshakes {
-        let Ok(members) = &self.standing_cluster(None).await else { return Handshakes::new() };
-        let serves = |any: &&Host| members.member(&any.name).is_some_and(MemberHealth::serves);
-        let serving = || self.inventory.hosts.iter().filter(serves);
-        let calls_of = async |from: &Host| {
-            let is_own = from.name == host.name;
-            let access = &self.peer_access(from, staged.filter(|_| is_own)).await?;
-            let call = async |to: &Host| {
-                let result = confirmed(async || self.call_peer(from, access, to, members).await).await?;
-                Some((Call { from: Some(from.name.clone()), to: to.name.clone() }, result))
-            };
-            Some(join_all(serving().filter(|to| is_own != (to.name == host.name)).map(call)).await)
-        };
-        let (peers, client) =
-            tokio::join!(join_all(serving().map(calls_of)), confirmed(async || self.call_as_client(host).await));
-        let client = client.map(|result| (Call { from: None, to: host.name.clone() }, result));
-        peers.into_iter().flatten().flatten().flatten().chain(client).collect()
+/// Tests whether the host's member accepts a new TLS connection with this machine's client certificate.
+/// `None` if the call fails for another reason than TLS.
+async fn call_as_client(clients: &MemberClients, host: &Host) -> Option<CallOutcome> {
+    let ssh = clients.connections.get(host).await.ok()?;
+    let access = Access { login: None, ..clients.credentials.get_valid().await.ok()? };
+    let answer = match clients.connect_anew(Some(&ssh), host, &access, clients.options.call_limit).await {
+        Ok(client) => client.revision().await,
+        Err(error) => Err(error),
+    };
+    match answer {
+        // If etcd refuses the request, the handshake has succeeded.
+        Ok(_) | Err(CallError::Refused { .. }) => Some(Ok(())),
+        Err(CallError::Tls(reason) | CallError::Broken { reason, .. }) => Some(Err(reason)),
+        Err(_) => None,
+    }
+}
+
+/// A test of the connections between one member and its peers.
+struct PeerHandshakeTest<'a> {
+    controller: &'a Controller,
+    connections: &'a Connections,
+    facts_cache: &'a FactsCache,
+    health: &'a ClusterHealth,
+    tested_host: &'a Host,
+    /// The configuration whose certificate the tested member uses, if not the active one.
+    staged_generation: Option<&'a str>,
+    limit: Duration,
+}
+
+impl PeerHandshakeTest<'_> {
+    fn serving_hosts(&self) -> impl Iterator<Item = &Host> {
+        self.facts_cache.hosts().iter().filter(|host| self.health.member(&host.name).is_some_and(MemberHealth::serves))
     }
 
-    async fn call_as_client(&self, host: &Host) -> Tested {
-        let (connection, access) =
-            (self.connection(host).await.ok()?, Access { login: None, ..self.standing_access().await.ok()? });
-        let client = self.connect_as_served(Some(&connection), host, &access, self.options.call_limit);
-        match async { client.await?.revision().await }.await {
-            Ok(_) | Err(CallError::Refused { .. }) => Some(Ok(())),
-            Err(CallError::Tls(why) | CallError::Broken { reason: why, .. }) => Some(Err(why)),
+    /// Tests the TLS handshakes that `caller` begins, with its own peer certificate. The member under test calls all others,
+    /// and any other member calls only the one under test.
+    async fn test_calls_from(&self, caller: &Host) -> Handshakes {
+        let is_under_test = caller.name == self.tested_host.name;
+        let staged_generation = if is_under_test { self.staged_generation } else { None };
+        let access =
+            load_peer_access(self.controller, self.connections, self.facts_cache, caller, staged_generation).await;
+        let Some(access) = &access else { return Handshakes::new() };
+        let callees: Vec<&Host> = if is_under_test {
+            self.serving_hosts().filter(|host| host.name != self.tested_host.name).collect()
+        } else {
+            self.serving_hosts().filter(|host| host.name == self.tested_host.name).collect()
+        };
+        let calls = callees.into_iter().map(async |callee| {
+            let outcome = repeat_if_refused(async || self.call_peer(caller, access, callee).await).await?;
+            Some((Call { from: Some(caller.name.clone()), to: callee.name.clone() }, outcome))
+        });
+        join_all(calls).await.into_iter().flatten().collect()
+    }
+
+    /// Makes a TLS handshake with the peer port of `callee`, through an SSH tunnel from `caller`.
+    /// `None` if the port has no TLS, or the call fails for another reason than TLS.
+    async fn call_peer(&self, caller: &Host, access: &Access, callee: &Host) -> Option<CallOutcome> {
+        let url = self.find_peer_url_with_tls(callee).await?;
+        let ssh = self.connections.get(caller).await.ok()?;
+        let open_tunnel = ssh.session().reach(url.host(), url.port());
+        let Ok(Ok(stream)) = tokio::time::timeout(self.limit, open_tunnel).await else { return None };
+        match probe(stream, url.host(), Some(access), NO_PADDING, self.limit).await {
+            Ok(handshake) => judge_peer_handshake(handshake, url.host()),
+            Err(CallError::Tls(reason)) => Some(Err(reason)),
             Err(_) => None,
         }
     }
 
-    async fn call_peer(&self, from: &Host, access: &Access, to: &Host, members: &ClusterHealth) -> Tested {
-        let (id, limit) = (members.member(&to.name)?.id?, self.options.call_limit);
-        let url: MemberUrl = members.listed().find(|listed| listed.id == id)?.peer_urls.first()?.parse().ok()?;
-        if !url.has_tls() || !present_options(&*self.facts(to).await.ok()?)?.contains_key("peer-cert-file") {
+    /// Returns the peer URL of the host's member from etcd's member list. `None` unless it has TLS with a certificate file.
+    async fn find_peer_url_with_tls(&self, host: &Host) -> Option<MemberUrl> {
+        let member_id = self.health.member(&host.name)?.id?;
+        let listed_member = self.health.listed().find(|member| member.id == member_id)?;
+        let url: MemberUrl = listed_member.peer_urls.first()?.parse().ok()?;
+        if !url.has_tls() {
             return None;
         }
-        let connection = self.connection(from).await.ok()?;
-        let stream =
-            tokio::time::timeout(limit, connection.session().reach(url.host(), url.port())).await.ok()?.ok()?;
-        let handshake = match probe(stream, url.host(), Some(access), 0, limit).await {
-            Err(CallError::Tls(why)) => return Some(Err(why)),
-            handshake => handshake.ok()?,
-        };
-        // The call in the other direction shows whether the issuer is trusted.
-        let served = pki::Profile::of_der(handshake.chain.first()?)?;
-        match handshake.admission {
-            Admission::Granted if served.server_auth && served.covers(url.host()) => Some(Ok(())),
-            Admission::Granted => Some(Err(format!("its certificate is not valid for a server at {}", url.host()))),
-            Admission::Refused(why) => Some(Err(why)),
-            Admission::Unknown(_) => None,
-        }
+        let facts = self.facts_cache.get_or_observe(host).await.ok()?;
+        let has_certificate_file = present_options(&facts)?.contains_key("peer-cert-file");
+        if has_certificate_file { Some(url) } else { None }
     }
+}
 
-    /// The certificate and the key with which a member calls its peers. Only a key that the PKI folder lacks is read from the host.
-    async fn peer_access(&self, host: &Host, staged: Option<&str>) -> Option<Access> {
-        let (facts, pki) = (self.facts(host).await.ok()?, self.controller.pki().await.ok()?);
-        let options = present_options(&facts)?;
-        let path = |what: &str, name: &str| {
-            let present =
-                options.get(&format!("peer-client-{what}-file")).or(options.get(&format!("peer-{what}-file")))?;
-            Some(
-                staged
-                    .map_or(present.clone(), |staged| format!("{}/generations/{staged}/ssl/{name}", host.paths.config)),
-            )
-        };
-        let (certificate, key) = (path("cert", "peer.pem")?, path("key", "peer-key.pem")?);
-        let access = |certificate: &str, key: &str| Access {
-            ca: String::new(),
-            certificate: pki::only_certificates(certificate),
-            key: Zeroizing::new(key.to_owned()),
-            login: None,
-        };
-        let generation = staged.or(facts.config.active.as_deref()).and_then(|name| facts.config.generations.get(name));
-        if let Some(own) = pki.member(&host.name).map(|own| own.peer)
-            && generation.and_then(|files| files.sha256("ssl/peer.pem"))
-                == Some(&model::desired::sha256(&own.certificate))
-        {
-            return Some(access(&own.certificate, own.key.expose()));
-        }
-        let text = format!("{ENTER}read_file \"$CERTIFICATE\"; printf '\\0'; read_file \"$KEY\"\n");
-        let text = with_parameters(&[("CERTIFICATE", &certificate), ("KEY", &key)], &text);
-        let script = Script::new("read the peer certificate", &text).printing_secrets();
-        let answer = Zeroizing::new(self.connection(host).await.ok()?.run(script).await.ok()?);
-        let (certificate, key) = str::from_utf8(&answer).ok()?.split_once('\0')?;
-        Some(access(certificate, key))
+/// Succeeds if the called member has admitted its peer, and has a server certificate for `address`. `None` if the handshake
+/// does not tell. The issuer is not checked: the call in the other direction shows whether it is trusted.
+fn judge_peer_handshake(handshake: Handshake, address: &str) -> Option<CallOutcome> {
+    let certificate = pki::Profile::of_der(handshake.chain.first()?)?;
+    match handshake.admission {
+        Admission::Granted if certificate.server_auth && certificate.covers(address) => Some(Ok(())),
+        Admission::Granted => Some(Err(format!("its certificate is not valid for a server at {address}"))),
+        Admission::Refused(reason) => Some(Err(reason)),
+        Admission::Unknown(_) => None,
     }
 }

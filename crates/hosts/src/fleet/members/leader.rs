@@ -4,7 +4,7 @@
 //! client's certificate. All other changes go through raft, so any voter takes them.
 
 use super::clients::connect;
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::{Fleet, MemberClients, TaskError, change_member_list};
 use common::error::{ExitStatus, line};
 use etcd::api::{CallError, Listed, MemberAddress, MemberUrl};
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -39,9 +39,9 @@ pub async fn call_leader(
     // No host of the inventory has answered as the leader, so only etcd's member list tells where the leader is.
     let Some(leader) = listed_leader(&members) else {
         // An election is under way. Any voter takes the request, and waits for the result.
-        return fleet.change_list(call).await;
+        return change_member_list(fleet, call).await;
     };
-    match Box::pin(open_tunnel(fleet, &members, leader)).await {
+    match Box::pin(open_tunnel(&fleet.clients, &members, leader)).await {
         Ok(tunnel) => call_through_tunnel(fleet, tunnel, &leader.name, call).await,
         Err(why_unreachable) => call_follower_instead(fleet, &leader.name, &why_unreachable, call).await,
     }
@@ -67,7 +67,7 @@ async fn call_follower_instead(
     why_unreachable: &str,
     call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
 ) -> Result<(), TaskError> {
-    match fleet.change_list(call).await {
+    match change_member_list(fleet, call).await {
         Err(TaskError::Member { source, .. }) if !source.is_temporary() => Err(TaskError::problem(
             ExitStatus::Failed,
             format!(
@@ -83,7 +83,7 @@ async fn call_follower_instead(
 /// The URL at which the other hosts reach the leader. `None` if that is unknown.
 pub async fn leader_url(fleet: &Fleet) -> Option<String> {
     let members = fleet.standing_cluster(None).await.ok()?;
-    let tunnel = open_tunnel(fleet, &members, listed_leader(&members)?).await.ok()?;
+    let tunnel = open_tunnel(&fleet.clients, &members, listed_leader(&members)?).await.ok()?;
     Some(tunnel.address.url())
 }
 
@@ -92,14 +92,18 @@ fn listed_leader(members: &ClusterHealth) -> Option<&Listed> {
 }
 
 /// Tries the hosts of all members that serve, since a firewall may admit only some. The error says why the last attempt failed.
-async fn open_tunnel<'a>(fleet: &'a Fleet, members: &ClusterHealth, leader: &Listed) -> Result<Tunnel<'a>, String> {
+async fn open_tunnel<'a>(
+    clients: &'a MemberClients,
+    members: &ClusterHealth,
+    leader: &Listed,
+) -> Result<Tunnel<'a>, String> {
     let serving = members.members.iter().filter(|member| member.serves());
-    let hosts: Vec<&Host> = serving.filter_map(|member| fleet.inventory.host(&member.probe.host)).collect();
-    let may_serve_tls = fleet.inventory.serves_https();
+    let hosts: Vec<&Host> = serving.filter_map(|member| clients.inventory.host(&member.probe.host)).collect();
+    let may_serve_tls = clients.inventory.serves_https();
     let mut failure = "no other host has a way to it".to_owned();
     for address in client_addresses(&leader.name, &leader.client_urls, may_serve_tls) {
         let mut attempts: FuturesUnordered<_> =
-            hosts.iter().map(|host| connect_through(fleet, host, &address, leader)).collect();
+            hosts.iter().map(|host| connect_through(clients, host, &address, leader)).collect();
         while let Some(attempt) = attempts.next().await {
             match attempt {
                 Ok(tunnel) => return Ok(tunnel),
@@ -111,15 +115,15 @@ async fn open_tunnel<'a>(fleet: &'a Fleet, members: &ClusterHealth, leader: &Lis
 }
 
 async fn connect_through<'a>(
-    fleet: &Fleet,
+    clients: &MemberClients,
     host: &'a Host,
     address: &MemberAddress,
     leader: &Listed,
 ) -> Result<Tunnel<'a>, String> {
-    let access = fleet.access().await.map_err(|error| line(&error))?;
-    let connection = fleet.connection(host).await.map_err(|error| line(&error))?;
+    let access = clients.credentials.get_even_if_invalid().await.map_err(|error| line(&error))?;
+    let connection = clients.connections.get(host).await.map_err(|error| line(&error))?;
     let ways = std::slice::from_ref(address);
-    let client = connect(Some(&connection), ways, ways, &access, fleet.options.call_limit).await;
+    let client = connect(Some(&connection), ways, ways, &access, clients.options.call_limit).await;
     let client = client.map_err(|error| error.to_string())?;
     let report = client.report().await.map_err(|error| error.to_string())?;
     if report.status.member != leader.id {

@@ -6,3 +6,5 @@ pub mod endpoints;
 pub mod handshakes;
 pub mod leader;
 pub mod member_list;
+mod relayed;
+mod status;

@@ -4,29 +4,37 @@ use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
 use futures::future::join_all;
 use model::desired::next_record::present_state;
-use model::host::SpecRecord;
+use model::host::{HostLayout, SpecRecord};
 use model::inventory::{Host, MemberSpec};
 
-impl Fleet {
-    /// Stores the inventory's spec on each host that has its files, but no record of them. If the deploy `has_changed` nothing, a
-    /// rollback still undoes the host's last change.
-    pub async fn store_first_specs(&self, limit: &[String], has_changed: bool) -> Result<(), TaskError> {
-        let store = async |host: &Host| {
-            let Some(facts) = self.last_facts(host).await else { return Ok(()) };
-            if facts.spec_state().is_some() || facts.unconfirmed().is_some() {
-                return Ok(());
-            }
-            let Some(mut state) = present_state(&self.inventory, host, &facts) else { return Ok(()) };
-            if self.desired(host).await?.generation_on(host, &facts) != state.deployed.generation {
-                return Ok(());
-            }
-            state.deployed.spec = MemberSpec::of(&self.inventory, host);
-            state.is_changed_since = !has_changed;
-            let text = SpecRecord::new(vec![state]).script(&self.observer(host).layout);
-            self.connection(host).await?.run(Script::new("store the spec", &text)).await?;
-            Ok(())
-        };
-        let hosts = self.inventory.hosts.iter().filter(|host| limit.is_empty() || limit.contains(&host.name));
-        join_all(hosts.map(store)).await.into_iter().collect()
+/// After a deploy, stores the spec (the member's settings from the inventory) on each host that an earlier etcd-ha has set up
+/// without one. `only_hosts` has the names from `--limit`; if it is empty, all hosts count.
+pub async fn store_first_specs(
+    fleet: &Fleet,
+    only_hosts: &[String],
+    has_deploy_changed_anything: bool,
+) -> Result<(), TaskError> {
+    let hosts = fleet.inventory.hosts.iter().filter(|host| only_hosts.is_empty() || only_hosts.contains(&host.name));
+    let results = join_all(hosts.map(|host| store_spec_if_missing(fleet, host, has_deploy_changed_anything))).await;
+    results.into_iter().collect()
+}
+
+/// Stores the member's settings from the inventory, its spec, on a host that has none, so that a later rollback can return to
+/// them. Does nothing if a change of the host is unconfirmed, or its files are not those that the inventory describes.
+async fn store_spec_if_missing(fleet: &Fleet, host: &Host, has_deploy_changed_anything: bool) -> Result<(), TaskError> {
+    let Some(facts) = fleet.last_facts(host).await else { return Ok(()) };
+    if facts.spec_state().is_some() || facts.unconfirmed().is_some() {
+        return Ok(());
     }
+    let Some(mut state) = present_state(&fleet.inventory, host, &facts) else { return Ok(()) };
+    let has_desired_files = fleet.desired(host).await?.generation_on(host, &facts) == state.deployed.generation;
+    if !has_desired_files {
+        return Ok(());
+    }
+    state.deployed.spec = MemberSpec::of(&fleet.inventory, host);
+    // A deploy without changes leaves nothing to roll back, so a rollback still has to undo the host's earlier change.
+    state.is_changed_since = !has_deploy_changed_anything;
+    let script = SpecRecord::new(vec![state]).script(&HostLayout::of(host));
+    fleet.connection(host).await?.run(Script::new("store the spec", &script)).await?;
+    Ok(())
 }

@@ -3,10 +3,13 @@
 //! A run appends a line when it first changes a host and another one when it ends. If it is killed, the second line is
 //! missing. The file is the same for all controllers.
 
-use crate::host::{ORIGIN, VISIBLE};
+use crate::fleet::scripts::AppendNoteScript;
+use crate::fleet::{Connections, TaskError};
+use crate::host::{Script, VISIBLE};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use common::shell::quote;
-use model::host::{ENTER, RunName, with_parameters};
+use model::host::RunName;
+use model::inventory::Host;
 use report::{cluster_folder, cut, one_line};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -24,7 +27,7 @@ const FORMAT: StoredFormat = StoredFormat { name: "a log of runs", version: 1 };
 ///
 /// # Errors
 /// A newer program wrote one of them.
-pub fn check_format(path: &str, file: &[u8]) -> Result<(), NewerFormat> {
+fn check_format(path: &str, file: &[u8]) -> Result<(), NewerFormat> {
     FORMAT.check(path, lines(file).filter_map(|line| line["format"].as_u64()).max())
 }
 
@@ -131,14 +134,44 @@ pub(super) fn append(file: &str, note: &Note) -> String {
     let json = serde_json::to_string(note).unwrap_or_default();
     let head = format!("{},\"format\":{}", json.strip_suffix('}').unwrap_or_default(), FORMAT.version);
     let (folder, name) = file.rsplit_once('/').unwrap_or((".", file));
-    with_parameters(
-        &[("FILE", &format!("./{name}")), ("FOLDER", &format!("{folder}/")), ("NOTE", &head)],
-        &[ORIGIN, ENTER, include_str!("note.sh")].concat(),
-    )
+    AppendNoteScript { file: &format!("./{name}"), folder: &format!("{folder}/"), note: &head }.text()
+}
+
+/// Reads the host's log of etcd-ha's runs on this cluster. Returns its records, the oldest first, and an error to show if
+/// some were skipped because a newer etcd-ha wrote them.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn read_host_log(
+    connections: &Connections,
+    cluster_name: &str,
+    host: &Host,
+) -> Result<(Vec<Note>, Option<NewerFormat>), TaskError> {
+    let log_path = file(cluster_name);
+    let script = tail(&log_path);
+    let connection = connections.get(host).await?;
+    let content = connection.run(Script::read_only("read the log of runs", &script)).await?;
+    let records = Note::all(&content);
+    let newer_format = check_format(&log_path, &content).err();
+    Ok((records, newer_format))
+}
+
+/// Reads the records of the runs that have changed the host, the oldest first. Leaves out deploys that failed before any change.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn read_past_runs(
+    connections: &Connections,
+    cluster_name: &str,
+    host: &Host,
+) -> Result<Vec<Note>, TaskError> {
+    let (mut records, _newer_format) = read_host_log(connections, cluster_name, host).await?;
+    records.retain(|record| !record.is_mere_attempt());
+    Ok(records)
 }
 
 /// The script that prints the last records.
-pub(super) fn tail(file: &str) -> String {
+fn tail(file: &str) -> String {
     let file = quote(file);
     format!("{VISIBLE}require_visible {file}\nif [ -f {file} ]; then tail -c {TAIL} {file}; fi\n")
 }

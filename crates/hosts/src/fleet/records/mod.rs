@@ -2,5 +2,6 @@
 
 pub mod first_spec;
 pub mod host_log;
-pub mod last_inventory;
-pub mod notes;
+mod last_inventory;
+pub mod recorder;
+pub mod revert_check;

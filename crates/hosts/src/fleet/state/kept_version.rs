@@ -1,9 +1,9 @@
 //! Gives an inventory without `etcd.version` the version that its cluster runs.
 
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::{Connections, Controller, FactsCache, Fleet, TaskError, read_past_runs};
 use common::error::ExitStatus;
 use etcd::version;
-use model::cluster::restore::Action;
+use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, Needs};
 use model::desired::kept_version::{Evidence, kept_version};
 use model::desired::upgrade::Candidates;
@@ -12,35 +12,37 @@ use report::Event;
 use semver::Version;
 use std::sync::Arc;
 
+/// The commands whose records have the members' version. In earlier releases, other commands recorded the default version.
+const INSTALLING_COMMANDS: [&str; 5] = ["deploy", "upgrade", "restore", "recover", "replace"];
+
+/// The etcd version for an inventory that names none.
+struct ImpliedVersion {
+    version: Version,
+    warning: Option<String>,
+}
+
 impl Fleet {
-    /// The same hosts and connections with the version of the cluster, if the inventory names none. Observes the hosts then.
-    /// `None` if this fleet has the right version.
+    /// If the inventory names no etcd version, observes the hosts, and returns a fleet whose inventory has the version that the
+    /// cluster runs. A new default version thus never upgrades a cluster. `None` if this fleet has the right version already.
     ///
     /// # Errors
-    /// That version is not supported, or the inventory's settings do not fit it.
+    /// The cluster's version is not supported, or the inventory's settings do not fit it.
     pub async fn with_kept_version(&self) -> Result<Option<Self>, TaskError> {
         if !self.inventory.is_unversioned() {
             return Ok(None);
         }
-        // The command itself reports what cannot be observed.
         let cluster = match self.observe(None, Needs::default(), None).await {
             Ok(cluster) => cluster,
+            // The command itself reports what cannot be observed.
             Err(_) => self.known(Needs::default()).await?,
         };
-        let evidence = self.evidence(&cluster).await;
-        let is_new_cluster = evidence.is_empty() && cluster.observed().next().is_some();
-        let (version, warning) = if is_new_cluster {
-            let candidates = Candidates::new(version::recommended(), &[]);
-            let chosen = self.controller.choose_release(&candidates, self.architectures().await).await?;
-            let warning = candidates.warning(&chosen);
-            (chosen, warning)
-        } else {
-            kept_version(&evidence, &version::recommended())
-        };
+        let evidence = collect_version_evidence(&self.connections, &cluster, self.options.restore.as_ref()).await;
+        let ImpliedVersion { version, warning } =
+            choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
         if !version::is_unknown(&version) {
             version::supported(&version)?;
         }
-        let inventory = self.inventory.keeping(&version).map_err(|error| unfit(&version, &error))?;
+        let inventory = self.inventory.keeping(&version).map_err(|error| explain_invalid_settings(&version, &error))?;
         if let Some(message) = warning {
             self.reporter.emit(Event::Warning { host: None, message });
         }
@@ -49,42 +51,78 @@ impl Fleet {
         }
         Ok(Some(self.continued(Arc::new(inventory), self.options.clone()).await))
     }
-
-    /// The latest version in the inventory, or in what was observed so far. Asks no host.
-    pub async fn latest_version(&self) -> Version {
-        let mut versions = Vec::new();
-        if let Some((_, members)) = &*self.cluster.lock().await {
-            versions.extend(members.reports().filter_map(|(_, report)| report.status.version.parse::<Version>().ok()));
-        }
-        versions.into_iter().fold(self.inventory.version.clone(), Ord::max)
-    }
-
-    async fn evidence(&self, cluster: &Cluster<'_>) -> Evidence {
-        let requested = self.options.restore.as_ref().filter(|restore| restore.action == Action::Restore);
-        let unfinished = cluster.last_restore().filter(|last| last.unfinished().is_some()).map(|last| last.record);
-        let mut evidence = Evidence {
-            restoring: requested.map(|restore| &restore.record).or(unfinished).map(|record| record.version.clone()),
-            members: cluster.versions().into_iter().map(|member| member.version).collect(),
-            installed: cluster.observed().filter_map(|(_, facts)| facts.active_version()).collect(),
-            recorded: Vec::new(),
-        };
-        if evidence.members.is_empty() && evidence.installed.is_empty() {
-            for host in &self.inventory.hosts {
-                if cluster.node(host).facts().is_known_and(|facts| facts.has_wal()) {
-                    let notes = self.notes(host).await.unwrap_or_default();
-                    // Other commands of earlier releases recorded the default, whatever the members ran.
-                    let deploys = ["deploy", "upgrade", "restore", "recover", "replace"];
-                    let last =
-                        notes.iter().rfind(|note| note.exit == Some(0) && deploys.contains(&note.command.as_str()));
-                    evidence.recorded.extend(last.and_then(|note| note.version.parse::<Version>().ok()));
-                }
-            }
-        }
-        evidence
-    }
 }
 
-fn unfit(version: &Version, error: &DocumentError) -> TaskError {
+/// Chooses the etcd version for an inventory that names none. An existing cluster keeps the version that `evidence` shows.
+/// A new cluster gets the recommended version, or a fallback if the source of releases lacks that one.
+async fn choose_version(
+    controller: &Controller,
+    facts_cache: &FactsCache,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<ImpliedVersion, TaskError> {
+    let is_new_cluster = evidence.is_empty() && cluster.observed().next().is_some();
+    if !is_new_cluster {
+        let (version, warning) = kept_version(evidence, &version::recommended());
+        return Ok(ImpliedVersion { version, warning });
+    }
+    let candidates = Candidates::new(version::recommended(), &[]);
+    let architectures = facts_cache.observe_architectures().await;
+    let version = controller.choose_release(&candidates, architectures).await?;
+    Ok(ImpliedVersion { warning: candidates.warning(&version), version })
+}
+
+/// Collects all signs of the etcd version that the cluster runs. Reads the hosts' logs of past runs only as a last resort.
+async fn collect_version_evidence(
+    connections: &Connections,
+    cluster: &Cluster<'_>,
+    requested_restore: Option<&Restore>,
+) -> Evidence {
+    let mut evidence = Evidence {
+        restoring: find_version_of_restore(cluster, requested_restore),
+        members: cluster.versions().into_iter().map(|member| member.version).collect(),
+        installed: cluster.observed().filter_map(|(_, facts)| facts.active_version()).collect(),
+        recorded: Vec::new(),
+    };
+    if evidence.members.is_empty() && evidence.installed.is_empty() {
+        evidence.recorded = read_last_installed_versions(connections, cluster).await;
+    }
+    evidence
+}
+
+/// Returns the etcd version of the restore that this run makes, or else of a restore that an earlier run left unfinished.
+fn find_version_of_restore(cluster: &Cluster<'_>, requested_restore: Option<&Restore>) -> Option<Version> {
+    if let Some(restore) = requested_restore
+        && restore.action == Action::Restore
+    {
+        return Some(restore.record.version.clone());
+    }
+    let unfinished_restore = cluster.last_restore().filter(|restore| restore.unfinished().is_some())?;
+    Some(unfinished_restore.record.version.clone())
+}
+
+/// For each host with etcd data, reads from its log of past runs which etcd version was last installed successfully.
+async fn read_last_installed_versions(connections: &Connections, cluster: &Cluster<'_>) -> Vec<Version> {
+    let mut versions = Vec::new();
+    for host in &cluster.inventory.hosts {
+        let has_data = cluster.node(host).facts().is_known_and(|facts| facts.has_wal());
+        if !has_data {
+            continue;
+        }
+        let runs = read_past_runs(connections, &cluster.inventory.cluster, host).await.unwrap_or_default();
+        let mut successful_runs = runs.iter().filter(|run| run.exit == Some(ExitStatus::Done.code()));
+        let last_installation = successful_runs.rfind(|run| INSTALLING_COMMANDS.contains(&run.command.as_str()));
+        if let Some(run) = last_installation
+            && let Ok(version) = run.version.parse()
+        {
+            versions.push(version);
+        }
+    }
+    versions
+}
+
+/// Returns the error for an inventory that names no etcd version, and whose settings are invalid for the cluster's `version`.
+fn explain_invalid_settings(version: &Version, error: &DocumentError) -> TaskError {
     let problems = match error {
         DocumentError::Invalid { problems, .. } => problems.iter().map(|problem| problem.message.clone()).collect(),
         DocumentError::Unreadable { .. } | DocumentError::Unusable { .. } => vec![error.to_string()],

@@ -1,6 +1,134 @@
-//! `Fleet`, which owns the caches of a pass and collects the state of the cluster.
+//! [`Fleet`], which owns the caches of a pass and collects the state of the cluster.
+//!
+//! Everything is fetched when it is first needed, and kept until a change. A run with nothing to do therefore needs one
+//! connection, one observation and one status request per host.
 
-pub mod hosts;
-pub mod kept_version;
-pub mod observe;
+mod changes;
+mod kept_version;
+mod local;
+mod observe;
+mod passes;
 pub mod survey;
+
+use self::passes::SharedByPasses;
+use crate::fleet::events::{report_progress, warn_about_host};
+use crate::fleet::facts::membership::MembershipCache;
+use crate::fleet::{
+    Connections, Controller, Depth, FactsCache, FleetOptions, HealthCache, MemberClients, MemberCredentials,
+    RunRecorder, TaskError,
+};
+use crate::host::Connection;
+use common::boxed;
+use model::cluster::health::ClusterHealth;
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory};
+use report::Reporter;
+use rpc::MemberClient;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use time::OffsetDateTime;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+
+/// The hosts of a run, and all that the run has learned about them.
+///
+/// Each part from `controller` to `recorder` uses only parts that stand before it.
+pub struct Fleet {
+    pub inventory: Arc<Inventory>,
+    /// Receives the events of the run.
+    pub reporter: Reporter,
+    /// Options from the command line.
+    pub options: FleetOptions,
+    pub controller: Arc<Controller>,
+    pub connections: Arc<Connections>,
+    pub facts_cache: Arc<FactsCache>,
+    membership: MembershipCache,
+    pub credentials: Arc<MemberCredentials>,
+    pub clients: Arc<MemberClients>,
+    pub health_cache: Arc<HealthCache>,
+    pub recorder: RunRecorder,
+    /// Held while a release is uploaded to a host with a running member.
+    pub staging: Mutex<()>,
+    /// For the SHA-256 of each archive, the far host that it was uploaded to, and its name there. Held during that upload.
+    pub holders: Mutex<BTreeMap<String, (Host, String)>>,
+    /// Limits how many hosts receive a release from another at once. Closed after a failure.
+    pub copies: Semaphore,
+    pub started: OffsetDateTime,
+    has_begun_observing: AtomicBool,
+    has_changed_a_host: AtomicBool,
+    writes: AtomicU64,
+    shared: SharedByPasses,
+}
+
+impl Fleet {
+    /// Reports the progress of a task.
+    pub fn progress(&self, host: &str, task: &str, message: impl Into<String>) {
+        report_progress(&self.reporter, host, task, &message.into());
+    }
+
+    /// Reports a warning about a host, or about the controller.
+    pub fn warn(&self, host: &str, message: String) {
+        warn_about_host(&self.reporter, host, message);
+    }
+
+    /// Short for [`Connections::get`].
+    pub async fn connection(&self, host: &Host) -> Result<Connection, TaskError> {
+        self.connections.get(host).await
+    }
+
+    /// Short for [`FactsCache::get_or_observe`].
+    pub async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
+        self.facts_cache.get_or_observe(host).await
+    }
+
+    /// Short for [`FactsCache::last_observed`].
+    pub async fn last_facts(&self, host: &Host) -> Option<Arc<HostFacts>> {
+        self.facts_cache.last_observed(host).await
+    }
+
+    /// Short for [`MemberClients::get`].
+    pub async fn member(&self, host: &Host) -> Result<MemberClient, TaskError> {
+        self.clients.get(host).await
+    }
+
+    /// Short for [`HealthCache::get_with_any_credentials`].
+    pub async fn cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.health_cache.get_with_any_credentials(since).await
+    }
+
+    /// Short for [`HealthCache::get_not_older_than`].
+    pub async fn standing_cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.health_cache.get_not_older_than(since).await
+    }
+
+    /// Short for [`HealthCache::get_with_data_compared`].
+    pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.health_cache.get_with_data_compared(depth).await
+    }
+
+    /// Locks the hosts. To save time, it connects to their members meanwhile, but does not wait for those connections.
+    ///
+    /// # Errors
+    /// Another run holds a lock, or a host cannot be locked.
+    #[boxed(?Send)]
+    pub async fn lock(&self) -> Result<(), TaskError> {
+        let connect_until_cancelled = async {
+            self.clients.connect_in_advance().await;
+            std::future::pending().await
+        };
+        let locked = tokio::select! {
+            biased;
+            locked = self.connections.lock() => locked,
+            never = connect_until_cancelled => never,
+        };
+        // Another run may have changed the PKI folder until now.
+        self.controller.forget_pki().await;
+        locked.map_err(TaskError::Host)
+    }
+
+    /// Releases all locks and closes all connections.
+    pub async fn close(&self) {
+        self.connections.close().await;
+    }
+}

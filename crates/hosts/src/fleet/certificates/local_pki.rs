@@ -1,0 +1,115 @@
+//! Describes the PKI folder for the planner and the diagnosis, which read no files.
+
+use super::pki_record::{do_members_trust_other_cas, merge_pki_records};
+use crate::fleet::{Connections, Controller, FactsCache, TaskError, read_past_runs};
+use model::cluster::{LocalPki, Needs};
+use model::desired::sha256;
+use model::inventory::Inventory;
+use pki::{Change, Pki, Stage, format_time};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// The subcommands of `certs` that change whom the members trust, as the hosts' logs name them.
+const COMMANDS_CHANGING_TRUST: [&str; 2] = ["rotate-ca", "renew"];
+
+/// Describes this machine's PKI folder if `needs` asks for it, or the folder may not fit the members. Otherwise `None`.
+pub(crate) async fn inspect_pki_folder(
+    inventory: &Inventory,
+    controller: &Controller,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    needs: Needs,
+) -> Result<Option<LocalPki>, TaskError> {
+    let may_not_fit = do_members_trust_other_cas(controller, facts_cache).await
+        || do_hosts_record_a_rotation(inventory, facts_cache).await;
+    if !needs.pki && !may_not_fit {
+        return Ok(None);
+    }
+    let is_required = needs.pki && inventory.hosts.iter().all(|host| host.kept_certificates.is_none());
+    let pki = match controller.pki().await {
+        Ok(pki) => pki,
+        // The run can do without the unreadable folder, which then counts as one that has no CA yet.
+        Err(_) if may_not_fit && !is_required => return Ok(Some(LocalPki { new_ca: true, ..LocalPki::default() })),
+        Err(error) => return Err(error),
+    };
+    let mut summary = summarize_pki(inventory, &pki)?;
+    if may_not_fit {
+        // Both help the user to find the right folder.
+        summary.other_cas = find_sibling_pki_folders(inventory);
+        summary.last_change = describe_last_ca_change(inventory, connections, facts_cache, &summary).await;
+    }
+    Ok(Some(summary))
+}
+
+async fn do_hosts_record_a_rotation(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
+    merge_pki_records(inventory, facts_cache).await.other_rotations(None).next().is_some()
+}
+
+/// Copies the certificates, the pending changes and the state of a CA rotation into a plain value without private keys.
+fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError> {
+    let changes_only_file_modes = pki.changes().iter().all(|change| matches!(change, Change::Restrict { .. }));
+    let mut summary = LocalPki {
+        issue: pki.changes().iter().map(ToString::to_string).collect(),
+        changes_folder: !changes_only_file_modes,
+        warnings: pki.warnings().to_vec(),
+        ca: pki.ca_pem().to_owned(),
+        new_ca: pki.creates_ca(),
+        admin: pki.admin().certificate.clone(),
+        former_cas: pki::former_cas(&inventory.pki)?,
+        revoked: pki.revocations().serials.clone(),
+        ..LocalPki::default()
+    };
+    for host in &inventory.hosts {
+        if let Some(member) = pki.member(&host.name) {
+            summary.members.insert(host.name.clone(), member.server.certificate.clone());
+        }
+    }
+    if let Some(rotation) = pki.rotation() {
+        let is_aborting = rotation.stage == Stage::Abort;
+        summary.is_rotating = true;
+        summary.rotation = Some((rotation.id.clone(), is_aborting));
+        // At the last stage, which drops the old CA, the new CA file is the current one already.
+        if rotation.stage != Stage::Drop {
+            summary.later_ca = Some(sha256(&rotation.new));
+        }
+    }
+    Ok(summary)
+}
+
+/// Says who last changed the members' CA, and when, from the log of a host whose CA the PKI folder lacks.
+/// `None` if there is no such host, or its log does not tell.
+async fn describe_last_ca_change(
+    inventory: &Inventory,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    pki_folder: &LocalPki,
+) -> Option<String> {
+    let observed_hosts = facts_cache.observed_hosts().await;
+    let (host, _) = observed_hosts.iter().find(|(host, facts)| pki_folder.lacks_ca_of(host, facts))?;
+    let runs = read_past_runs(connections, &inventory.cluster, host).await.ok()?;
+    let last_run = runs.iter().rfind(|run| COMMANDS_CHANGING_TRUST.contains(&run.command.as_str()))?;
+    Some(format!("{} ran `etcd-ha certs {}` on {}", last_run.by, last_run.command, format_time(last_run.time)))
+}
+
+/// Finds the other PKI folders next to the inventory's, by the SHA-256 of their CA file. A renamed copy of an inventory has
+/// another default folder, so one of these may be the right one. The paths are fit for use in the inventory.
+fn find_sibling_pki_folders(inventory: &Inventory) -> BTreeMap<String, PathBuf> {
+    let parent = inventory.pki.dir.parent().unwrap_or(Path::new(""));
+    let is_next_to_inventory = inventory.path.parent() == Some(parent);
+    let searched_folder = if parent == Path::new("") { Path::new(".") } else { parent };
+    let mut folders_by_ca = BTreeMap::new();
+    let Ok(entries) = std::fs::read_dir(searched_folder) else { return folders_by_ca };
+    for entry in entries.flatten() {
+        let name = entry.file_name();
+        if inventory.pki.dir.file_name() == Some(&name) {
+            continue;
+        }
+        let Ok(ca) = std::fs::read_to_string(entry.path().join("ca.pem")) else { continue };
+        if is_next_to_inventory {
+            folders_by_ca.insert(sha256(&ca), PathBuf::from(name));
+        } else if let Ok(absolute_path) = std::path::absolute(entry.path()) {
+            folders_by_ca.insert(sha256(&ca), absolute_path);
+        }
+    }
+    folders_by_ca
+}

@@ -1,0 +1,195 @@
+//! Asks the members for their health, and keeps their answers until a change.
+
+use super::verdict::ComparisonHistory;
+use crate::fleet::{FactsCache, FleetOptions, MemberClients, MemberCredentials, TaskError};
+use common::boxed;
+use etcd::api::CallError;
+use etcd::identity::{ClusterId, MemberId};
+use futures::future::join_all;
+use model::cluster::bootstrap::strays::{set_apart, strays};
+use model::cluster::health::{ClusterHealth, Findings, MemberProbe};
+use model::cluster::problem::Problem;
+use model::desired::config::{has_place_of, peer_url};
+use model::inventory::{Host, Inventory};
+use rpc::Access;
+use semver::Version;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// The health of a pass's cluster: the members' answers, and the results of comparing their data.
+pub struct HealthCache {
+    pub(super) inventory: Arc<Inventory>,
+    pub(super) options: FleetOptions,
+    pub(super) facts_cache: Arc<FactsCache>,
+    credentials: Arc<MemberCredentials>,
+    pub(super) clients: Arc<MemberClients>,
+    answers: Mutex<Option<CachedHealth>>,
+    pub(super) findings: Mutex<Findings>,
+    pub(super) comparisons: Mutex<ComparisonHistory>,
+}
+
+struct CachedHealth {
+    asked_at: Instant,
+    health: Arc<ClusterHealth>,
+}
+
+impl HealthCache {
+    /// Creates an empty cache, without asking any member.
+    pub(crate) fn new(
+        inventory: &Arc<Inventory>,
+        options: &FleetOptions,
+        facts_cache: &Arc<FactsCache>,
+        credentials: &Arc<MemberCredentials>,
+        clients: &Arc<MemberClients>,
+    ) -> Self {
+        Self {
+            inventory: inventory.clone(),
+            options: options.clone(),
+            facts_cache: facts_cache.clone(),
+            credentials: credentials.clone(),
+            clients: clients.clone(),
+            answers: Mutex::default(),
+            findings: Mutex::default(),
+            comparisons: Mutex::default(),
+        }
+    }
+
+    /// Returns the health of all members. Cached answers of any age count.
+    ///
+    /// # Errors
+    /// A certificate is missing or has expired.
+    pub async fn get(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.get_not_older_than(None).await
+    }
+
+    /// Returns the health of all members. Asks them again if the cached answers are from before `since`.
+    ///
+    /// # Errors
+    /// A certificate is missing or has expired.
+    #[boxed]
+    pub async fn get_not_older_than(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.credentials.get_valid().await?;
+        self.get_with_any_credentials(since).await
+    }
+
+    /// Returns the health of all members, and tries to ask them even if the admin certificate is invalid.
+    /// Uses the cached answers unless they are from before `since`.
+    ///
+    /// # Errors
+    /// The certificates cannot be read.
+    #[boxed]
+    pub async fn get_with_any_credentials(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+        let mut cached = self.answers.lock().await;
+        // A host that was observed meanwhile may have shown that the admin certificate is revoked, which outdates the cache.
+        let refused_admin = self.credentials.explain_refused_admin().await;
+        if let Some(cached) = &*cached
+            && cached.health.refused_admin == refused_admin
+            && since.is_none_or(|since| cached.asked_at >= since)
+        {
+            return Ok(cached.health.clone());
+        }
+        let asked_at = Instant::now();
+        let health = self.ask_members().await?;
+        let health = Arc::new(ClusterHealth { refused_admin, ..health });
+        *cached = Some(CachedHealth { asked_at, health: health.clone() });
+        Ok(health)
+    }
+
+    /// Asks all members for their status. If none answers and TLS fails, this machine's certificates may be outdated,
+    /// so it tries once more with those from a member's host.
+    async fn ask_members(&self) -> Result<ClusterHealth, TaskError> {
+        let mut access = self.credentials.get_even_if_invalid().await?;
+        let mut probes = self.clients.probe_all(&access).await;
+        let none_answers = probes.iter().all(|probe| probe.report.is_err());
+        let has_tls_failed = probes.iter().any(|probe| matches!(probe.report, Err(CallError::Tls(_))));
+        if none_answers && has_tls_failed && self.credentials.borrow_instead_of(&access).await {
+            access = self.credentials.get_even_if_invalid().await?;
+            probes = self.clients.probe_all(&access).await;
+        }
+        Ok(self.assess_answers(probes, &access).await)
+    }
+
+    /// Turns the members' answers into the health of the cluster.
+    async fn assess_answers(&self, probes: Vec<MemberProbe>, access: &Access) -> ClusterHealth {
+        // A member of another cluster must not count for this one.
+        let probes = set_apart(probes, &self.find_hosts_of_other_clusters().await);
+        let mut health = ClusterHealth::assess(probes);
+        if let Some(leaving_host) = &self.options.leaving {
+            health = health.after_leaving(leaving_host);
+        }
+        // A new peer port that only waits for the next deploy is no problem.
+        for problem in std::mem::take(&mut health.problems) {
+            if !self.is_only_undeployed_peer_port(&problem).await {
+                health.problems.push(problem);
+            }
+        }
+        // Members that the inventory lacks also count for the quorum.
+        let failures_of_unknown_members = check_unknown_members(&self.clients, &health, access).await;
+        let findings_of_data_comparisons = self.findings.lock().await;
+        health.with_unknown(&failures_of_unknown_members).with_findings(&findings_of_data_comparisons)
+    }
+
+    /// Returns the observed hosts with data of another cluster, and its ID. Empty during a restore, when that is expected.
+    async fn find_hosts_of_other_clusters(&self) -> BTreeMap<String, ClusterId> {
+        if self.options.restore.is_some() {
+            return BTreeMap::new();
+        }
+        strays(&self.facts_cache.observed_data_dirs().await)
+    }
+
+    /// Whether a member seems to have moved only because the inventory has a new `peer_port` that is not deployed yet.
+    async fn is_only_undeployed_peer_port(&self, problem: &Problem) -> bool {
+        let Problem::Moved { name, known: listed_urls, .. } = problem else { return false };
+        let Some(host) = self.inventory.host(name) else { return false };
+        let deployed_port = self.clients.observe_endpoints(host).await.peer_port;
+        let url_with_deployed_port = peer_url(&Host { peer_port: deployed_port, ..host.clone() });
+        has_place_of(listed_urls, &url_with_deployed_port)
+    }
+
+    /// Returns the highest etcd version in the inventory and the members' cached answers. Asks no member.
+    pub async fn highest_known_version(&self) -> Version {
+        let mut highest = self.inventory.version.clone();
+        let answers = self.answers.lock().await;
+        let Some(cached) = &*answers else { return highest };
+        for (_, report) in cached.health.reports() {
+            if let Ok(version) = report.status.version.parse() {
+                highest = highest.max(version);
+            }
+        }
+        highest
+    }
+
+    /// Updates the cached health with what the comparisons of the members' data have found.
+    pub(super) async fn apply_findings_to_cached_health(&self) {
+        if let Some(cached) = &mut *self.answers.lock().await {
+            let findings = self.findings.lock().await;
+            cached.health = Arc::new(ClusterHealth::clone(&cached.health).with_findings(&findings));
+        }
+    }
+
+    pub(crate) async fn forget_answers(&self) {
+        *self.answers.lock().await = None;
+    }
+
+    pub(crate) async fn forget_answers_older_than(&self, max_age: Duration) {
+        self.answers.lock().await.take_if(|cached| cached.asked_at.elapsed() > max_age);
+    }
+
+    pub(crate) async fn forget_findings_about(&self, host: &Host) {
+        self.findings.lock().await.forget(&host.name);
+    }
+}
+
+/// Calls the members that etcd lists but the inventory lacks. Returns the failure of each, or `None` for one that works.
+async fn check_unknown_members(
+    clients: &MemberClients,
+    health: &ClusterHealth,
+    access: &Access,
+) -> BTreeMap<MemberId, Option<String>> {
+    let checks = health.unknown_members().map(|member| clients.find_failure_of_unknown_member(member, access));
+    let failures = join_all(checks).await;
+    health.unknown_members().map(|member| member.id).zip(failures).collect()
+}

@@ -1,0 +1,156 @@
+//! Asks members without SSH to their own hosts: through the inventory's hosts, or from this machine.
+
+use crate::fleet::MemberClients;
+use crate::fleet::certificates::access::copy_without_login;
+use crate::fleet::health::quorum::is_member_in_quorum;
+use etcd::api::{CallError, Listed, MemberAddress, MemberUrl, Report};
+use futures::future::{FutureExt as _, join_all, select_ok};
+use futures::stream::{FuturesUnordered, Stream, StreamExt as _};
+use model::cluster::health::HealthIssue;
+use model::host::OtherHost;
+use model::inventory::Host;
+use rpc::{Access, MemberClient};
+use std::net::IpAddr;
+
+/// What came of asking a member over all routes.
+enum RelayedAnswer {
+    Reported(Box<Report>),
+    /// The member runs, but refuses this machine's credentials.
+    Denied,
+    /// This machine has no certificate, or the handshake has failed.
+    NoHandshake,
+    Silent,
+}
+
+impl MemberClients {
+    /// Returns those of `hosts` on which a member with this cluster's CA answers, each with its status report. The report is
+    /// `None` if the member refuses this machine's credentials. Needs no SSH access to `hosts`.
+    pub async fn find_answering_members(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Option<Report>)> {
+        let access = self.credentials.get_valid().await.ok();
+        let answers = join_all(hosts.iter().map(|host| self.ask_without_own_host(host, access.as_ref()))).await;
+        let mut answering_members = Vec::new();
+        for (host, answer) in hosts.iter().zip(answers) {
+            match answer {
+                RelayedAnswer::Reported(report) => answering_members.push((host.clone(), Some(*report))),
+                RelayedAnswer::Denied => answering_members.push((host.clone(), None)),
+                RelayedAnswer::NoHandshake | RelayedAnswer::Silent => {}
+            }
+        }
+        answering_members
+    }
+
+    /// Asks the member on `host` for its status, without logging in to that host.
+    async fn ask_without_own_host(&self, host: &OtherHost, access: Option<&Access>) -> RelayedAnswer {
+        let mut address = MemberAddress::new(&host.name, &host.address, host.port);
+        if self.inventory.hosts.iter().any(|member| member.tls.serves_http()) {
+            address = address.plain();
+        }
+        let answer = match access {
+            Some(access) => self.ask_over_all_routes(host, &address, access).await,
+            None => RelayedAnswer::NoHandshake,
+        };
+        // This machine's certificate may be lost or revoked. If the other hosts find the member in a quorum with their own
+        // certificates, the member runs, and only refuses this machine.
+        if matches!(answer, RelayedAnswer::NoHandshake)
+            && is_member_in_quorum(&self.connections, &self.facts_cache, &address.url()).await
+        {
+            return RelayedAnswer::Denied;
+        }
+        answer
+    }
+
+    /// Asks the member on `target` at once through each other host and from this machine. A member that the other hosts
+    /// cannot reach may still serve clients.
+    async fn ask_over_all_routes(&self, target: &OtherHost, address: &MemberAddress, access: &Access) -> RelayedAnswer {
+        let attempts = FuturesUnordered::new();
+        for relay in &self.inventory.hosts {
+            // A member that is cut off from the network still answers its own host, so that route proves nothing.
+            let is_target = OtherHost::of(relay) == *target;
+            let may_use_ssh = !self.options.direct || self.connections.existing(relay).is_some();
+            if !is_target && may_use_ssh {
+                attempts.push(self.ask_through_host(relay, address, access).left_future());
+            }
+        }
+        if !is_loopback(&target.address) {
+            attempts.push(self.ask_from_controller(address, access).right_future());
+        }
+        choose_best_answer(attempts).await
+    }
+
+    /// Asks a member for its status without SSH. Sends the etcd password only over TLS, unless the user has chosen `--direct`.
+    async fn ask_from_controller(&self, address: &MemberAddress, access: &Access) -> Result<Report, CallError> {
+        let has_tls = address.server_name.is_some();
+        let access_without_password = copy_without_login(access);
+        let safe_access = if has_tls || self.options.direct { access } else { &access_without_password };
+        let member = MemberClient::direct(address, safe_access, self.options.call_limit).await?;
+        member.report().await
+    }
+
+    /// Asks the member at `address` for its status, through an SSH tunnel from `relay`.
+    async fn ask_through_host(
+        &self,
+        relay: &Host,
+        address: &MemberAddress,
+        access: &Access,
+    ) -> Result<Report, CallError> {
+        let ssh = self.open_ssh(relay).await?;
+        let member = MemberClient::through(ssh.session(), address, access, self.options.call_limit).await?;
+        member.report().await
+    }
+
+    /// Asks the member at `address` for its status, through the first host that reaches it or, with `--direct`, without SSH.
+    async fn ask_through_any_host(&self, address: &MemberAddress, access: &Access) -> Result<Report, CallError> {
+        if self.options.direct {
+            return self.ask_from_controller(address, access).await;
+        }
+        let attempts = self.inventory.hosts.iter().map(|relay| Box::pin(self.ask_through_host(relay, address, access)));
+        let (report, _slower_attempts) = select_ok(attempts).await?;
+        Ok(report)
+    }
+
+    /// Calls a member that etcd lists but the inventory lacks, and returns why it does not count for the quorum. `None` if it counts.
+    pub(crate) async fn find_failure_of_unknown_member(&self, member: &Listed, access: &Access) -> Option<String> {
+        let Some(url) = member.client_urls.first().and_then(|url| url.parse::<MemberUrl>().ok()) else {
+            return Some("it has not started yet".to_owned());
+        };
+        let report = match self.ask_through_any_host(&url.address_of(&member.name), access).await {
+            Ok(report) => report,
+            Err(error) => return Some(error.to_string()),
+        };
+        // An address such as `localhost` leads to another member on each host.
+        if report.status.member != member.id {
+            return Some("another member answers at its address".to_owned());
+        }
+        let issue = HealthIssue::of(&report)?;
+        // A member with a full database still votes.
+        if issue.is_full() { None } else { Some(issue.to_string()) }
+    }
+}
+
+/// Takes one member's answers over several routes. Returns the first full report at once, or else the most telling failure.
+async fn choose_best_answer(mut answers: impl Stream<Item = Result<Report, CallError>> + Unpin) -> RelayedAnswer {
+    let mut was_denied = false;
+    let mut has_handshake_failed = false;
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(report) if !report.denied => return RelayedAnswer::Reported(Box::new(report)),
+            // Another route, which sends the password, may still bring a full report.
+            Ok(_) => was_denied = true,
+            Err(error) if error.is_denied() => was_denied = true,
+            Err(CallError::Tls(_) | CallError::Broken { .. }) => has_handshake_failed = true,
+            Err(_) => {}
+        }
+    }
+    if was_denied {
+        RelayedAnswer::Denied
+    } else if has_handshake_failed {
+        RelayedAnswer::NoHandshake
+    } else {
+        RelayedAnswer::Silent
+    }
+}
+
+/// Whether the address means "this machine", and thus leads elsewhere from the controller than from a host.
+fn is_loopback(address: &str) -> bool {
+    address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}

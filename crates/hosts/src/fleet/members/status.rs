@@ -1,0 +1,70 @@
+//! Asks the members on the inventory's hosts for their status.
+
+use crate::fleet::{FactsCache, MemberClients};
+use etcd::api::{CallError, Report};
+use etcd::identity::ClusterId;
+use futures::future::join_all;
+use model::cluster::bootstrap::wal_head;
+use model::cluster::health::MemberProbe;
+use model::desired::config::{client_url, ways_to};
+use model::inventory::Host;
+use rpc::Access;
+
+/// The cluster ID in an answer that names no cluster.
+const NO_CLUSTER_ID: ClusterId = ClusterId(0);
+
+impl MemberClients {
+    /// Asks all members at once for their status.
+    pub(crate) async fn probe_all(&self, access: &Access) -> Vec<MemberProbe> {
+        join_all(self.inventory.hosts.iter().map(|host| self.probe_member(host, access))).await
+    }
+
+    /// Asks the host's member for its status. After a failure, the next call connects anew.
+    async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
+        let mut report = self.ask_for_report_at_real_address(host, access).await;
+        let can_use_ssh = !self.options.direct;
+        match &mut report {
+            Ok(report) if can_use_ssh => fill_in_cluster_id(&self.facts_cache, host, report).await,
+            Ok(_) => {}
+            Err(_) => self.disconnect(host).await,
+        }
+        let observed_host = self.facts_cache.with_observed_endpoints(host).await;
+        MemberProbe { endpoint: client_url(&observed_host), ..MemberProbe::new(host, report) }
+    }
+
+    /// Asks the host's member for its status. Until the host is observed, only the inventory's address is known, which may not
+    /// be deployed yet. If the connection fails then, it observes the host, and tries again if the member has another address.
+    async fn ask_for_report_at_real_address(&self, host: &Host, access: &Access) -> Result<Report, CallError> {
+        let was_observed = self.facts_cache.last_observed(host).await.is_some();
+        let first_answer = self.ask_for_report(host, access).await;
+        let has_connection_failed =
+            matches!(first_answer, Err(CallError::Tcp(_) | CallError::Tls(_) | CallError::Broken { .. }));
+        if was_observed || !has_connection_failed {
+            return first_answer;
+        }
+        let real_addresses = ways_to(&self.observe_endpoints(host).await, self.options.direct);
+        let inventory_addresses = ways_to(host, self.options.direct);
+        if real_addresses == inventory_addresses {
+            return first_answer;
+        }
+        self.disconnect(host).await;
+        self.ask_for_report(host, access).await
+    }
+
+    async fn ask_for_report(&self, host: &Host, access: &Access) -> Result<Report, CallError> {
+        self.get_or_connect(host, access).await?.report().await
+    }
+}
+
+/// Takes the cluster ID from the member's write-ahead log if its `report` lacks one. Without a login, etcd may not tell it.
+async fn fill_in_cluster_id(facts_cache: &FactsCache, host: &Host, report: &mut Report) {
+    if !report.denied && report.status.cluster != NO_CLUSTER_ID {
+        return;
+    }
+    let Ok(facts) = facts_cache.get_or_observe(host).await else { return };
+    if let Some(wal) = wal_head(&facts)
+        && wal.member == report.status.member
+    {
+        report.status.cluster = wal.cluster;
+    }
+}

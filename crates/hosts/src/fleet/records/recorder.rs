@@ -1,0 +1,226 @@
+//! The records that a run appends to the logs of the hosts that it changes.
+
+use super::host_log::{self, Note};
+use super::last_inventory;
+use super::revert_check::RevertCheck;
+use crate::fleet::events::warn_about_host;
+use crate::fleet::{Connections, FactsCache, TaskError};
+use crate::host::{Connection, Script};
+use common::boxed;
+use common::error::{Error, ExitStatus, line};
+use futures::future::join_all;
+use model::cluster::bootstrap::Found;
+use model::cluster::last_deploy::unix_millis;
+use model::desired::next_record::digest_of_specs;
+use model::host::{OtherHost, RunName};
+use model::inventory::{Host, Inventory};
+use report::{Event, Reporter};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use time::OffsetDateTime;
+
+/// The time limit for writing records.
+const WRITE_LIMIT: Duration = Duration::from_secs(10);
+
+/// The hosts whose logs have the beginning of this run, but not its end.
+pub(crate) type OpenRecords = Mutex<BTreeSet<OtherHost>>;
+
+/// Records a run in the logs of its hosts.
+pub struct RunRecorder {
+    pub(crate) inventory: Arc<Inventory>,
+    pub(crate) reporter: Reporter,
+    pub(crate) connections: Arc<Connections>,
+    /// `None` for a read-only command, which is not recorded.
+    pub(crate) run: Option<RunName>,
+    pub(crate) started: OffsetDateTime,
+    pub(crate) open_records: Arc<OpenRecords>,
+    pub(crate) revert_check: RevertCheck,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RunKind {
+    /// A run with a plan, such as a deploy.
+    Operation,
+    /// A change without a plan, such as the deletion of a backup.
+    StandaloneChange,
+}
+
+/// Whether the run deploys its inventory, or plans to.
+pub(super) fn deploys_inventory(run: &RunName) -> bool {
+    ["deploy", "upgrade", "plan"].contains(&run.command.as_str())
+}
+
+impl RunRecorder {
+    /// Records on a host, once, that this run starts to change it. If that fails, the run changes the host nevertheless.
+    ///
+    /// # Errors
+    /// The run has lost its lock on the host.
+    #[boxed(?Send)]
+    pub async fn record_start(&self, host: &Host, connection: &Connection) -> Result<(), TaskError> {
+        self.write_start_record(RunKind::Operation, host, connection).await
+    }
+
+    /// Records the end of this run on every host that it has changed. `failure_on` returns the error for a host's name.
+    pub async fn record_end(&self, exit: ExitStatus, failure_on: impl Fn(&str) -> Option<(ExitStatus, String)>) {
+        self.write_end_records(RunKind::Operation, exit, failure_on).await;
+    }
+
+    /// Begins a change that has no plan and needs no host, such as the deletion of a backup. Locks the hosts that can be
+    /// locked, and records the run in their logs. Returns a warning if there is no such host.
+    ///
+    /// # Errors
+    /// Another run holds the lock.
+    pub async fn begin_standalone_change(&self) -> Result<Option<String>, TaskError> {
+        self.connections.lock_where_possible().await?;
+        let results = join_all(self.inventory.hosts.iter().map(|host| self.record_start_if_locked(host))).await;
+        let mut is_any_host_locked = false;
+        for is_locked in results {
+            is_any_host_locked |= is_locked?;
+        }
+        if is_any_host_locked {
+            return Ok(None);
+        }
+        Ok(Some("no host can be reached as root, so this run holds no lock and is not in the history".to_owned()))
+    }
+
+    /// Records the start of a change in the host's log. Returns false, and records nothing, if this run has not locked the
+    /// host or cannot reach it.
+    ///
+    /// # Errors
+    /// The run has lost its lock on the host.
+    async fn record_start_if_locked(&self, host: &Host) -> Result<bool, TaskError> {
+        if !self.connections.holds_lock(host).await {
+            return Ok(false);
+        }
+        let connection = match self.connections.get(host).await {
+            Ok(connection) => connection,
+            Err(error) if error.is_of_lock() => return Err(error),
+            Err(_) => return Ok(false),
+        };
+        self.write_start_record(RunKind::StandaloneChange, host, &connection).await?;
+        Ok(true)
+    }
+
+    /// Records the result on each host on which [`Self::begin_standalone_change`] has recorded a start.
+    pub async fn end_standalone_change(&self, result: Result<ExitStatus, &Error>) {
+        let exit = result.unwrap_or_else(Error::exit);
+        let failure = result.err().map(|error| (exit, error.line()));
+        self.write_end_records(RunKind::StandaloneChange, exit, |_any_host| failure.clone()).await;
+    }
+
+    /// Records a deploy that has failed before it changed any host, so that a rollback on another machine knows of that deploy.
+    /// Only the hosts of this cluster's deployed members get the record. Failures are ignored: this machine has its own record.
+    pub async fn record_failed_attempt(&self, facts_cache: &FactsCache, exit: ExitStatus) {
+        let Some(run) = &self.run else { return };
+        let has_changed_a_host = !self.hosts_with_open_record().is_empty();
+        if has_changed_a_host {
+            return;
+        }
+        // Without the digests of the inventory and its specs, no later run takes this inventory for one that was deployed.
+        let start_record = Note { inventory: None, specs: None, ..self.make_record(RunKind::Operation, run) };
+        let record = start_record.ends(OffsetDateTime::now_utc(), exit, None);
+        let mut writes = Vec::new();
+        for (host, facts) in facts_cache.observed_hosts().await {
+            let is_deployed = facts.config.active.is_some() && facts.has_wal();
+            let is_in_this_cluster = Found::on(host, &facts).cluster_name() == Some(&self.inventory.cluster);
+            if is_deployed && is_in_this_cluster {
+                writes.push(self.try_to_append(host, record.clone()));
+            }
+        }
+        let _ = tokio::time::timeout(WRITE_LIMIT, join_all(writes)).await;
+    }
+
+    /// Returns a warning if a plan that changes these hosts may revert a later deploy. Reads the log of the first one.
+    pub async fn check_plan_for_revert(&self, changed_hosts: &[&str]) -> Option<String> {
+        let host = self.inventory.hosts.iter().find(|host| changed_hosts.contains(&host.name.as_str()))?;
+        self.revert_check.find_warning(host, self.run.as_ref()?).await
+    }
+
+    /// Appends the start of this run to the host's log, once. Before the first host, it also warns if the inventory may be an
+    /// old copy that reverts later changes.
+    ///
+    /// # Errors
+    /// The run has lost its lock on the host. Any other failure is only a warning.
+    async fn write_start_record(&self, kind: RunKind, host: &Host, connection: &Connection) -> Result<(), TaskError> {
+        let Some(run) = &self.run else { return Ok(()) };
+        let is_first_host = {
+            let mut recorded_hosts = self.hosts_with_open_record();
+            let is_new = recorded_hosts.insert(OtherHost::of(host));
+            if !is_new {
+                return Ok(());
+            }
+            recorded_hosts.len() == 1
+        };
+        if is_first_host && let Some(message) = self.revert_check.find_warning(host, run).await {
+            self.reporter.emit(Event::Warning { host: None, message });
+        }
+        if let Err(error) = self.append_record(connection, &self.make_record(kind, run)).await {
+            if error.is_of_lock() {
+                return Err(error);
+            }
+            let log_path = host_log::file(&self.inventory.cluster);
+            let message = format!("cannot record this run in `{log_path}`: {}", line(&error));
+            warn_about_host(&self.reporter, &host.name, message);
+        }
+        Ok(())
+    }
+
+    /// Appends the end of this run to the log of each host that has its start. A host for whose name `failure_on` returns a
+    /// status and a message records those, and any other records `run_exit`. If a write fails, that log shows no end.
+    async fn write_end_records(
+        &self,
+        kind: RunKind,
+        run_exit: ExitStatus,
+        failure_on: impl Fn(&str) -> Option<(ExitStatus, String)>,
+    ) {
+        let Some(run) = &self.run else { return };
+        let mut writes = Vec::new();
+        for host in &self.inventory.hosts {
+            let has_start_record = self.hosts_with_open_record().remove(&OtherHost::of(host));
+            if !has_start_record {
+                continue;
+            }
+            let record = self.make_record(kind, run);
+            let now = OffsetDateTime::now_utc();
+            let end_record = match failure_on(&host.name) {
+                Some((host_exit, message)) => record.ends(now, host_exit, Some(&message)),
+                None => record.ends(now, run_exit, None),
+            };
+            writes.push(self.try_to_append(host, end_record));
+        }
+        let _ = tokio::time::timeout(WRITE_LIMIT, join_all(writes)).await;
+    }
+
+    /// Makes this run's record for a host's log, without a result.
+    fn make_record(&self, kind: RunKind, run: &RunName) -> Note {
+        // A standalone change does not look up the cluster's etcd version, so it knows none unless the inventory names one.
+        let is_version_unknown = kind == RunKind::StandaloneChange && self.inventory.is_unversioned();
+        let version = if is_version_unknown { String::new() } else { self.inventory.version.to_string() };
+        let mut record = Note::begins(run, &version, OffsetDateTime::now_utc());
+        if deploys_inventory(run) {
+            // Later runs tell from these values which inventory was deployed last.
+            record.inventory = Some(last_inventory::digest(&self.inventory));
+            record.specs = Some(digest_of_specs(&self.inventory));
+            record.deploy_begun = Some(unix_millis(self.started));
+        }
+        record
+    }
+
+    /// Appends a record to the host's log, and ignores any failure.
+    async fn try_to_append(&self, host: &Host, record: Note) {
+        if let Ok(connection) = self.connections.get(host).await {
+            let _ = self.append_record(&connection, &record).await;
+        }
+    }
+
+    async fn append_record(&self, connection: &Connection, record: &Note) -> Result<(), TaskError> {
+        let script = host_log::append(&host_log::file(&self.inventory.cluster), record);
+        connection.run(Script::new("record the run", &script).extend_limit(WRITE_LIMIT)).await?;
+        Ok(())
+    }
+
+    fn hosts_with_open_record(&self) -> MutexGuard<'_, BTreeSet<OtherHost>> {
+        self.open_records.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,99 @@
+//! Collects from the hosts what [`last_inventory`] needs to recognize an older copy of the inventory.
+
+use super::last_inventory;
+use super::recorder::deploys_inventory;
+use crate::fleet::{Connections, FactsCache, FleetOptions, HealthCache, read_past_runs};
+use futures::future::join_all;
+use model::desired::next_record::digest_of_specs;
+use model::desired::{Founding, config};
+use model::host::RunName;
+use model::inventory::{Host, Inventory};
+use std::sync::Arc;
+
+/// Finds out whether a deploy may revert later changes.
+pub(crate) struct RevertCheck {
+    inventory: Arc<Inventory>,
+    connections: Arc<Connections>,
+    facts_cache: Arc<FactsCache>,
+    health_cache: Arc<HealthCache>,
+    is_downgrade: bool,
+    leaving_host: Option<String>,
+    new_cluster_settings: Founding,
+}
+
+impl RevertCheck {
+    /// Prepares the check of whether `inventory` is an old copy. Contacts no host yet.
+    pub(crate) fn new(
+        inventory: &Arc<Inventory>,
+        options: &FleetOptions,
+        connections: &Arc<Connections>,
+        facts_cache: &Arc<FactsCache>,
+        health_cache: &Arc<HealthCache>,
+        new_cluster_settings: &Founding,
+    ) -> Self {
+        Self {
+            inventory: inventory.clone(),
+            connections: connections.clone(),
+            facts_cache: facts_cache.clone(),
+            health_cache: health_cache.clone(),
+            is_downgrade: options.downgrade,
+            leaving_host: options.leaving.clone(),
+            new_cluster_settings: new_cluster_settings.clone(),
+        }
+    }
+
+    /// Returns a warning if `run` deploys an inventory that may be older than the one deployed last, according to the log on `host`.
+    pub(super) async fn find_warning(&self, host: &Host, run: &RunName) -> Option<String> {
+        if !deploys_inventory(run) {
+            return None;
+        }
+        if let Some(warning) = self.check_for_returning_host().await {
+            return Some(warning);
+        }
+        // With a downgrade, the user has asked to go back.
+        if self.is_downgrade {
+            return None;
+        }
+        let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await.ok()?;
+        let changed_options = self.list_changed_options(host).await;
+        let inventory_digest = last_inventory::digest(&self.inventory);
+        let specs_digest = digest_of_specs(&self.inventory);
+        last_inventory::warning(&past_runs, &inventory_digest, &specs_digest, &run.by, &changed_options)
+    }
+
+    /// Returns the names of the etcd options that the inventory would change on `host`. Empty if its present options are unknown.
+    async fn list_changed_options(&self, host: &Host) -> Vec<String> {
+        let Some(facts) = self.facts_cache.last_observed(host).await else { return Vec::new() };
+        let Some(current_config) = &facts.config.environment else { return Vec::new() };
+        let cluster_id = self.new_cluster_settings.cluster_id();
+        let desired_config =
+            config::environment(host, &facts, &self.inventory.version, &self.inventory.cluster, cluster_id);
+        let has_revoked_certificates = !facts.tls.revoked.is_empty();
+        let desired_config = config::with_revocations(desired_config, host, has_revoked_certificates);
+        config::option_changes(current_config, &desired_config).into_iter().map(|change| change.name).collect()
+    }
+
+    /// Returns a warning if the inventory would add a host that has left the cluster, which suggests an old copy of the inventory.
+    async fn check_for_returning_host(&self) -> Option<String> {
+        let observed_hosts = self.facts_cache.observed_hosts().await;
+        let hosts_without_data = observed_hosts.iter().filter(|(_, facts)| !facts.has_wal());
+        let joining_hosts: Vec<&str> = hosts_without_data.map(|(host, _)| host.name.as_str()).collect();
+        let is_new_cluster = joining_hosts.len() == observed_hosts.len();
+        if joining_hosts.is_empty() || is_new_cluster {
+            return None;
+        }
+        // An old copy also lacks the members that have joined since, so this run may be about to remove one.
+        let health = self.health_cache.get().await.ok()?;
+        let mut members_not_in_inventory: Vec<String> =
+            health.unknown_hosts().into_iter().map(|host| host.name).collect();
+        members_not_in_inventory.extend(self.leaving_host.clone());
+
+        let log_reads = observed_hosts.iter().map(async |(host, _)| {
+            let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await;
+            (host.name.as_str(), past_runs.unwrap_or_default())
+        });
+        let past_runs_by_host = join_all(log_reads).await;
+        let inventory_digest = last_inventory::digest(&self.inventory);
+        last_inventory::returning(&joining_hosts, &past_runs_by_host, &members_not_in_inventory, &inventory_digest)
+    }
+}

@@ -1,0 +1,53 @@
+//! The scripts that the fleet runs on its hosts, with their inputs.
+
+use crate::host::{AS_USER, ORIGIN, SUDO_LOG, UNTRUSTED};
+use model::host::{ENTER, RECEIVE};
+
+common::scripts! {
+    /// Prints the member's CA, and a client certificate with its key.
+    ReadAccessScript { config, job, withheld, layout1_mark, found_ca, found_certificate, found_key } =
+        [ENTER, SUDO_LOG, include_str!("certificates/access.sh")];
+    /// Stores a backup that a member sends over SSH. It is a file of the backup job, so its text must not change.
+    ReceiveFromMemberScript { folder, replace } = ["# provided: NAME SHA256\nset -eu\nread -r NAME SHA256\n", RECEIVE];
+    /// Prints the controller's address, and the connections that the filter selects.
+    ListClientsScript { filter } = [ORIGIN, "echo \"$from\"\nss -Htnp state established \"( $FILTER )\"\n"];
+    /// Prints a compressed snapshot. [`ReadCredentialsScript`] may precede it.
+    CompressedSnapshotScript { active, endpoint } = [UNTRUSTED, include_str!("data/compressed_snapshot.sh")];
+    /// Reads the credentials for etcdctl from the beginning of its input.
+    ReadCredentialsScript { ca_size, certificate_size, key_size, has_login } = [include_str!("certificates/credentials_input.sh")];
+    /// Prints the size of a database, and one part of it.
+    ReadDatabaseScript { file, size, part } = [
+        "[ -f \"$FILE\" ] || exit 0\nstat -L -c %s \"$FILE\"\n",
+        "dd if=\"$FILE\" bs=\"$SIZE\" skip=\"$PART\" count=1 2>/dev/null | base64 -w 0\n",
+    ];
+    /// Prints the errors that etcd's own tool finds in a database.
+    ExamineDatabaseScript { account, bin, database, limit } = [AS_USER, include_str!("data/examine.sh")];
+    /// Prints the log lines that have one of the words.
+    ExcerptScript { unit, file, account, may_be_pod, since, until, words } = [AS_USER, include_str!("journals/excerpt.sh")];
+    /// Prints the key of a CA that another tool has set up.
+    ReadCaKeyScript { file } = [ENTER, "read_file \"$FILE\" | head -c 65536\n"];
+    /// Replaces a certificate that another tool has set up.
+    ReplaceCertificateScript { file, certificate, config } = [ENTER, include_str!("certificates/found_certificates.sh")];
+    /// Prints a certificate and its key, with a NUL between them.
+    ReadPeerCertificateScript { certificate, key } =
+        [ENTER, "read_file \"$CERTIFICATE\"; printf '\\0'; read_file \"$KEY\"\n"];
+    /// Appends a record to the host's log of runs.
+    AppendNoteScript { file, folder, note } = [ORIGIN, ENTER, include_str!("records/note.sh")];
+    /// Replaces the list of the hosts that a restore left out.
+    WriteLeftOutScript { config, list } = [ENTER, include_str!("health/left_out.sh")];
+    /// Appends lines to the record of the PKI.
+    AppendPkiRecordScript { config, added } = [ENTER, include_str!("certificates/pki_record.sh")];
+    /// Asks a member for a linearizable read.
+    AskQuorumScript { account, config, etcdctl, endpoint, confirmed } = [UNTRUSTED, AS_USER, include_str!("health/quorum.sh")];
+    /// Prints the changes of etcd's v2 store. Most clusters have none, and then the output has nothing that sudo must not log.
+    V2KeysScript { data, wal, most } = [
+        UNTRUSTED,
+        SUDO_LOG,
+        "v2_changes() {\n",
+        include_str!("data/v2_keys.sh"),
+        "}\nchanges=$(v2_changes)\n",
+        "if [ -n \"$changes\" ]; then refuse_logged_output; printf '%s\\n' \"$changes\"; fi\n",
+    ];
+    /// Prints one part of the newest WAL file.
+    ReadWalScript { folder, size, part } = [UNTRUSTED, include_str!("data/read_wal.sh")];
+}

@@ -1,0 +1,108 @@
+//! Collects the state of the controller, which is the machine on which etcd-ha runs.
+
+use crate::fleet::certificates::local_pki::inspect_pki_folder;
+use crate::fleet::{Connections, Controller, FactsCache, Fleet, TaskError, read_all_wals};
+use etcd::snapshot::{Manifest, SnapshotStore};
+use etcd::wal::Wal;
+use model::cluster::{Fact, Local, Needs, Reason, SnapshotPlace};
+use model::desired::BackupJob;
+use model::inventory::Inventory;
+use release::Arch;
+use std::collections::BTreeMap;
+
+impl Fleet {
+    /// Reads what this machine has: certificates, the backup job, releases and snapshots, as far as `needs` asks for them.
+    pub(super) async fn read_controller_state(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
+        let mut state = self.controller_state_without_files();
+        if let Some(pki) =
+            inspect_pki_folder(&self.inventory, &self.controller, &self.connections, &self.facts_cache, needs).await?
+        {
+            state.pki = Fact::Known(pki);
+        }
+        if needs.backup_job {
+            state.backup_job = Fact::Known(load_scheduled_backup_job(&self.inventory, &self.controller, needs).await?);
+        }
+        if needs.releases {
+            state.missing_releases = Fact::Known(find_missing_releases(&self.controller, &self.facts_cache).await?);
+        }
+        if needs.snapshots {
+            let snapshots = list_snapshots(&self.options.snapshots);
+            state.wals = Fact::Known(read_wals_to_compare(&self.connections, &self.facts_cache, &snapshots).await);
+            state.kept = Fact::Known(snapshots);
+        }
+        Ok(Local {
+            snapshot: self.controller.snapshot.get().cloned(),
+            downgrade: self.options.downgrade,
+            leaving: self.options.leaving.as_deref(),
+            restore: self.options.restore.as_ref(),
+            rotation: pki::Stage::read(&self.inventory.pki)?,
+            ..state
+        })
+    }
+
+    /// Returns a state of this machine in which all that has to be loaded from files is unknown, and no change is under way.
+    pub(super) fn controller_state_without_files(&self) -> Local<'_> {
+        Local {
+            pki: Fact::Unknown(Reason::NotRequested("pki")),
+            frozen_pki: self.options.frozen_pki,
+            lacks_ca_key: self.inventory.pki.is_without_ca_key(),
+            missing_releases: Fact::Unknown(Reason::NotRequested("releases")),
+            snapshots: &self.options.snapshots,
+            snapshot: None,
+            kept: Fact::Unknown(Reason::NotRequested("snapshots")),
+            wals: Fact::Unknown(Reason::NotRequested("snapshots")),
+            downgrade: false,
+            leaving: None,
+            restore: None,
+            backup_job: Fact::Unknown(Reason::NotRequested("backup_job")),
+            rotation: None,
+            begun: self.started,
+        }
+    }
+}
+
+/// Loads the members' backup job. `None` if the inventory schedules no backups, or the job is optional and cannot be loaded.
+async fn load_scheduled_backup_job<'a>(
+    inventory: &Inventory,
+    controller: &'a Controller,
+    needs: Needs,
+) -> Result<Option<&'a BackupJob>, TaskError> {
+    if inventory.backup.schedule.is_none() {
+        return Ok(None);
+    }
+    match controller.backup_job().await {
+        Ok(job) => Ok(Some(job)),
+        Err(_) if needs.backup_job_is_optional => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the hosts' CPU architectures for which this machine has no archive of the etcd release yet.
+async fn find_missing_releases(controller: &Controller, facts_cache: &FactsCache) -> Result<Vec<Arch>, TaskError> {
+    let mut missing_architectures = Vec::new();
+    for arch in facts_cache.observe_architectures().await {
+        if !controller.has_archive(arch).await? {
+            missing_architectures.push(arch);
+        }
+    }
+    Ok(missing_architectures)
+}
+
+/// Lists the snapshots on this machine. A folder that cannot be read counts as empty.
+fn list_snapshots(place: &SnapshotPlace) -> Vec<Manifest> {
+    let SnapshotPlace::Folder(folder) = place else { return Vec::new() };
+    SnapshotStore::new(folder.clone()).list().unwrap_or_default()
+}
+
+/// Reads the members' write-ahead logs, by host name. In a stopped cluster, only they show whether one of the `snapshots`
+/// is up to date. The result is empty if there is no snapshot, or a member runs.
+async fn read_wals_to_compare(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    snapshots: &[Manifest],
+) -> BTreeMap<String, Wal> {
+    if snapshots.is_empty() || facts_cache.all_current().values().any(|facts| facts.unit.runs()) {
+        return BTreeMap::new();
+    }
+    read_all_wals(connections, facts_cache).await.by_host
+}
