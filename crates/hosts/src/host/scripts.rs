@@ -59,6 +59,14 @@ common::scripts! {
         LAYOUT1,
         include_str!("layout1_observe.sh"),
         UNTRUSTED,
+        include_str!("observe/output.sh"),
+        include_str!("observe/system.sh"),
+        include_str!("observe/unit.sh"),
+        include_str!("observe/processes.sh"),
+        include_str!("observe/paths.sh"),
+        include_str!("observe/config.sh"),
+        include_str!("observe/data.sh"),
+        include_str!("observe/network.sh"),
         include_str!("observe.sh"),
     ];
 

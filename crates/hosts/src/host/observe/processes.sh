@@ -1,0 +1,100 @@
+# shellcheck shell=sh disable=SC3013
+# inputs: ADOPTED DATA LOGS UNIT
+# Facts about the member's process, and about other processes of etcd. `report_units` must have run.
+
+# Reports the counters by which the controller tells a slow member from a stuck one.
+report_member_progress() {
+  if ! has_main_process; then return 0; fi
+  if [ "$active_state" = activating ]; then v work "$(work)"; fi
+  report_incoming_snapshot
+}
+
+# report_variables NAME=VALUE...: reports the generation and etcd's options in an environment. Passwords stay out of sudo's log.
+report_variables() {
+  for assignment; do
+    case ${assignment%%=*} in
+      HA_GENERATION) v generation "${assignment#*=}";;
+      ETCD_*PASSWORD*) output_logged || v variable "$assignment";;
+      ETCD_*) v variable "$assignment";;
+    esac
+  done
+}
+
+# Whether the unit's main process was started with the files of etcd-ha, which set HA_GENERATION.
+runs_our_generation() {
+  case $member_environment in *HA_GENERATION=*) return 0;; esac
+  return 1
+}
+
+# has_database_open /proc/PID: whether that process has the member's database open.
+has_database_open() {
+  for descriptor in "$1"/fd/*; do
+    if [ "$descriptor" -ef "$DATA/member/snap/db" ]; then return 0; fi
+  done
+  return 1
+}
+
+# Sets `adopted_pid` to the etcd that uses the member's database and was not started by etcd-ha. Fails if there is none.
+# The unit does not tell: its main process may be a script, and etcd may belong to no unit.
+find_adopted_process() {
+  for candidate in /proc/[0-9]*; do
+    { read -r candidate_name <"$candidate/comm"; } 2>/dev/null || continue
+    case $candidate_name in *etcd*) ;; *) continue;; esac
+    if has_database_open "$candidate" && ! grep -qa HA_GENERATION= "$candidate/environ"; then
+      adopted_pid=${candidate#/proc/}
+      return 0
+    fi
+  done
+  return 1
+}
+
+# For an adopted member before its takeover, reports how its process was started, or else how its unit would start one.
+report_adopted_member() {
+  if [ -z "$ADOPTED" ] || runs_our_generation; then return 0; fi
+  start_facts=
+  if find_adopted_process; then start_facts=$(started "$adopted_pid") 2>/dev/null || start_facts=; fi
+  if [ -z "$start_facts" ] && ! has_our_unit; then start_facts=$(configured "$UNIT") || start_facts=; fi
+  if [ -z "$start_facts" ]; then return 0; fi
+  printf '%s\n' "$start_facts"
+  # shellcheck disable=SC2086
+  shared_logs $LOGS
+}
+
+# Sets `lock_holders` to the IDs of the processes that lock a file with the database's inode number, each followed by a space.
+# A file on another disk can have the same number.
+find_lock_holders() {
+  lock_holders=
+  if [ ! -e "$DATA/member/snap/db" ]; then return 0; fi
+  database_inode=$(stat -c %i "$DATA/member/snap/db" 2>/dev/null) || return 0
+  lock_holders=$(sed -n "s/.* FLOCK .* \([0-9]*\) [^ ]*:$database_inode .*/\1/p" /proc/locks 2>/dev/null | tr '\n' ' ') || :
+}
+
+# is_lock_holder PID: whether `find_lock_holders` has found that process.
+is_lock_holder() {
+  case " $lock_holders" in *" $1 "*) return 0;; esac
+  return 1
+}
+
+# report_if_other_etcd PID: reports a process outside the member's unit that has the member's database open. While the member has no
+# process, it also reports any other process that is called `etcd`.
+report_if_other_etcd() {
+  process_name='' control_group=''
+  { read -r process_name <"/proc/$1/comm"; } 2>/dev/null || :
+  # Whatever the name of its program, etcd locks its database.
+  if [ "$process_name" != etcd ] && ! is_lock_holder "$1"; then return 0; fi
+  { read -r control_group <"/proc/$1/cgroup"; } 2>/dev/null || :
+  # systemd may have started the member meanwhile.
+  case $control_group in */"$UNIT") return 0;; esac
+  if has_database_open "/proc/$1"; then
+    v other-etcd "$1|data|${control_group##*:}"
+  elif [ "$process_name" = etcd ] && [ "$pid" = 0 ]; then
+    v other-etcd "$1||${control_group##*:}"
+  fi
+}
+
+# Reports other processes of etcd while the member is down or starting. A start waits for the database's lock without a message.
+report_other_etcd_processes() {
+  if [ "$pid" != 0 ] && [ "$active_state" != activating ]; then return 0; fi
+  find_lock_holders
+  for process in /proc/[0-9]*; do report_if_other_etcd "${process#/proc/}"; done
+}
