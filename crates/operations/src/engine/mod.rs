@@ -9,18 +9,16 @@ mod endpoints;
 #[allow(clippy::module_inception, reason = "the struct that the folder is about")]
 mod engine;
 mod failure;
-mod follower;
+mod gate;
 mod handshakes;
 mod order;
 mod others;
-mod outage;
 mod plan;
 mod preview;
 mod progress;
 mod record;
 mod rollback;
 mod run;
-mod settle;
 mod step;
 #[cfg(test)]
 mod tests;

@@ -4,40 +4,20 @@ use super::engine::Between;
 use super::failure::Failure;
 use super::order::order;
 use super::order::reboot_controller_last;
-use super::others::list_other_serving_hosts;
 use super::plan::Rolling;
 use super::run::Run;
-use super::step::Steps;
-use super::transfer::{Transfers, report_wait};
+use super::step::{Disrupted, Steps};
 use super::world::World;
 use crate::engine::step::RollingPlay;
 use crate::playbook::NamedTask;
-use crate::tasks::{HostTaskKind, ObservedIn, Waiting};
-use common::boxed;
-use common::error::ExitStatus;
-use diagnosis::refusal::Refusal;
+use crate::tasks::HostTaskKind;
 use hosts::fleet::TaskError;
-use model::cluster::gate::{Gate, GateInput, LATELY, Margin, Process, RECENT};
-use model::cluster::health::{Verdict, quorum};
-use model::cluster::space::{quota_in_file, quota_in_settings};
-use model::cluster::{Change, Cluster, Needs};
+use model::cluster::gate::{LATELY, Margin, Process};
+use model::cluster::health::quorum;
+use model::cluster::{Change, Needs};
 use model::inventory::Host;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tokio::time::Instant;
-
-/// The pause before the gate is asked again.
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
-fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
-    let facts = cluster.node(host).facts().required().ok();
-    match (change, facts.and_then(|facts| facts.config.environment.as_deref())) {
-        (Change::RollBack, _) => None,
-        (Change::Activate, _) | (_, None) => Some(quota_in_settings(&host.settings)),
-        (_, Some(environment)) => Some(quota_in_file(environment)),
-    }
-}
 
 impl<W: World> Steps<'_, W> {
     /// Takes one host after the other through the gate. The order is planned again after each member.
@@ -284,99 +264,57 @@ impl<W: World> Steps<'_, W> {
             _ => self.on_host(host, &task).await,
         }
     }
+}
 
-    /// The members' processes, on the hosts that could be observed.
-    fn processes(&self, cluster: &Cluster<'_>) -> BTreeMap<String, Process> {
-        let mut all_stuck = self.stuck.borrow_mut();
-        let processes = cluster.observed().map(|(host, facts)| {
-            let (host, unit) = (&host.name, &facts.unit);
-            // systemd starts a member that crashes at every start again and again, so it has a process now and then.
-            if unit.crashed() && !unit.comes_up() {
-                all_stuck.insert(host.clone());
-            }
-            (host.clone(), Process { unit: unit.clone(), stuck: all_stuck.contains(host) })
-        });
-        processes.collect()
-    }
-
-    /// Waits until the gate allows the change, and returns the quorum margin.
-    pub async fn pass_gate(&self, host: &Host, change: Change) -> Result<Margin, TaskError> {
-        let (margin, missing) = self.ask_gate(host, change, Some(self.recently())).await?;
-        let rolling = &mut self.record.plan.borrow_mut().rolling;
-        if let Some(reason) = missing.filter(|_| rolling.iter().all(|turn| turn.host != host.name)) {
-            rolling.push(Rolling { host: host.name.clone(), gate: format!("would wait: {reason}"), is_open: false });
-        }
-        Ok(margin)
-    }
-
-    /// Waits until the gate allows the change. Returns the margin, and what is still missing if the world has skipped the wait.
-    /// Known answers that are not older than `known` can only open the gate, and only with a quorum.
-    #[boxed(?Send)]
-    async fn ask_gate(
+/// Changes members while there is no quorum. No single member can become healthy then. The engine therefore changes the
+/// members that are down one after the other, each with its rollback timer running, until they can form a quorum. It then
+/// waits for all of them. If one of them does not become healthy, all of them are rolled back.
+impl<W: World> Steps<'_, W> {
+    /// Changes a member that is down, and does not wait for it.
+    async fn turn_without_quorum<'h>(
         &self,
-        host: &Host,
-        change: Change,
-        mut known: Option<Instant>,
-    ) -> Result<(Margin, Option<String>), TaskError> {
-        let world = self.engine.world;
-        let mut limit = Instant::now() + self.engine.health_timeout;
-        let mut transfers = Transfers::default();
-        let mut is_skipped = false;
-        loop {
-            let needs = Needs { members: true, hashes: true, ..Needs::default() };
-            let (known, asked) = (known.take(), Instant::now());
-            let cluster = world.observe(None, needs, Some(known.unwrap_or(asked))).await?;
-            // Members that took long to answer are not asked twice.
-            let may_be_old = known.is_some() && asked.elapsed() < RECENT;
-            let members = cluster.members.clone().ok_or_else(|| TaskError::unobserved(host))?;
-            if (change.takes_down() || change.activates())
-                && let Err(expired) = cluster.require_valid_ca()
-            {
-                return Err(Refusal { change: Some(change), ..expired.into() }.into());
-            }
-            let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));
-            match (self.engine.gate)(&GateInput { change, health: &members, processes: &processes, quota }, &host.name)
-            {
-                Gate::Go(margin) if may_be_old && !margin.has_quorum() => continue,
-                Gate::Refuse { .. } | Gate::Wait(_) if may_be_old => continue,
-                Gate::Go(margin) => {
-                    *self.served.borrow_mut() = list_other_serving_hosts(&members, host);
-                    return Ok((margin, None));
-                }
-                // The user has allowed two members to restart, which neither can do without an outage.
-                Gate::Refuse { .. }
-                    if self.engine.outage && members.voters() == 2 && members.verdict == Verdict::Healthy =>
-                {
-                    return Ok((Margin { voters: 2, healthy: 2 }, None));
-                }
-                Gate::Refuse { reason, fix } => {
-                    return Err(Refusal { change: Some(change), ..Refusal::of_gate(reason, fix) }.into());
-                }
-                Gate::Wait(reason) if is_skipped => {
-                    return Ok((Margin { voters: members.voters(), healthy: members.voters() }, Some(reason)));
-                }
-                Gate::Wait(_) if self.skip_wait().await => is_skipped = true,
-                Gate::Wait(reason) => {
-                    if transfers.track_progress(world, &cluster).await {
-                        limit = Instant::now() + self.engine.health_timeout;
-                    }
-                    report_wait(
-                        self.engine.report,
-                        &host.name,
-                        "gate",
-                        &format!("waiting before it is changed: {reason}"),
-                        &cluster,
-                    );
-                    let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused };
-                    self.pause(PAUSE, limit, &waiting).await?;
+        play: &RollingPlay<'_, 'h>,
+        host: &'h Host,
+        together: &mut Vec<&'h Host>,
+        run: &mut Run,
+    ) {
+        self.without_quorum.set(true);
+        // The member was down when its turn began, even if systemd tries to start it again meanwhile.
+        self.stuck.borrow_mut().insert(host.name.clone());
+        together.push(host);
+        self.record.turn_begins(&host.name);
+        if let Some(failure) = self.change(play, host).await {
+            let hosts = std::mem::take(together);
+            run.failures.extend(self.roll_all_back(&hosts, play.hosts, failure).await);
+        }
+        self.disrupted.set(None);
+        self.armed.set(false);
+    }
+
+    /// Ends the turns: waits for all members, then confirms their changes.
+    async fn end_together(&self, play: &RollingPlay<'_, '_>, together: &mut Vec<&Host>, run: &mut Run) {
+        if together.is_empty() {
+            return;
+        }
+        let hosts = std::mem::take(together);
+        let since = Disrupted::now();
+        for confirms in [false, true] {
+            for host in &hosts {
+                self.disrupted.set(Some(since));
+                let ended = if confirms { self.confirm(host).await } else { self.wait_until_up(host).await };
+                if let Err(failure) = ended {
+                    self.disrupted.set(None);
+                    return run.failures.extend(self.roll_all_back(&hosts, play.hosts, failure).await);
                 }
             }
-            // The gate may be waiting for a unit to become ready, which only its host can tell.
-            for other in self.engine.inventory.hosts.iter().filter(|other| other.name != host.name) {
-                if processes.get(&other.name).is_some_and(|process| !process.unit.ready()) {
-                    world.forget(other, false).await;
-                }
-            }
+        }
+        self.disrupted.set(None);
+        self.without_quorum.set(false);
+        for host in hosts {
+            self.stuck.borrow_mut().remove(&host.name);
+            self.record.turn_ends(&host.name);
+            run.turns.through.push(host.name.clone());
+            run.failures.extend(self.host(host, &play.hooks.after).await);
         }
     }
 }
