@@ -23,7 +23,7 @@ const PROGRAMS: &[&str] = &[
     // The task `command` of a playbook.
     "crates/operations/src/tasks/general/command.rs",
     // The private etcd of `backup verify --drill`.
-    "crates/backup/src/drill.rs",
+    "crates/backup/src/verify/drill.rs",
     // The private etcd of `backup rewind` and `backup timeline`.
     "crates/backup/src/rewind/private.rs",
     // A `command` that prints credentials for backups.

@@ -1,6 +1,6 @@
 //! Reads keys out of snapshots.
 
-use super::session::{Backups, Opened, unreadable};
+use crate::session::{Backups, Opened, unreadable};
 use etcd::snapshot::{KeyValue, Location, SnapshotError, Sorted};
 use hosts::fleet::{TaskError, blocking};
 use model::kubernetes::{Group, Registry};

@@ -1,6 +1,6 @@
 //! Tells the user how far long steps have come.
 
-use super::session::{Backups, Notice};
+use crate::session::{Backups, Notice};
 use etcd::snapshot::Reader;
 use std::path::Path;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! What all work with backups shares.
 
-use super::manifest::Manifest;
+use crate::manifest::Manifest;
 use common::error::{ExitStatus, Explain, line};
 use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure, read};
 use hosts::fleet::{Fleet, TaskError, blocking};

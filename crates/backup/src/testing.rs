@@ -1,6 +1,6 @@
 //! Backups for tests.
 
-use super::catalog::Stored;
+use crate::catalog::Stored;
 use model::inventory::Place;
 use serde_json::json;
 use time::OffsetDateTime;

@@ -1,6 +1,6 @@
 //! Opens the files that other tools have made.
 
-use super::session::{Backups, Opened};
+use crate::session::{Backups, Opened};
 use common::error::{Explain as _, line};
 use etcd::snapshot::{NewSnapshot, UnpackError, needs_unpacking, unpack};
 use hosts::fleet::{TaskError, blocking};

@@ -2,9 +2,9 @@
 
 use super::logs::Logs;
 use crate::catalog::Stored;
-use crate::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::store::Store;
 use crate::session::{Backups, Opened};
-use crate::store::Store;
 use etcd::snapshot::Manifest;
 use etcd::wal::Log;
 use hosts::fleet::TaskError;

@@ -3,9 +3,9 @@
 use super::bases::of_cluster;
 use super::download::LogPlace;
 use super::logs::OLDEST;
-use crate::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::store::Store;
 use crate::session::Backups;
-use crate::store::Store;
 use common::boxed;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;

@@ -2,8 +2,8 @@
 
 use super::download::Download;
 use super::present::Present;
+use crate::catalog::store::on_thread;
 use crate::session::Backups;
-use crate::store::on_thread;
 use common::error::ExitStatus;
 use etcd::snapshot::{ENCRYPTED, SnapshotStore, timestamp};
 use etcd::wal::{FileEnd, Log};

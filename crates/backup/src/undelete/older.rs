@@ -2,8 +2,8 @@
 
 use super::pick::Pick;
 use super::{Doubt, Finder, Found};
-use crate::member_folders::{Unreachable, with_member_folders};
-use crate::store::Store;
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::store::Store;
 use hosts::fleet::TaskError;
 use std::collections::BTreeSet;
 use std::sync::Arc;

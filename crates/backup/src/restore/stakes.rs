@@ -1,6 +1,6 @@
 //! What a restore would replace, and with what.
 
-use crate::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
 use crate::session::{Backups, Opened};
 use model::inventory::Place;
 use report::{count, one_line, whole_seconds};

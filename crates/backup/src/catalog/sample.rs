@@ -1,9 +1,9 @@
 //! Finds the newest backups in a bucket without a request for each manifest.
 
-use super::catalog::{Listing, Stored, manifest_of, time_in_name};
-use super::manifest::{ENCRYPTED, manifest_name};
-use super::session::Backups;
-use super::store::Store;
+use crate::catalog::store::Store;
+use crate::catalog::{Listing, Stored, manifest_of, time_in_name};
+use crate::manifest::{ENCRYPTED, manifest_name};
+use crate::session::Backups;
 use etcd::snapshot::history::{Break, Point};
 use hosts::fleet::TaskError;
 use model::inventory::Place;
@@ -35,11 +35,11 @@ fn to_read(length: usize, known: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
 
 impl Backups<'_> {
     /// [`Backups::list`] with only those backups of a bucket that decide about the newest one.
-    pub(super) async fn sample(&self, places: &[Place]) -> Listing {
+    pub(crate) async fn sample(&self, places: &[Place]) -> Listing {
         self.gather(places, async |store| self.sample_in(store).await).await
     }
 
-    pub(super) async fn sample_in(&self, store: &Store<'_>) -> Result<Vec<Stored>, TaskError> {
+    pub(crate) async fn sample_in(&self, store: &Store<'_>) -> Result<Vec<Stored>, TaskError> {
         let (all, cluster) = (self.files_in(store).await?, &self.fleet.inventory.cluster);
         if !matches!(store.place, Place::S3(_)) {
             return self.backups_among(store, all).await;

@@ -1,8 +1,11 @@
 //! Checks that a backup fits the inventory.
 
-use super::manifest::{Manifest, Proof};
-use super::session::{Backups, Opened};
-use crate::member_folders::{Unreachable, with_member_folders};
+pub mod own_writes;
+pub mod stakes;
+
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::manifest::{Manifest, Proof};
+use crate::session::{Backups, Opened};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use hosts::fleet::TaskError;

@@ -1,8 +1,13 @@
 //! Finds the backups of a cluster at all its places.
 
-use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Manifest, Proof, manifest_name};
-use super::session::Backups;
-use super::store::Store;
+pub mod member_folders;
+pub mod readable;
+pub mod sample;
+pub mod store;
+
+use crate::catalog::store::Store;
+use crate::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Manifest, Proof, manifest_name};
+use crate::session::Backups;
 use common::boxed;
 use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};

@@ -1,7 +1,7 @@
 //! Saves the data of a cluster in which no member can give a backup.
 
-use super::session::{Backups, Opened};
-use super::take::side_warning;
+use crate::session::{Backups, Opened};
+use crate::take::side_warning;
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
 use hosts::fleet::{TaskError, survivors};

@@ -1,7 +1,7 @@
 //! Decides which backups of one place are read, and which are deleted.
 
-use super::catalog::Stored;
-use super::manifest::Proof;
+use crate::catalog::Stored;
+use crate::manifest::Proof;
 use etcd::snapshot::history::{Condition, Entry, Step, next_step};
 use model::inventory::Retention;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ fn kept(usable: impl Iterator<Item = (usize, OffsetDateTime)> + Clone, keep: Ret
 
 /// The next step of a run. `backups` has the newest first, and `entries` what the run knows of each. Neither damaged backups nor those
 /// of other clusters take the place of one of the `live` cluster. If that is unknown, it can be any.
-pub(super) fn next(backups: &[Stored], entries: &[Entry], rules: Option<Retention>, live: Option<u64>) -> Step {
+pub(crate) fn next(backups: &[Stored], entries: &[Entry], rules: Option<Retention>, live: Option<u64>) -> Step {
     let keep = rules.unwrap_or(Retention { last: 1, ..Retention::default() });
     let usable = (0..backups.len()).filter(|index| entries[*index].is_usable());
     let timed = usable.clone().filter_map(|index| Some((index, backups[index].taken()?)));

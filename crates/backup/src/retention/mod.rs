@@ -1,12 +1,14 @@
 //! The part of the backups' upkeep that needs a controller: verifies those that the members took, and deletes old ones.
 
-use super::catalog::{LATEST, Listing, Stored, time_in_name};
-use super::choose::has_several_clusters;
-use super::manifest::{Proof, manifest_name};
-use super::retention::next;
-use super::session::{Backups, during};
-use super::store::Store;
-use crate::member_folders::{Unreachable, with_member_folders};
+pub mod rules;
+
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::store::Store;
+use crate::catalog::{LATEST, Listing, Stored, time_in_name};
+use crate::choose::has_several_clusters;
+use crate::manifest::{Proof, manifest_name};
+use crate::retention::rules::next;
+use crate::session::{Backups, during};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};

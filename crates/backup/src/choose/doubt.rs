@@ -1,6 +1,6 @@
 //! Decides whether the newest backup is the one that a user means by `latest`.
 
-use super::catalog::Stored;
+use crate::catalog::Stored;
 use etcd::snapshot::history::{Break, Entry, Point, breaks};
 use time::OffsetDateTime;
 
@@ -9,7 +9,7 @@ const BUMP: i64 = 10_000_000;
 
 /// The cluster that the inventory's hosts run.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Live {
+pub(crate) struct Live {
     pub cluster: u64,
     /// The beginning of the restore that created it.
     pub restored: Option<OffsetDateTime>,
@@ -17,7 +17,7 @@ pub(super) struct Live {
 
 /// What speaks against the newest backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Doubt {
+pub(crate) enum Doubt {
     /// It is from a stray member, or from a cluster that was replaced.
     Abandoned,
     Damaged,
@@ -32,7 +32,7 @@ pub(super) enum Doubt {
 }
 
 /// The doubt about the first backup, and the position of the best other candidate. `backups` has one copy of each, the newest first.
-pub(super) fn doubt(backups: &[Stored], live: Option<Live>) -> Option<(Doubt, Option<usize>)> {
+pub(crate) fn doubt(backups: &[Stored], live: Option<Live>) -> Option<(Doubt, Option<usize>)> {
     let entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();
     let (newest, now) = (backups.first()?, entries[0].point);
     let earlier = || (1..entries.len()).filter(|index| entries[*index].is_usable());

@@ -1,7 +1,7 @@
 //! Compares a member's data with another's before a command drops it, and saves it if it has writes of its own.
 
-use super::manifest::Manifest;
-use super::session::{Backups, Opened};
+use crate::manifest::Manifest;
+use crate::session::{Backups, Opened};
 use common::boxed;
 use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::latest::{Doubt, Live, doubt};
+use crate::choose::doubt::{Doubt, Live, doubt};
 use crate::testing::{backup, history, minute};
 use etcd::snapshot::history::{Point, breaks};
 use proptest::prelude::*;

@@ -1,9 +1,9 @@
 //! Makes a snapshot from a member's files: if its cluster has lost its quorum, or a restore has put them aside.
 
-use super::manifest::Proof;
-use super::session::{Backups, Opened};
-use super::store::{download, on_thread};
-use crate::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::store::{download, on_thread};
+use crate::manifest::Proof;
+use crate::session::{Backups, Opened};
 use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
@@ -159,7 +159,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// The data is damaged, or cannot be read.
-    pub(super) async fn copy_of(&self, host: &Host) -> Result<Opened, TaskError> {
+    pub(crate) async fn copy_of(&self, host: &Host) -> Result<Opened, TaskError> {
         let facts = self.fleet.facts(host).await?;
         let (files, mut replayed) = (Files::current(host, &facts), None);
         // Nothing is written on the hosts of such a cluster.
@@ -183,7 +183,7 @@ impl Backups<'_> {
     }
 
     /// The member's snapshot or, if it gives none, its database file. Nothing is written on the host.
-    pub(super) async fn database_on(&self, host: &Host) -> Result<Opened, TaskError> {
+    pub(crate) async fn database_on(&self, host: &Host) -> Result<Opened, TaskError> {
         match self.snapshot_of(host).await {
             Ok(snapshot) => Ok(snapshot),
             Err(_) => self.database_of(&Files::current(host, &*self.fleet.facts(host).await?)).await,
@@ -191,7 +191,7 @@ impl Backups<'_> {
     }
 
     /// The size of the member's database file in bytes, or 0 if there is none.
-    pub(super) async fn database_size(&self, host: &Host) -> Result<u64, TaskError> {
+    pub(crate) async fn database_size(&self, host: &Host) -> Result<u64, TaskError> {
         let size = self.measure(&Files::current(host, &*self.fleet.facts(host).await?)).await?;
         String::from_utf8_lossy(&size).trim().parse().map_err(|_| TaskError::unobserved(host))
     }

@@ -2,7 +2,7 @@
 
 mod shell;
 
-use super::session::{Backups, during};
+use crate::session::{Backups, during};
 use common::boxed;
 use common::error::line;
 use etcd::snapshot::SnapshotStore;
@@ -10,7 +10,7 @@ use hosts::fleet::{TaskError, blocking};
 use hosts::host::{Connection, Script};
 use model::inventory::{Become, Host, Place};
 use report::count;
-pub(super) use shell::download;
+pub(crate) use shell::download;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -27,7 +27,7 @@ const RETRIES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 4096;
 
-pub(super) struct Store<'a> {
+pub(crate) struct Store<'a> {
     backups: &'a Backups<'a>,
     pub place: Place,
     /// Whether [`Store::put`] may keep the file itself instead of a copy.
@@ -249,7 +249,7 @@ async fn list(access: Access, beginning: &str) -> Result<BTreeMap<String, u64>, 
     }
 }
 
-pub(super) async fn on_thread<T: Send + 'static>(
+pub(crate) async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T, TaskError> {
     Ok(blocking(work).await??)

@@ -1,7 +1,7 @@
 //! Whether this machine could restore from the targets. The members write with credentials and a network of their own.
 
-use super::session::Backups;
-use super::store::Store;
+use crate::catalog::store::Store;
+use crate::session::Backups;
 use common::error::line;
 use futures::future::join_all;
 use model::inventory::Place;

@@ -1,11 +1,13 @@
 //! Finds the backup that the user names, and tells of those that the user may want instead.
 
-use super::catalog::REWOUND;
-use super::catalog::{LATEST, Listing, Stored, named};
-use super::latest::{Doubt, Live, doubt};
-use super::session::Backups;
-use super::store::Store;
-use crate::member_folders::{Unreachable, with_member_folders};
+pub mod doubt;
+
+use crate::catalog::REWOUND;
+use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use crate::catalog::store::Store;
+use crate::catalog::{LATEST, Listing, Stored, named};
+use crate::choose::doubt::{Doubt, Live, doubt};
+use crate::session::Backups;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::{BackupObstacle, NAME_THE_BACKUP};

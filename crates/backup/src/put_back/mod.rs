@@ -11,9 +11,9 @@ mod source;
 pub(crate) use plan::MADE;
 pub use plan::{Fate, Plan};
 
-use super::keys::Selection;
-use super::session::{Backups, unreadable};
+use crate::keys::Selection;
 use crate::live::LiveKeys;
+use crate::session::{Backups, unreadable};
 use common::boxed;
 use diagnosis::refusal::BackupObstacle;
 use entries::Entry;

@@ -1,9 +1,12 @@
 //! Takes a backup, and stores it.
 
-use super::catalog::Stored;
-use super::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
-use super::session::{Backups, Opened};
-use super::store::Store;
+pub mod rescue;
+pub mod salvage;
+
+use crate::catalog::Stored;
+use crate::catalog::store::Store;
+use crate::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
+use crate::session::{Backups, Opened};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::BackupObstacle;

@@ -1,7 +1,7 @@
 //! Proves that a backup can be restored, with a private etcd on the controller.
 
-use super::session::{Backups, Opened};
 use crate::programs::{UNPACK, folder_for_programs};
+use crate::session::{Backups, Opened};
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
@@ -37,7 +37,7 @@ impl Backups<'_> {
                 "run the drill on Linux",
             ));
         };
-        super::check_version(&opened.name, opened.keys.version.as_ref(), &self.fleet.inventory.version)?;
+        crate::check_version(&opened.name, opened.keys.version.as_ref(), &self.fleet.inventory.version)?;
         let archive = if self.fleet.inventory.is_unversioned() {
             self.fleet.controller.archive_for_data_of(&self.fleet.inventory.version, arch).await?
         } else {
@@ -112,7 +112,7 @@ async fn start(
             ("PEER", &format!("https://{peer}")),
             ("TOKEN", &rand::random::<u64>()),
         ],
-        &[UNPACK, include_str!("drill.sh")].concat(),
+        &[UNPACK, include_str!("../drill.sh")].concat(),
     );
     let mut command = Command::new("sh");
     // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
@@ -153,7 +153,7 @@ mod tests {
         );
         for input in ["", "a", "aab", "aabb"] {
             let ran = common::testing::sh(
-                &[&parameters, "exec >&2\n", super::UNPACK, include_str!("drill.sh")].concat(),
+                &[&parameters, "exec >&2\n", super::UNPACK, include_str!("../drill.sh")].concat(),
                 input.as_bytes(),
                 None,
             );

@@ -1,7 +1,7 @@
 //! Compares a snapshot with living members, by the hash of all keys.
 
-use super::manifest::{DIFFERS, DamageKind, Proof};
-use super::session::{Backups, Opened};
+use crate::manifest::{DIFFERS, DamageKind, Proof};
+use crate::session::{Backups, Opened};
 use crate::verify::VerifyError;
 use etcd::api::KeyHash;
 use futures::future::join_all;
@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 const WITNESSES: usize = 2;
 
 /// The revisions that members had acknowledged just before a snapshot, by host.
-pub(super) type Revisions = BTreeMap<String, i64>;
+pub(crate) type Revisions = BTreeMap<String, i64>;
 
 /// The hashes at a revision that members have computed while a snapshot arrived.
 #[derive(Default)]
-pub(super) struct EarlyHashes {
+pub(crate) struct EarlyHashes {
     revision: i64,
     by_host: BTreeMap<String, KeyHash>,
 }
@@ -45,7 +45,7 @@ fn is_undecided(is_stored: bool, confirming: usize, differing: usize) -> bool {
 }
 
 impl Backups<'_> {
-    pub(super) async fn revisions(&self, source: &str, cluster_id: &str) -> Revisions {
+    pub(crate) async fn revisions(&self, source: &str, cluster_id: &str) -> Revisions {
         let ask = async |host: &Host| {
             Some((host.name.clone(), self.fleet.member(host).await.ok()?.acknowledged_revision().await.ok()?))
         };
@@ -56,7 +56,7 @@ impl Backups<'_> {
     ///
     /// A hash delays the member's writes, so the members compute one after the other, and not for a guessed revision. The snapshot's
     /// revision is known only if nothing was written since `before`. [`Backups::prove_new`] asks for what is missing, and reports errors.
-    pub(super) async fn early_hashes(&self, source: &Host, cluster_id: &str, before: &Revisions) -> EarlyHashes {
+    pub(crate) async fn early_hashes(&self, source: &Host, cluster_id: &str, before: &Revisions) -> EarlyHashes {
         let now = async { self.fleet.member(source).await.ok()?.revision().await.ok() }.await;
         let Some(revision) = now.filter(|now| before.values().all(|before| before == now)) else {
             return EarlyHashes::default();
@@ -74,13 +74,13 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// More of them have other data than the same.
-    pub(super) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, VerifyError> {
+    pub(crate) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, VerifyError> {
         let hash = self.hash(opened, opened.keys.compacted).await?;
         self.prove_new(opened, hash, source, cluster_id, &Revisions::new(), &EarlyHashes::default()).await
     }
 
     /// The same for a snapshot that was just taken. For a stored one, revisions prove nothing: it is the members that may have lost data.
-    pub(super) async fn prove_new(
+    pub(crate) async fn prove_new(
         &self,
         opened: &Opened,
         hash: u32,

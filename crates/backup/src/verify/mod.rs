@@ -1,10 +1,13 @@
 //! Fetches stored backups, and verifies them.
 
-use super::catalog::{LATEST, Stored};
-use super::choose::Purpose;
-use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Proof};
-use super::session::{Backups, Opened, during};
-use super::store::{Store, on_thread};
+pub mod drill;
+pub mod proof;
+
+use crate::catalog::store::{Store, on_thread};
+use crate::catalog::{LATEST, Stored};
+use crate::choose::Purpose;
+use crate::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Proof};
+use crate::session::{Backups, Opened, during};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::NewSnapshot;
