@@ -18,6 +18,8 @@ use crate::cli::flags::common::select_hosts;
 use crate::cli::query::Query;
 use clap::{Args, Subcommand};
 use common::error::{Error, ExitStatus, line};
+use etcd_ha::backup::take::{NewBackup, SourceOptions};
+use etcd_ha::backup::verify::ManifestUpdates;
 use etcd_ha::inventory::Place;
 
 /// Take a verified backup, or look into backups.
@@ -97,16 +99,18 @@ impl Backup {
             (self.change.asks(context, &inventory), inventory.backup.keep.is_some() && self.to.is_empty());
         change_backups("backup", self.query, context, inventory, async |backups| {
             backups.check_identity().await?;
+            let targets = backups.catalog.places.named_or_targets(&self.to);
+            let options = SourceOptions { from: self.from.as_deref(), allows_unconfirmed: self.unconfirmed };
             if is_plain {
-                stored::warn_of_work_trees(context, &backups.targets(&self.to));
+                stored::warn_of_work_trees(context, &targets);
             }
             if self.change.dry_run {
-                let member = backups.planned_source(self.from.as_deref(), self.unconfirmed).await?;
+                let member = backups.preview_source(&options).await?;
                 let source = match &member {
                     Some(host) => format!("a backup from {host}"),
                     None => "a copy of the best data folder".to_owned(),
                 };
-                for place in backups.targets(&self.to) {
+                for place in &targets {
                     would(context, &format!("store {source} in `{place}`"))?;
                 }
                 if prunes && member.is_some() {
@@ -114,9 +118,9 @@ impl Backup {
                 }
                 return Ok(ExitStatus::Done);
             }
-            let (snapshot, is_copy) = backups.take_or_copy(self.from.as_deref(), self.unconfirmed).await?;
+            let NewBackup { snapshot, is_copy } = backups.take_backup_or_copy(&options).await?;
             let mut exit = ExitStatus::Done;
-            for copy in backups.store(&snapshot, &backups.targets(&self.to)).await? {
+            for copy in backups.store_backup(&snapshot, &targets).await? {
                 match copy {
                     Ok(copy) => stored::print(context, &copy, &copy.proof())?,
                     Err(error) => exit = stored::report(context, error),
@@ -125,13 +129,15 @@ impl Backup {
             if !self.to.is_empty() || is_copy {
                 return Ok(exit);
             }
-            let expired = backups.all_expired(false).await;
-            if asks && !stored::may_delete(context, expired.iter().flat_map(|(expired, _)| expired).flatten()).await {
+            let expired = backups.find_expired(ManifestUpdates::Write).await;
+            if asks
+                && !stored::may_delete(context, expired.iter().flat_map(|at_place| &at_place.backups).flatten()).await
+            {
                 context.output.err("the old backups stay\n");
                 return Ok(exit);
             }
-            for (expired, place) in expired {
-                match async { backups.prune(&place, expired?).await }.await {
+            for at_place in expired {
+                match backups.delete_expired(at_place).await {
                     Ok(deleted) => stored::print_deleted(context, &deleted, false)?,
                     Err(error) => context.output.warn(&line(&error)),
                 }

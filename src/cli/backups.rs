@@ -4,8 +4,9 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::backup::{Backups, Notice};
+use etcd_ha::backup::Notice;
 use etcd_ha::inventory::{Inventory, Place};
+use etcd_ha::query::tunnel::BackupCommands;
 use etcd_ha::report::visible;
 use std::path::PathBuf;
 use storage::SecretSource;
@@ -56,7 +57,7 @@ pub(super) fn with_backups<T>(
     query: Query,
     context: &Context,
     inventory: Inventory,
-    work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
+    work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     query.ask(context, inventory, Patience::default(), async |hosts, stop| {
         hosts.with_backups(&|notice| tell(context, notice), stop, work).await
@@ -69,7 +70,7 @@ pub(super) fn change_backups(
     query: Query,
     context: &Context,
     inventory: Inventory,
-    work: impl AsyncFnOnce(&Backups<'_>) -> Result<ExitStatus, Error>,
+    work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<ExitStatus, Error>,
 ) -> Result<ExitStatus, Error> {
     Query { command: Some(command), ..query }.ask(context, inventory, Patience::default(), async |hosts, stop| {
         hosts.change_backups(&|notice| tell(context, notice), stop, work).await

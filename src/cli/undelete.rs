@@ -19,7 +19,7 @@ use commands::{CategoryArgument, Commands};
 use common::error::{Error, ExitStatus};
 use deletions::{ask_for_item, choose, show_deletions, warn_of_doubts};
 use etcd_ha::backup::rewind::Search;
-use etcd_ha::backup::undelete::{Category, Doubt, Found, Pick, drop_ended_leases};
+use etcd_ha::backup::undelete::{Category, Doubt, Found, Pick};
 use etcd_ha::backup::{Fate, Selection, Values, Wanted};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::report::json;
@@ -179,7 +179,7 @@ impl Run<'_> {
             if self.options.without_leases
                 && let Some(values) = &mut found.values
             {
-                *values = Arc::new(drop_ended_leases(backups, values, &self.selection.registry).await?);
+                *values = Arc::new(backups.drop_ended_leases(values, &self.selection.registry).await?);
             }
             Ok(found)
         });

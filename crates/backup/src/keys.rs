@@ -1,12 +1,15 @@
 //! Reads keys out of snapshots.
 
-use crate::session::{Backups, Opened, unreadable};
+use crate::snapshot::{Opened, unreadable};
+use crate::workspace::Notifier;
 use etcd::snapshot::{KeyValue, Location, SnapshotError, Sorted};
 use hosts::fleet::{TaskError, blocking};
 use model::kubernetes::{Group, Registry};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+/// What controllers make again by themselves.
+pub(crate) const MADE: [&str; 3] = ["pods", "replicasets", "endpointslices"];
 /// About so many bytes of keys and values are read at once.
 const BATCH: usize = 1 << 20;
 
@@ -135,46 +138,52 @@ fn compare<L: Copy, E>(
     }
 }
 
-impl Backups<'_> {
-    /// The keys of a snapshot that `select` accepts, sorted.
-    ///
-    /// # Errors
-    /// The file cannot be read any more.
-    pub async fn select(
-        &self,
-        opened: &Opened,
-        select: impl Fn(&[u8]) -> bool + Send + 'static,
-    ) -> Result<KeyStream, TaskError> {
-        let rest = self.sort(opened, select).await?.map(|found| Ok(found?.0));
-        Ok(KeyStream { name: opened.name.clone(), rest: Box::new(rest) })
+/// Returns the keys of a snapshot that `is_selected` accepts, sorted, with their values.
+///
+/// # Errors
+/// The file cannot be read any more.
+pub async fn select_keys(
+    notifier: Notifier<'_>,
+    snapshot: &Opened,
+    is_selected: impl Fn(&[u8]) -> bool + Send + 'static,
+) -> Result<KeyStream, TaskError> {
+    let sorted = snapshot.read_keys(notifier, "sorting the keys", move |keys| keys.sorted(is_selected)).await?;
+    let key_values = sorted.map(|entry| entry.map(|(key_value, _location)| key_value));
+    Ok(KeyStream { name: snapshot.name.clone(), rest: Box::new(key_values) })
+}
+
+/// Finds the selected keys that were deleted, changed or added between two snapshots.
+///
+/// # Errors
+/// A file cannot be read any more.
+pub async fn find_differences(
+    notifier: Notifier<'_>,
+    old: &Opened,
+    new: &Opened,
+    selection: &Selection,
+) -> Result<Differences, TaskError> {
+    let mut old_keys = SortedKeys::select(notifier, old, selection.clone()).await?;
+    let mut new_keys = SortedKeys::select(notifier, new, selection.clone()).await?;
+    let registry = selection.registry.clone();
+    let comparing = blocking(move || compare(|| old_keys.read_next(), || new_keys.read_next(), &registry));
+    notifier.show_reading("comparing the keys", &[old.keys.file(), new.keys.file()], comparing).await?
+}
+
+/// One side of a comparison.
+struct SortedKeys {
+    snapshot_name: String,
+    keys: Sorted,
+}
+
+impl SortedKeys {
+    async fn select(notifier: Notifier<'_>, snapshot: &Opened, selection: Selection) -> Result<Self, TaskError> {
+        let sorting =
+            snapshot.read_keys(notifier, "sorting the keys", move |keys| keys.sorted(move |key| selection.has(key)));
+        Ok(Self { snapshot_name: snapshot.name.clone(), keys: sorting.await? })
     }
 
-    /// The selected keys whose values differ.
-    ///
-    /// # Errors
-    /// A file cannot be read any more.
-    pub async fn differences(
-        &self,
-        old: &Opened,
-        new: &Opened,
-        selection: &Selection,
-    ) -> Result<Differences, TaskError> {
-        let series = async |opened: &Opened| {
-            let (name, selection) = (opened.name.clone(), selection.clone());
-            let mut sorted = self.sort(opened, move |key| selection.has(key)).await?;
-            Ok::<_, TaskError>(move || sorted.next().transpose().map_err(|error| unreadable(&name, &error)))
-        };
-        let (next_old, next_new, registry) = (series(old).await?, series(new).await?, selection.registry.clone());
-        let compared = blocking(move || compare(next_old, next_new, &registry));
-        self.reading("comparing the keys", &[old.keys.file(), new.keys.file()], compared).await?
-    }
-
-    async fn sort(
-        &self,
-        opened: &Opened,
-        select: impl Fn(&[u8]) -> bool + Send + 'static,
-    ) -> Result<Sorted, TaskError> {
-        self.read("sorting the keys", opened, move |keys| keys.sorted(select)).await
+    fn read_next(&mut self) -> Result<Option<(KeyValue, Location)>, TaskError> {
+        self.keys.next().transpose().map_err(|error| unreadable(&self.snapshot_name, &error))
     }
 }
 

@@ -1,31 +1,33 @@
 //! Backups: how they are taken, stored, verified and thinned out, and the data with which a restore begins.
+//!
+//! Each subject uses only those before it: `workspace`, `snapshot`, `keys`, `live`, `catalog`, `choose`, `verify`,
+//! `take`, `restore`, `rewind`, `retention`, `undelete`, `put_back`.
 
 #![recursion_limit = "256"]
 
-mod catalog;
-mod choose;
-mod keys;
+pub mod catalog;
+pub mod choose;
+pub mod keys;
 mod live;
 mod programs;
-mod progress;
-mod put_back;
-mod restore;
-mod retention;
+pub mod put_back;
+pub mod restore;
+pub mod retention;
 pub mod rewind;
-mod session;
-mod take;
+pub mod scripts;
+mod snapshot;
+pub mod take;
 #[cfg(test)]
 mod testing;
 pub mod undelete;
-mod unpack;
-mod verify;
+pub mod verify;
+mod workspace;
 
-use etcd::snapshot::manifest;
-
-pub use catalog::{LATEST, Listing, Stored, member_folders};
+pub use catalog::{Catalog, Listing, Stored, member_folders};
+pub use choose::LATEST;
+pub use etcd::snapshot::manifest::{Manifest, Proof};
 pub use keys::{Difference, Differences, KeyStream, Selection};
-pub use manifest::{Manifest, Proof};
 pub use put_back::{Fate, Plan, PutBack, Values, Wanted};
-pub use restore::check_version;
-pub use restore::stakes::Stakes;
-pub use session::{Backups, Notice, Opened};
+pub use restore::Stakes;
+pub use snapshot::{Opened, check_version};
+pub use workspace::{Backups, Notice, Notifier, StateFolder, Workspace};

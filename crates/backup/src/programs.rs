@@ -2,6 +2,7 @@
 
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
+use release::Arch;
 #[cfg(target_os = "linux")]
 use rustix::fs::{Access, StatVfsMountFlags, access, statvfs};
 use std::path::{Path, PathBuf};
@@ -31,4 +32,14 @@ pub(crate) fn folder_for_programs(scratch: &Path) -> Result<PathBuf, TaskError> 
         let hint = "set `TMPDIR` to a folder in which you may run programs, or move `XDG_STATE_HOME` to one";
         TaskError::problem(ExitStatus::Failed, problem, hint)
     })
+}
+
+/// Returns this machine's architecture if etcd has a Linux release that runs here. Otherwise fails with `hint` as the advice.
+pub(crate) fn require_local_arch(hint: &str) -> Result<Arch, TaskError> {
+    if cfg!(target_os = "linux")
+        && let Some(arch) = Arch::from_uname(std::env::consts::ARCH)
+    {
+        return Ok(arch);
+    }
+    Err(TaskError::problem(ExitStatus::Failed, "etcd's release does not run here", hint))
 }

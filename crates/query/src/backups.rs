@@ -1,10 +1,18 @@
 //! Work with the backups of a cluster.
 
 use super::handle::Hosts;
-use backup::{Backups, Notice};
+use backup::retention::{self, ExpiredBackups};
+use backup::rewind::{self, Moment, Past, Search};
+use backup::take::{self, NewBackup, SourceOptions};
+use backup::undelete::{self, Found, Pick};
+use backup::verify::{self, ManifestUpdates, Verification};
+use backup::{Catalog, Listing, Notice, Opened, Selection, Stored, Workspace, choose};
 use common::error::{Error, ExitStatus};
-use hosts::fleet::TaskError;
-use report::{ReportError, cluster_folder, state_folder};
+use etcd::snapshot::KeyFile;
+use hosts::fleet::{Fleet, TaskError};
+use model::inventory::Place;
+use model::kubernetes::Registry;
+use report::ReportError;
 use tokio::sync::watch;
 
 impl Hosts {
@@ -13,10 +21,11 @@ impl Hosts {
         &self,
         tell: &dyn Fn(Notice),
         mut stop: watch::Receiver<bool>,
-        work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
+        work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let state = state_folder(|name| std::env::var_os(name)).ok_or(ReportError::NoStateFolder)?;
-        let backups = Backups { fleet: &self.fleet, state: cluster_folder(&state, &self.inventory().cluster), tell };
+        let workspace =
+            &Workspace::from_environment(&self.inventory().cluster, tell).ok_or(ReportError::NoStateFolder)?;
+        let backups = BackupCommands { fleet: &self.fleet, workspace, catalog: Catalog::new(&self.fleet, workspace) };
         tokio::select! {
             done = Box::pin(work(&backups)) => done,
             Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
@@ -28,10 +37,92 @@ impl Hosts {
         &self,
         tell: &dyn Fn(Notice),
         stop: watch::Receiver<bool>,
-        work: impl AsyncFnOnce(&Backups<'_>) -> Result<ExitStatus, Error>,
+        work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<ExitStatus, Error>,
     ) -> Result<ExitStatus, Error> {
         let result = self.with_backups(tell, stop, work).await;
         self.fleet.end_change(result.as_ref().copied()).await;
         result
+    }
+}
+
+/// The functions of the crate `backup` that need the members, for the command line, which must not get the fleet.
+/// Each method only forwards to the function of its name.
+pub struct BackupCommands<'a> {
+    fleet: &'a Fleet,
+    pub workspace: &'a Workspace<'a>,
+    pub catalog: Catalog<'a>,
+}
+
+impl BackupCommands<'_> {
+    pub async fn check_identity(&self) -> Result<(), TaskError> {
+        self.fleet.check_identity().await
+    }
+
+    pub async fn find_copies(&self, name: &str) -> Result<Vec<Stored>, TaskError> {
+        choose::find_copies(self.fleet, &self.catalog, name).await
+    }
+
+    pub async fn open_to_read(&self, name: &str) -> Result<Opened, TaskError> {
+        choose::open_to_read(self.fleet, &self.catalog, name).await
+    }
+
+    pub async fn preview_source(&self, options: &SourceOptions<'_>) -> Result<Option<String>, TaskError> {
+        take::preview_source(self.fleet, self.workspace.notifier, options).await
+    }
+
+    pub async fn take_backup(&self, from: Option<&str>) -> Result<Opened, TaskError> {
+        take::take_backup(self.fleet, self.workspace, from).await
+    }
+
+    pub async fn take_backup_or_copy(&self, options: &SourceOptions<'_>) -> Result<NewBackup, TaskError> {
+        take::take_backup_or_copy(self.fleet, self.workspace, options).await
+    }
+
+    pub async fn store_backup(
+        &self,
+        snapshot: &Opened,
+        places: &[Place],
+    ) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
+        take::store_backup(self.fleet, self.workspace, snapshot, places).await
+    }
+
+    pub async fn verify_copy(&self, copy: &mut Stored) -> Result<Verification, TaskError> {
+        verify::verify_copy(self.fleet, &self.catalog, copy).await
+    }
+
+    pub async fn run_drill(&self, name: &str, opened: Option<Opened>) -> Result<u64, TaskError> {
+        verify::run_drill(self.fleet, self.workspace, name, opened).await
+    }
+
+    pub async fn find_expired(&self, updates: ManifestUpdates) -> Vec<ExpiredBackups> {
+        retention::find_expired(self.fleet, self.workspace, updates).await
+    }
+
+    pub async fn delete_expired(&self, expired: ExpiredBackups) -> Result<Vec<Stored>, TaskError> {
+        retention::delete_expired(self.fleet, &self.catalog, expired).await
+    }
+
+    pub async fn find_copies_to_delete(&self, name: &str) -> Result<Listing, TaskError> {
+        retention::find_copies_to_delete(self.fleet, &self.catalog, name).await
+    }
+
+    pub async fn delete_copies(&self, copies: Vec<Stored>) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
+        retention::delete_copies(self.fleet, &self.catalog, copies).await
+    }
+
+    pub async fn rewind_to(&self, moment: Moment, search: &Search) -> Result<Opened, TaskError> {
+        rewind::rewind_to(self.fleet, self.workspace, moment, search).await
+    }
+
+    pub async fn read_past(&self, selection: &Selection, search: &Search) -> Result<Past, TaskError> {
+        rewind::read_past(self.fleet, self.workspace, selection, search).await
+    }
+
+    pub async fn find_deleted(&self, selection: &Selection, pick: Pick, search: &Search) -> Result<Found, TaskError> {
+        undelete::find_deleted(self.fleet, self.workspace, selection, pick, search).await
+    }
+
+    pub async fn drop_ended_leases(&self, values: &KeyFile, registry: &Registry) -> Result<KeyFile, TaskError> {
+        undelete::drop_ended_leases(self.fleet, &self.workspace.folder, values, registry).await
     }
 }

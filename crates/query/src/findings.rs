@@ -97,7 +97,9 @@ impl Hosts {
     /// The members' timers know only their own backups.
     async fn manual_backup(&self) -> Option<i64> {
         self.inventory().backup.schedule.as_ref()?;
-        let taken = self.with_backups(&drop, watch::channel(false).1, async |backups| Ok(backups.last_by_hand().await));
+        let taken = self.with_backups(&drop, watch::channel(false).1, async |backups| {
+            Ok(backup::choose::find_time_of_last_manual_backup(&backups.catalog).await)
+        });
         Some(taken.await.ok()??.unix_timestamp())
     }
 
@@ -106,7 +108,9 @@ impl Hosts {
         if !self.inventory().backup.rewind {
             return None;
         }
-        let reach = self.with_backups(&drop, watch::channel(false).1, async |backups| Ok(backups.reach(limit).await));
+        let reach = self.with_backups(&drop, watch::channel(false).1, async |backups| {
+            Ok(backup::rewind::estimate_reach(&self.fleet, &backups.catalog, limit).await)
+        });
         Some(reach.await.unwrap_or(Reach::Unknown))
     }
 

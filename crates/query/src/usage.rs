@@ -1,7 +1,8 @@
 //! Measures what fills the database of a member or a backup.
 
 use super::handle::Hosts;
-use backup::{Backups, Notice, Opened};
+use backup::take::download_snapshot;
+use backup::{Notice, Notifier, Opened, Workspace};
 use common::error::{Error, ExitStatus};
 use diagnosis::usage::{Space, has_auto_compaction};
 use etcd::api::Report;
@@ -22,19 +23,20 @@ impl Hosts {
         stop: watch::Receiver<bool>,
     ) -> Result<Space, Error> {
         self.with_backups(tell, stop, async |backups| match backup {
-            Some(name) => Ok(self.space_in(backups, &backups.open_to_read(name).await?).await?),
-            None => Ok(self.space_of_member(backups).await?),
+            Some(name) => Ok(self.space_in(backups.workspace.notifier, &backups.open_to_read(name).await?).await?),
+            None => Ok(self.space_of_member(backups.workspace).await?),
         })
         .await
     }
 
     /// Measures a snapshot, against the inventory's lowest quota.
-    async fn space_in(&self, backups: &Backups<'_>, opened: &Opened) -> Result<Space, TaskError> {
+    async fn space_in(&self, notifier: Notifier<'_>, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
         let auto_compaction = settings().next().is_some() && settings().all(has_auto_compaction);
         let registry = Registry::default();
-        let (usage, objects) =
-            backups.read("adding up the keys", opened, move |keys| keys.usage_by(|key| registry.group(key))).await?;
+        let (usage, objects) = opened
+            .read_keys(notifier, "adding up the keys", move |keys| keys.usage_by(|key| registry.group(key)))
+            .await?;
         let revisions = opened.contents.newest - opened.keys.compacted.max(1);
         let is_short = revisions < 2 * KEPT;
         Ok(Space {
@@ -51,15 +53,15 @@ impl Hosts {
         })
     }
 
-    async fn space_of_member(&self, backups: &Backups<'_>) -> Result<Space, TaskError> {
+    async fn space_of_member(&self, workspace: &Workspace<'_>) -> Result<Space, TaskError> {
         let members = self.fleet.members_without_strays().await?;
         let (name, report) = source(&members)?;
         if let Some(split) = self.fleet.split().await {
-            (backups.tell)(Notice::Warning(format!("{split}\n    only the database of {name} is measured")));
+            workspace.notifier.warn(format!("{split}\n    only the database of {name} is measured"));
         }
         let host = self.inventory().hosts.iter().find(|host| host.name == name);
         let host = host.ok_or_else(|| TaskError::Unobserved { host: name.to_owned() })?;
-        let space = self.space_in(backups, &backups.snapshot_of(host).await?).await?;
+        let space = self.space_in(workspace.notifier, &download_snapshot(&self.fleet, workspace, host).await?).await?;
         // The inventory may have a quota that is not deployed yet.
         let facts = self.fleet.facts(host).await.ok();
         let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);

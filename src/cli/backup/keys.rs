@@ -12,6 +12,7 @@ use common::words::quoted;
 use data_encoding::BASE64;
 use etcd::snapshot::KeyValue;
 use etcd_ha::backup::Difference;
+use etcd_ha::backup::keys::{find_differences, select_keys};
 use etcd_ha::report::json;
 use serde_json::json;
 use ssh::Said;
@@ -62,7 +63,7 @@ impl Get {
         let select = move |key: &[u8]| key == start || (!exact && key.starts_with(&start));
         with_backups(self.query, context, inventory, async |backups| {
             let opened = backups.open_to_read(&self.file).await?;
-            let mut found = backups.select(&opened, select).await?;
+            let mut found = select_keys(backups.workspace.notifier, &opened, select).await?;
             let mut batch = found.next_batch().await?;
             if batch.is_empty() {
                 let which = if exact { "" } else { "that begins with " };
@@ -118,9 +119,9 @@ impl Diff {
             let old = backups.open_to_read(&self.file).await?;
             let new = match &self.later {
                 Some(file) => backups.open_to_read(file).await?,
-                None => backups.take(None).await?,
+                None => backups.take_backup(None).await?,
             };
-            let found = backups.differences(&old, &new, &selection).await?;
+            let found = find_differences(backups.workspace.notifier, &old, &new, &selection).await?;
             if !found.has_selected && (!selection.prefix.is_empty() || selection.namespace.is_some()) {
                 context.output.warn(&format!("neither side has a key{}", described(&selection)));
             }

@@ -48,7 +48,8 @@ impl Rewind {
         let (is_plain, flags) =
             (inventory.backup.recipients.is_empty(), format!("{flags} -i {}", inventory.shell_path()));
         with_backups(self.query, context, inventory, async |backups| {
-            let (snapshot, targets) = (backups.rewind(moment, &search).await?, backups.targets(&self.to));
+            let snapshot = backups.rewind_to(moment, &search).await?;
+            let targets = backups.catalog.places.named_or_targets(&self.to);
             if let Some(manifest) = snapshot.manifest.as_ref().filter(|_| self.dry_run) {
                 let value = json!({ "v": 1, "dry_run": true, "proof": manifest.proof, "rewound": manifest.rewound });
                 stored::print_line(context, &format!("would store {}", manifest.proof), &value)?;
@@ -62,10 +63,10 @@ impl Rewind {
                 stored::warn_of_work_trees(context, &targets);
             }
             let (mut exit, mut first) = (ExitStatus::Done, None);
-            let mut copies = backups.store(&snapshot, &targets).await?;
+            let mut copies = backups.store_backup(&snapshot, &targets).await?;
             // The replay may not be possible a second time.
             if copies.iter().all(Result::is_err) {
-                copies.extend(backups.store(&snapshot, &[backups.spare_place()]).await?);
+                copies.extend(backups.store_backup(&snapshot, &[backups.workspace.folder.spare_place()]).await?);
             }
             for copy in copies {
                 match copy {

@@ -9,7 +9,8 @@ use crate::cli::terminal::confirm::{agrees_to, declined};
 use clap::Args;
 use common::error::{Error, ExitStatus, line};
 use etcd::snapshot::history::Break;
-use etcd_ha::backup::member_folders::{Unreachable, with_member_folders};
+use etcd_ha::backup::member_folders::Unreachable;
+use etcd_ha::backup::verify::{ManifestUpdates, Verification};
 use etcd_ha::backup::{Listing, Proof, Stored};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Place;
@@ -132,11 +133,14 @@ impl List {
         let inventory = self.query.target.load()?;
         let has_schedule = inventory.backup.schedule.is_some();
         let (listing, searched) = with_backups(self.query, context, inventory, async |backups| {
-            let mut places = backups.all_places(&self.places);
-            if self.places.is_empty() {
-                places = with_member_folders(backups, places, Unreachable::Report).await;
+            let catalog = backups.catalog;
+            if !self.places.is_empty() {
+                let named = catalog.places.complete_all(&self.places);
+                return Ok((catalog.list_all(&named).await, named));
             }
-            Ok((backups.list_with_rewound(&places).await, backups.places(&self.places)))
+            let places =
+                catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Report).await;
+            Ok((catalog.list_all(&places).await, catalog.places.searched()))
         })?;
         let (breaks, Listing { backups, failures }) = (listing.breaks(), listing);
         let row = |(backup, found): (&Stored, Option<Break>)| {
@@ -188,9 +192,9 @@ impl Verify {
         let inventory = self.source.applied_to(inventory);
         with_backups(self.query, context, inventory, async |backups| {
             let (mut exit, mut good) = (ExitStatus::Done, None);
-            for mut copy in backups.copies(&self.file).await? {
-                match backups.verify(&mut copy).await {
-                    Ok((proof, opened)) => {
+            for mut copy in backups.find_copies(&self.file).await? {
+                match backups.verify_copy(&mut copy).await {
+                    Ok(Verification { proof, opened }) => {
                         print(context, &copy, &proof)?;
                         if proof.is_good() {
                             _ = good.get_or_insert((copy.to_string(), opened.filter(|_| self.drill)))
@@ -202,7 +206,7 @@ impl Verify {
                 }
             }
             if let Some((name, opened)) = good.filter(|_| self.drill) {
-                let keys = backups.drill_named(&name, opened).await?;
+                let keys = backups.run_drill(&name, opened).await?;
                 let text = format!(
                     "drill passed: the restored etcd serves {} with the backup's hash",
                     count(keys as usize, "key")
@@ -223,15 +227,14 @@ impl Prune {
         let asks = self.change.asks(context, &inventory);
         change_backups("backup prune", self.query, context, inventory, async |backups| {
             let mut exit = ExitStatus::Done;
-            let all = backups.all_expired(self.change.dry_run).await;
-            if asks && !may_delete(context, all.iter().flat_map(|(expired, _)| expired).flatten()).await {
+            let updates = if self.change.dry_run { ManifestUpdates::Skip } else { ManifestUpdates::Write };
+            let all = backups.find_expired(updates).await;
+            if asks && !may_delete(context, all.iter().flat_map(|at_place| &at_place.backups).flatten()).await {
                 return Ok(declined(&context.output));
             }
-            for (expired, place) in all {
-                let deleted = match expired {
-                    Ok(expired) if !self.change.dry_run => backups.prune(&place, expired).await,
-                    expired => expired,
-                };
+            for at_place in all {
+                let deleted =
+                    if self.change.dry_run { at_place.backups } else { backups.delete_expired(at_place).await };
                 match deleted {
                     Ok(deleted) => print_deleted(context, &deleted, self.change.dry_run)?,
                     Err(error) => exit = exit.max(report(context, error)),
@@ -249,15 +252,18 @@ impl Delete {
         change_backups("backup delete", self.query, context, inventory, async |backups| {
             let (mut exit, mut copies) = (ExitStatus::Done, Vec::new());
             for name in &self.names {
-                let found = backups.deletable(name).await?;
+                let found = backups.find_copies_to_delete(name).await?;
                 copies.extend(found.backups);
                 exit = found.failures.into_iter().map(|(_, error)| report(context, error)).fold(exit, Ord::max);
             }
             if asks && !may_delete(context, &copies).await {
                 return Ok(declined(&context.output));
             }
-            let results =
-                if self.change.dry_run { copies.into_iter().map(Ok).collect() } else { backups.delete(copies).await? };
+            let results = if self.change.dry_run {
+                copies.into_iter().map(Ok).collect()
+            } else {
+                backups.delete_copies(copies).await?
+            };
             for result in results {
                 match result {
                     Ok(copy) => print_deleted(context, &[copy], self.change.dry_run)?,

@@ -38,7 +38,7 @@ impl ShowTimeline {
         search.joins_folders = !selection.prefix.is_empty();
         let file = format!(" -i {}", inventory.shell_path());
         let past = with_backups(self.query, context, inventory, async |backups| {
-            Ok(backups.timeline(&selection, &search).await?)
+            Ok(backups.read_past(&selection, &search).await?)
         })?;
         let timelines = || past.periods.iter().map(|period| &period.timeline);
         let shown = timelines().map(|timeline| {

@@ -1,38 +1,38 @@
 //! The folders in which the members have backups. The inventory only says where the next ones go: its `backup.member_folder` may be
 //! new or not deployed yet, and its schedule may be gone. So each host keeps a list of its folders.
 
-use crate::session::Backups;
+use super::Catalog;
+use crate::scripts::{MemberFoldersScript, NoteFoldersScript};
 use common::boxed;
 use common::error::line;
+use common::script::ScriptSection;
 use common::shell::quote;
 use futures::future::join_all;
 use hosts::host::Script;
-use model::host::{HostLayout, with_parameters};
+use model::host::HostLayout;
 use model::inventory::{Host, Inventory, Place};
 
 /// Each folder costs a round trip, so a host cannot name any number of them.
 const MAX_FOLDERS: usize = 32;
 
-/// `text` after the functions of `known.sh` and their parameters.
-fn script_for(cluster: &str, host: &Host, text: &str) -> String {
+/// `section` after the functions of `known.sh` and their parameters.
+fn script_for(cluster: &str, host: &Host, section: ScriptSection<MemberFoldersScript<'static>>) -> String {
     let layout = HostLayout::of(host);
     // Like the backups, the list outlasts the job and the member. So it is not in the config folder.
     let list = format!("/etc/etcd-ha.d/{}.backup-folders", layout.unit);
-    with_parameters(
-        &[
-            ("CLUSTER", &cluster),
-            ("JOB", &layout.backup_folder()),
-            ("SPEC_FILE", &layout.spec_record()),
-            ("FOLDER_LIST", &list),
-        ],
-        &[include_str!("member_folders/known.sh"), text].concat(),
-    )
+    MemberFoldersScript {
+        cluster: &cluster,
+        job: &layout.backup_folder(),
+        spec_file: &layout.spec_record(),
+        folder_list: &list,
+    }
+    .followed_by(section)
 }
 
 /// The script that notes the host's folders. It has to run before the backup job is replaced or removed.
 #[must_use]
 pub fn note_script(cluster: &str, host: &Host) -> String {
-    script_for(cluster, host, include_str!("member_folders/note.sh"))
+    script_for(cluster, host, NoteFoldersScript.section())
 }
 
 fn search_script(inventory: &Inventory, host: &Host) -> String {
@@ -42,24 +42,8 @@ fn search_script(inventory: &Inventory, host: &Host) -> String {
     script_for(
         &inventory.cluster,
         host,
-        &format!("{{ known_folders; echo {default}; echo {written}; }} | with_backups\n"),
+        ScriptSection::from_code(format!("{{ known_folders; echo {default}; echo {written}; }} | with_backups\n")),
     )
-}
-
-/// The folders with backups on a host. `None` if the host cannot be asked.
-async fn folders_on(backups: &Backups<'_>, host: &Host) -> Option<Vec<Place>> {
-    let connection = backups.fleet.connection(host).await.ok()?;
-    let script = search_script(&backups.fleet.inventory, host);
-    match connection.run(Script::read_only("find folders with backups", &script)).await {
-        Ok(answer) => {
-            let answer = String::from_utf8_lossy(&answer);
-            Some(answer.lines().filter_map(|folder| Place::on_member(&host.name, folder)).take(MAX_FOLDERS).collect())
-        }
-        Err(error) => {
-            backups.warn(format!("{}; the host may have backups in earlier folders", line(&error)));
-            None
-        }
-    }
 }
 
 /// What a search does about a host that cannot be asked for its folders.
@@ -71,27 +55,56 @@ pub enum Unreachable {
     Skip,
 }
 
-/// `places`, and all other folders in which the hosts have backups of the cluster.
-#[boxed(?Send)]
-pub async fn with_member_folders(backups: &Backups<'_>, places: Vec<Place>, unreachable: Unreachable) -> Vec<Place> {
-    let inventory = &backups.fleet.inventory;
-    let answers = join_all(inventory.hosts.iter().map(|host| folders_on(backups, host))).await;
-    let mut all = places;
-    for (host, answer) in inventory.hosts.iter().zip(answers) {
-        let folders = match (answer, unreachable) {
-            (Some(folders), _) => folders,
-            (None, Unreachable::Report) => {
-                Vec::from_iter(Place::on_member(&host.name, &inventory.backup.member_folder))
+impl Catalog<'_> {
+    /// Returns `places`, and all other folders in which the hosts have backups of the cluster. The hosts are asked, since the
+    /// inventory only says where the next backups go.
+    #[boxed(?Send)]
+    pub async fn add_member_folders(&self, places: Vec<Place>, unreachable: Unreachable) -> Vec<Place> {
+        let hosts = &self.inventory.hosts;
+        let answers = join_all(hosts.iter().map(|host| self.ask_for_folders(host))).await;
+        let mut all_places = places;
+        for (host, answer) in hosts.iter().zip(answers) {
+            let folders = match answer {
+                Some(folders) => folders,
+                None if unreachable == Unreachable::Skip => continue,
+                // Listing this folder fails later, which reports the host.
+                None => Vec::from_iter(Place::on_member(&host.name, &self.inventory.backup.member_folder)),
+            };
+            for folder in folders {
+                if !all_places.contains(&folder) {
+                    all_places.push(folder);
+                }
             }
-            (None, Unreachable::Skip) => continue,
-        };
-        for folder in folders {
-            if !all.contains(&folder) {
-                all.push(folder);
+        }
+        all_places
+    }
+
+    /// The places where backups are looked for, with the further folders of the hosts that answer.
+    pub(crate) async fn discover_places(&self) -> Vec<Place> {
+        self.add_member_folders(self.places.searched(), Unreachable::Skip).await
+    }
+
+    /// Asks a host in which folders it has backups. `None` if the host cannot be asked.
+    async fn ask_for_folders(&self, host: &Host) -> Option<Vec<Place>> {
+        let connection = self.fleet.connection(host).await.ok()?;
+        let script = search_script(self.inventory, host);
+        match connection.run(Script::read_only("find folders with backups", &script)).await {
+            Ok(answer) => {
+                let answer = String::from_utf8_lossy(&answer);
+                Some(
+                    answer
+                        .lines()
+                        .filter_map(|folder| Place::on_member(&host.name, folder))
+                        .take(MAX_FOLDERS)
+                        .collect(),
+                )
+            }
+            Err(error) => {
+                self.workspace.notifier.warn(format!("{}; the host may have backups in earlier folders", line(&error)));
+                None
             }
         }
     }
-    all
 }
 
 #[cfg(test)]
@@ -124,7 +137,7 @@ mod tests {
         write("of-spec", "prod-2.db.age", "");
         write("etcd", "prod-3.db", "");
         write("of-other", "test-1.db", "");
-        write("etc/etcd/backup-job", "run.sh", &with_parameters(&[("FOLDER", &format!("{root}/of-job"))], ""));
+        write("etc/etcd/backup-job", "run.sh", &format!("FOLDER={}\n", quote(&format!("{root}/of-job"))));
         let specs = ["of-spec", "of-other"].map(|name| format!(r#"{{"a":1,"member_folder":"{root}/{name}","z":1}}"#));
         write("etc/etcd-ha.d", "etcd.service.spec", &format!("[{}]\n", specs.join(",")));
         let expected = "/etcd\n/of-job\n/of-spec\n";

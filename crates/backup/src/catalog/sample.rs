@@ -1,14 +1,18 @@
 //! Finds the newest backups in a bucket without a request for each manifest.
 
-use crate::catalog::store::Store;
-use crate::catalog::{Listing, Stored, manifest_of, time_in_name};
-use crate::manifest::{ENCRYPTED, manifest_name};
-use crate::session::Backups;
+use super::Catalog;
+use super::listing::{FileSizes, manifest_of};
+use super::name::{BackupName, has_backup_extension};
+use super::store::Store;
+use super::stored::Stored;
 use etcd::snapshot::history::{Break, Point};
+use etcd::snapshot::manifest::manifest_name;
+use futures::future::join_all;
 use hosts::fleet::TaskError;
 use model::inventory::Place;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Up to so many manifests are all read, and of more, this is the most that are.
 const MAX_READ: usize = 32;
@@ -33,47 +37,82 @@ fn to_read(length: usize, known: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
     comparable.windows(2).find_map(unread_between).filter(|_| known.len() < MAX_READ).into_iter().collect()
 }
 
-impl Backups<'_> {
-    /// [`Backups::list`] with only those backups of a bucket that decide about the newest one.
-    pub(crate) async fn sample(&self, places: &[Place]) -> Listing {
-        self.gather(places, async |store| self.sample_in(store).await).await
-    }
+/// The files of one backup.
+struct FileGroup {
+    manifest: String,
+    files: FileSizes,
+}
 
-    pub(crate) async fn sample_in(&self, store: &Store<'_>) -> Result<Vec<Stored>, TaskError> {
-        let (all, cluster) = (self.files_in(store).await?, &self.fleet.inventory.cluster);
-        if !matches!(store.place, Place::S3(_)) {
-            return self.backups_among(store, all).await;
-        }
-        // The files of each backup, by its time. All without a time in their names are read, since they may be the newest.
-        let mut series = BTreeMap::<_, BTreeMap<String, u64>>::new();
+/// The files of a bucket, before any manifest is read.
+struct GroupedFiles {
+    newest_first: Vec<FileGroup>,
+    /// Those without a time in their names.
+    undated: FileSizes,
+}
+
+/// Groups each backup of `cluster` with its manifest, and sorts the groups by the time in their names.
+fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
+    let mut dated = BTreeMap::<_, FileSizes>::new();
+    let mut undated = FileSizes::new();
+    for (file, size) in files {
         // People keep other files beside backups, such as checksums and compressed copies.
-        let is_ours = |file: &str| file.ends_with(".json") || file.trim_end_matches(ENCRYPTED).ends_with(".db");
-        for (file, size) in all.into_iter().filter(|(file, _)| is_ours(file)) {
-            let manifest = manifest_of(&file);
-            let name = format!("{}.db", manifest.trim_end_matches(".json"));
-            let time = match time_in_name(&name) {
-                Some((owner, time)) if owner == cluster => Some(Reverse(time)),
-                Some(_) => continue,
-                None => None,
-            };
-            series.entry((time, manifest)).or_default().insert(file, size);
+        if !file.ends_with(".json") && !has_backup_extension(&file) {
+            continue;
         }
-        let (undated, series): (Vec<_>, Vec<_>) = series.into_iter().partition(|((time, _), _)| time.is_none());
-        let mut backups = self.backups_among(store, undated.into_iter().flat_map(|(_, files)| files).collect()).await?;
-        let mut known = BTreeMap::new();
+        let manifest = manifest_of(&file);
+        let backup_file = format!("{}.db", manifest.trim_end_matches(".json"));
+        let Some(name) = BackupName::parse(&backup_file) else {
+            undated.insert(file, size);
+            continue;
+        };
+        if name.cluster == Some(cluster) {
+            dated.entry((Reverse(name.taken), manifest)).or_default().insert(file, size);
+        }
+    }
+    let newest_first = dated.into_iter().map(|((_time, manifest), files)| FileGroup { manifest, files }).collect();
+    GroupedFiles { newest_first, undated }
+}
+
+impl Store<'_> {
+    /// Lists enough of the cluster's backups to find the newest one, and to notice a loss of data before it.
+    /// In a bucket each manifest costs a request, so only samples are read. A folder is read completely.
+    pub(super) async fn sample_backups(&self) -> Result<Vec<Stored>, TaskError> {
+        let files = self.list_ordinary_files().await?;
+        if !matches!(self.place, Place::S3(_)) {
+            return self.find_backups_among(files).await;
+        }
+        let GroupedFiles { newest_first, undated } = group_by_backup(files, &self.catalog.inventory.cluster);
+        // Any backup without a time in its name may be the newest.
+        let mut backups = self.find_backups_among(undated).await?;
+        // The revision and the number of keys of each sample decide which backups are read next.
+        let mut content_by_position = BTreeMap::new();
         loop {
-            let positions = to_read(series.len(), &known);
-            if positions.is_empty() {
+            let next_positions = to_read(newest_first.len(), &content_by_position);
+            if next_positions.is_empty() {
                 return Ok(backups);
             }
-            let read =
-                self.backups_among(store, positions.iter().flat_map(|at| series[*at].1.clone()).collect()).await?;
-            for at in positions {
-                let own = read.iter().find(|backup| manifest_name(&backup.file) == series[at].0.1);
-                known.insert(at, own.map(|backup| backup.entry().point).unwrap_or_default());
+            let next_files = next_positions.iter().flat_map(|position| newest_first[*position].files.clone()).collect();
+            let samples = self.find_backups_among(next_files).await?;
+            for position in next_positions {
+                let sample =
+                    samples.iter().find(|backup| manifest_name(&backup.file) == newest_first[position].manifest);
+                let content = sample.map(|backup| backup.entry().point).unwrap_or_default();
+                content_by_position.insert(position, content);
             }
-            backups.extend(read);
+            backups.extend(samples);
         }
+    }
+}
+
+impl Catalog<'_> {
+    /// Lists the newest backups and samples of the older ones, at all `places` at once. The result has an item for each place,
+    /// which is `None` if the place fails, or takes longer than `limit`.
+    pub(crate) async fn sample_within(&self, places: &[Place], limit: Duration) -> Vec<Option<Vec<Stored>>> {
+        let searches = places.iter().map(async |place| {
+            let result = tokio::time::timeout(limit, self.store_at(place).sample_backups()).await.ok()?;
+            result.ok()
+        });
+        join_all(searches).await
     }
 }
 

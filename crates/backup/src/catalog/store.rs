@@ -2,7 +2,10 @@
 
 mod shell;
 
-use crate::session::{Backups, during};
+pub(crate) use shell::download;
+
+use super::Catalog;
+use crate::workspace::during;
 use common::boxed;
 use common::error::line;
 use etcd::snapshot::SnapshotStore;
@@ -10,7 +13,6 @@ use hosts::fleet::{TaskError, blocking};
 use hosts::host::{Connection, Script};
 use model::inventory::{Become, Host, Place};
 use report::count;
-pub(crate) use shell::download;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -28,7 +30,7 @@ const RETRIES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
 const MAX_MANIFEST: u64 = 4096;
 
 pub(crate) struct Store<'a> {
-    backups: &'a Backups<'a>,
+    pub(super) catalog: Catalog<'a>,
     pub place: Place,
     /// Whether [`Store::put`] may keep the file itself instead of a copy.
     pub may_link: bool,
@@ -47,10 +49,10 @@ enum Access {
 }
 
 impl<'a> Store<'a> {
-    pub fn new(backups: &'a Backups<'a>, place: &Place) -> Self {
+    pub(super) fn new(catalog: Catalog<'a>, place: &Place) -> Self {
         let (sender, receiver) = mpsc::unbounded_channel();
         Self {
-            backups,
+            catalog,
             place: place.clone(),
             may_link: false,
             access: RefCell::default(),
@@ -63,18 +65,18 @@ impl<'a> Store<'a> {
         if let Some(access) = &*self.access.borrow() {
             return Ok(access.clone());
         }
-        let fleet = self.backups.fleet;
+        let Catalog { inventory, fleet, connector, .. } = self.catalog;
         let access = match self.place.clone() {
             Place::Folder(path) => Access::Folder(SnapshotStore::new(path)),
             Place::Member { host, folder } => {
-                let found = fleet.inventory.hosts.iter().find(|other| other.name == host);
+                let found = inventory.hosts.iter().find(|other| other.name == host);
                 Access::Shell(fleet.connection(found.ok_or(TaskError::Unobserved { host })?).await?, folder)
             }
             Place::Ssh { target, folder } => {
                 // A connection uses nothing else of a host.
                 let (name, r#become) = (target.name.clone(), Some(Become::No));
-                let host = Host { name, ssh: *target, r#become, ..fleet.inventory.hosts[0].clone() };
-                Access::Shell(Connection::open(&fleet.options.connector, &host, None).await?, folder)
+                let host = Host { name, ssh: *target, r#become, ..inventory.hosts[0].clone() };
+                Access::Shell(Connection::open(connector, &host, None).await?, folder)
             }
             Place::S3(settings) => {
                 let retries = self.retries.0.clone();
@@ -105,7 +107,7 @@ impl<'a> Store<'a> {
             let pause = pauses.next().filter(|_| error.is_out_of_reach());
             let error = during(format_args!("cannot {what} `{}`", self.place), &error);
             let Some(pause) = pause else { return Err(error) };
-            self.backups.warn(format!("{}; trying again in {pause} s", line(&error)));
+            self.catalog.workspace.notifier.warn(format!("{}; trying again in {pause} s", line(&error)));
             self.access.take();
             tokio::time::sleep(Duration::from_secs(*pause)).await;
         }
@@ -116,7 +118,7 @@ impl<'a> Store<'a> {
         let mut retries = self.retries.1.lock().await;
         while retries.try_recv().is_ok() {}
         if let Some(why) = retries.recv().await {
-            self.backups.warn(format!("cannot {what} `{}`: {why}; trying again", self.place));
+            self.catalog.workspace.notifier.warn(format!("cannot {what} `{}`: {why}; trying again", self.place));
         }
         std::future::pending().await
     }
@@ -169,7 +171,7 @@ impl<'a> Store<'a> {
                 0 => String::new(),
                 more => format!(" and {}", count(more, "other manifest")),
             };
-            self.backups.warn(format!("cannot read `{}/{name}`{more}: {}", self.place, line(error)));
+            self.catalog.workspace.notifier.warn(format!("cannot read `{}/{name}`{more}: {}", self.place, line(error)));
         }
         Ok(heads.into_iter().map(Result::unwrap_or_default).collect())
     }

@@ -1,19 +1,11 @@
 //! Decides whether the newest backup is the one that a user means by `latest`.
 
 use crate::catalog::Stored;
+use crate::live::identity::Live;
 use etcd::snapshot::history::{Break, Entry, Point, breaks};
-use time::OffsetDateTime;
 
 /// A restore raises the revision by at least this much, if the release can do that.
 const BUMP: i64 = 10_000_000;
-
-/// The cluster that the inventory's hosts run.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Live {
-    pub cluster: u64,
-    /// The beginning of the restore that created it.
-    pub restored: Option<OffsetDateTime>,
-}
 
 /// What speaks against the newest backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,39 +4,27 @@ mod encryption;
 mod entries;
 mod keys;
 mod plan;
+mod prepare;
 mod related;
 mod sides;
 mod source;
 
-pub(crate) use plan::MADE;
 pub use plan::{Fate, Plan};
+pub use prepare::plan_put_back;
 
 use crate::keys::Selection;
-use crate::live::LiveKeys;
-use crate::session::{Backups, unreadable};
-use common::boxed;
+use crate::live::limits::{HEADER, MAX_REQUEST};
 use diagnosis::refusal::BackupObstacle;
-use entries::Entry;
 use etcd::snapshot::KeyFile;
 use hosts::fleet::TaskError;
-use hosts::fleet::blocking;
 use model::inventory::{Host, Inventory};
 use model::kubernetes::Uid;
-use plan::{Limits, Scene, Terminating};
+use plan::{Scene, Terminating};
 use report::count;
 use rpc::{Unwritten, Writes};
-use sides::{Present, Selected};
-use source::Source;
+use sides::Selected;
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::sync::Arc;
-use tokio::sync::watch;
-
-/// etcd's defaults of `max-txn-ops` and `max-request-bytes`.
-const MAX_OPERATIONS: usize = 128;
-const MAX_REQUEST: usize = 3 << 19;
-/// The bytes of a request that are reserved for its header.
-const HEADER: usize = 1024;
 
 /// Where the values come from.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,18 +66,6 @@ impl PutBack {
     #[must_use]
     pub fn has_rejections(&self) -> bool {
         self.unwritten().is_some_and(|unwritten| !unwritten.rejected.is_empty())
-    }
-}
-
-/// A higher setting may not be deployed yet, so only a lower one counts.
-pub(crate) fn limits(inventory: &Inventory) -> Limits {
-    let lowest = |option: &str, default: usize| {
-        inventory.hosts.iter().filter_map(|host| host.settings.get(option)?.parse().ok()).fold(default, usize::min)
-    };
-    // The transaction around each key counts as one more operation, and the request has a header.
-    Limits {
-        keys: lowest("max-txn-ops", MAX_OPERATIONS).saturating_sub(1),
-        bytes: lowest("max-request-bytes", MAX_REQUEST).saturating_sub(HEADER),
     }
 }
 
@@ -141,144 +117,5 @@ fn require_readable(scene: &Scene<'_>, plan: &Plan, wanted: &Wanted) -> Result<O
             "the values are encrypted, and another cluster may have another key under the same name".to_owned(),
         )),
         doubt => Ok(doubt),
-    }
-}
-
-impl Backups<'_> {
-    /// Compares the selected keys of a backup with the cluster. `None` if the backup has none of them.
-    ///
-    /// # Errors
-    /// The backup is damaged or of another cluster, no member is up to date, or Kubernetes would delete the keys again.
-    #[boxed(?Send)]
-    pub async fn plan_put_back(
-        &self,
-        wanted: &Wanted,
-        dry: bool,
-        stop: watch::Receiver<bool>,
-    ) -> Result<Option<PutBack>, TaskError> {
-        let Wanted { ref selection, overwrite, other_cluster, .. } = *wanted;
-        let (mut source, backup_revision) = self.read_selected(wanted).await?;
-        if source.selected.places().is_empty() {
-            return Ok(None);
-        }
-        let live = self.live_keys().await?;
-        // In another cluster, the same ID is another lease.
-        if !other_cluster {
-            let living = live.living(source.leases.iter().map(|(_, id)| *id).collect()).await?;
-            source.selected.attached =
-                source.leases.iter().filter(|(_, id)| living.contains(id)).map(|(row, _)| *row).collect();
-        }
-        let source = Arc::new(source);
-        let (backup, registry, revision) = (&source.selected, &selection.registry, live.revision);
-        let now = self.read_present(&live, Arc::clone(&source), wanted).await?;
-        let mut limits = limits(&self.fleet.inventory);
-        limits.keys =
-            limits.keys.saturating_sub(backup.places().any(|place| backup.claim_key(place, registry).is_some()).into());
-        let scene = Scene { backup, now: &now, registry, overwrite, limits };
-        let mut plan = scene.plan().map_err(refusal)?;
-        plan.warnings.extend(require_readable(&scene, &plan, wanted)?);
-        plan.warnings.extend(warn_of_large_values(backup, &plan, &self.fleet.inventory));
-        let written = plan.transactions.iter().flatten();
-        if let leased @ 1.. = written.clone().filter(|place| backup.has_living_lease(**place)).count() {
-            plan.warnings.push(format!(
-                "{} with a lease that still lives: a lock among them is held again until that lease ends",
-                count(leased, "key")
-            ));
-        }
-        if let Some(since) = backup_revision
-            && !other_cluster
-            && !plan.transactions.is_empty()
-        {
-            let is_absent = |key: &[u8]| backup.keys.place(key).is_some_and(|place| now.at(place).is_none());
-            if let later @ 1.. = crate::undelete::written_since(&live, selection, since, is_absent).await {
-                plan.warnings.push(format!(
-                    "at least {} had a later value than in this backup; `etcd-ha undelete` brings back the last ones",
-                    count(later, "absent key")
-                ));
-            }
-        }
-
-        let bytes = written.clone().map(|place| (backup.keys[*place].len() + backup.size(*place)) as u64).sum();
-        let file = File::options().read(true).write(true).open(self.temporary()?.path());
-        let mut writes = Writes::new(file.map_err(|source| self.scratch_error(source))?, written.count(), bytes, stop);
-        if !dry {
-            writes.prerequisites = find_prerequisites(backup, &plan);
-            // The values are copied, since the backup may change while the user thinks about the question.
-            let (registry, name, file) = (registry.clone(), source.name.clone(), source.file.clone());
-            let copied = blocking(move || {
-                for places in &plan.transactions {
-                    let puts = places.iter().map(|place| source.put(*place, &now, &registry));
-                    if let Err(error) = writes.push(puts.collect::<Result<_, _>>()?) {
-                        return Ok(Err(error));
-                    }
-                }
-                Ok(Ok((plan, writes)))
-            });
-            let copied = self
-                .reading("reading the values", &[&file], copied)
-                .await?
-                .map_err(|error| unreadable(&name, &error))?;
-            (plan, writes) = copied.map_err(|source| self.scratch_error(source))?;
-        }
-        Ok(Some(PutBack { plan, revision, writes: Arc::new(writes) }))
-    }
-
-    /// Also returns the revision of a backup.
-    async fn read_selected(&self, wanted: &Wanted) -> Result<(Source, Option<i64>), TaskError> {
-        const DELETED: &str = "the deleted values";
-        let selection = wanted.selection.clone();
-        let opened = match wanted.values.clone() {
-            Values::Backup(name) => self.open(&name).await?,
-            Values::Deleted(keys) => {
-                let read = move || {
-                    Source::read(DELETED.to_owned(), keys.file(), keys.count(), &selection, |visit| {
-                        keys.key_values(visit)
-                    })
-                };
-                return Ok((blocking(read).await?.map_err(|error| unreadable(DELETED, &error))?, None));
-            }
-        };
-        if let Some(why) = self.why_foreign(&opened).await?
-            && !wanted.other_cluster
-        {
-            return Err(TaskError::refused(BackupObstacle::KeysOfOtherCluster {
-                backup: opened.name.clone(),
-                why: why.to_string(),
-            }));
-        }
-        self.check_data(&opened).await?;
-        let name = opened.name.clone();
-        let read = self.read("reading the keys", &opened, move |keys| {
-            Source::read(name, keys.file(), keys.count() as usize, &selection, |visit| keys.key_values(visit))
-        });
-        Ok((read.await?, Some(opened.contents.newest)))
-    }
-
-    /// Compares the cluster with the backup.
-    async fn read_present(
-        &self,
-        live: &LiveKeys<'_>,
-        source: Arc<Source>,
-        wanted: &Wanted,
-    ) -> Result<Present, TaskError> {
-        let (registry, name, mut keys) = (wanted.selection.registry.clone(), source.name.clone(), self.key_file()?);
-        let related = related::read_related(live, &source.selected, &registry, wanted.overwrite, &mut keys);
-        self.waiting("reading the live keys", related).await?;
-        let file = keys.file().clone();
-        let compare = move || {
-            Present::collect(&source.selected, &registry, keys.count(), |add| {
-                keys.key_values(|one, _| {
-                    add(&one.key, Entry::of(&one, &registry), source.has(&one).map_err(std::io::Error::other)?);
-                    Ok(())
-                })
-            })
-        };
-        self.reading("comparing the keys", &[&file], blocking(compare))
-            .await?
-            .map_err(|error| unreadable(&name, &error))
-    }
-
-    fn scratch_error(&self, source: std::io::Error) -> TaskError {
-        TaskError::Local { path: self.scratch().display().to_string(), source }
     }
 }

@@ -9,13 +9,13 @@ mod scaling;
 use super::entries::{EntryRef, ObjectRef};
 use super::keys::Keys;
 use super::sides::{CLAIMS, Present, Selected};
+use crate::keys::MADE;
+use crate::live::limits::Limits;
 use common::words::quoted;
 use model::kubernetes::{DEFINITIONS, Key, Registry, Uid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What controllers make again by themselves.
-pub(crate) const MADE: [&str; 3] = ["pods", "replicasets", "endpointslices"];
 /// What pods need, and what would be made anew and empty in its absence.
 const NEEDED: [&str; 10] = [
     "configmaps",
@@ -34,13 +34,6 @@ const VOLUMES: &str = "persistentvolumes";
 const MAX_OWNERS: usize = 8;
 /// The bytes that a key adds to a request, besides its name and its value.
 const OVERHEAD: usize = 64;
-
-/// What one transaction can have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
-    pub keys: usize,
-    pub bytes: usize,
-}
 
 /// What happens to a key of the backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,7 +2,7 @@
 
 use super::encryption;
 use super::sides::{REFERRED, SETS, Selected};
-use crate::live::{LiveKeys, after_folder};
+use crate::live::keys::{LiveKeys, after_folder};
 use etcd::snapshot::{KeyFile, KeyValue};
 use hosts::fleet::TaskError;
 use model::kubernetes::{self, AUTOSCALERS, KEDA_AUTOSCALERS, Registry};

@@ -1,15 +1,21 @@
 //! Compares a member's data with another's before a command drops it, and saves it if it has writes of its own.
 
-use crate::manifest::Manifest;
-use crate::session::{Backups, Opened};
+use crate::catalog::Catalog;
+use crate::catalog::listing::BackupFilter;
+use crate::snapshot::Opened;
+use crate::take::keep::make_manifest;
+use crate::take::salvage::{copy_member_data, fetch_database, read_database_size};
+use crate::take::store_backup;
+use crate::verify::proof::prove_without_members;
+use crate::workspace::Workspace;
 use common::boxed;
 use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
-use etcd::wal::LogRelation;
-use hosts::fleet::TaskError;
+use etcd::wal::{LogRelation, Wal};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::bootstrap::wal_head;
 use model::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
-use model::inventory::{Host, Place};
+use model::inventory::Host;
 use std::time::Duration;
 
 /// The limits of [`Effort::Quick`]: the size of a database in bytes, and the time.
@@ -20,118 +26,183 @@ fn side(host: &Host, data: &Opened) -> Side {
     Side { host: host.name.clone(), keys: data.keys.count(), revision: data.contents.newest }
 }
 
-impl Backups<'_> {
-    /// Finds out whether the suspect has writes that the other member lacks. `there` reaches the suspect, which the inventory may lack.
+/// The comparison of a suspect, which is a member whose data a command would drop, with a member that stays.
+pub struct OwnWritesCheck<'a> {
+    /// Reaches the member that stays.
+    pub fleet: &'a Fleet,
+    /// Reaches the suspect, which the inventory may lack.
+    pub suspect_fleet: &'a Fleet,
+    pub workspace: &'a Workspace<'a>,
+    pub suspect: &'a Suspect,
+    pub effort: Effort,
+}
+
+/// What the write-ahead logs of the two members show.
+struct LogComparison {
+    relation: LogRelation,
+    suspect_log: Option<Wal>,
+    is_suspect_serving: bool,
+}
+
+impl LogComparison {
+    /// Whether the suspect's log has writes that this copy of its database lacks. A member that serves has applied its log.
+    fn has_writes_beyond(&self, database: &Opened) -> bool {
+        !self.is_suspect_serving
+            && self.suspect_log.as_ref().is_some_and(|log| log.has_write_after(database.keys.index))
+    }
+}
+
+/// What the member that stays has, and what it lacks of the suspect's keys.
+struct KeyComparison {
+    other_side: Side,
+    unshared: Unshared,
+}
+
+impl OwnWritesCheck<'_> {
+    /// Finds out whether the suspect, a member whose data would be dropped, has writes that the other member lacks.
+    /// A failure becomes `Unknown`, with its cause.
     #[boxed(?Send)]
-    pub async fn own_writes(&self, there: &Backups<'_>, suspect: &Suspect, effort: Effort) -> OwnWrites {
-        let comparison = self.compare_data(there, suspect, effort);
-        let compared = match effort {
-            Effort::Quick => tokio::time::timeout(QUICK_TIME, comparison).await.unwrap_or(Ok(OwnWrites::NotCompared)),
-            Effort::Compare | Effort::CompareAndSave => comparison.await,
+    pub async fn find_own_writes(&self) -> OwnWrites {
+        let comparing = self.compare_members();
+        let result = match self.effort {
+            Effort::Quick => tokio::time::timeout(QUICK_TIME, comparing).await.unwrap_or(Ok(OwnWrites::NotCompared)),
+            Effort::Compare | Effort::CompareAndSave => comparing.await,
         };
-        compared.unwrap_or_else(|error| {
-            let mut why = format!("{}; no backup was saved", line(&error));
+        result.unwrap_or_else(|error| {
+            let mut cause = format!("{}; no backup was saved", line(&error));
+            // The host has withheld the data because sudo would log it. The hint says how to change that.
             if error.is_output_logged() {
-                why += &format!("; {}", error.hint().unwrap_or_default());
+                cause += &format!("; {}", error.hint().unwrap_or_default());
             }
-            OwnWrites::Unknown(why)
+            OwnWrites::Unknown(cause)
         })
     }
 
-    async fn compare_data(
-        &self,
-        there: &Backups<'_>,
-        suspect: &Suspect,
-        effort: Effort,
-    ) -> Result<OwnWrites, TaskError> {
-        let Suspect { host, other, suspicion } = suspect;
-        // No command changes the data on a host that it cannot reach.
-        let Ok(facts) = there.fleet.facts(host).await else { return Ok(OwnWrites::None) };
-        if !facts.may_have_database() {
+    /// Looks for writes that only the suspect member has. The logs are compared first, since that is cheap. The databases are
+    /// downloaded only if the logs leave the question open.
+    async fn compare_members(&self) -> Result<OwnWrites, TaskError> {
+        let Suspect { host, other, suspicion } = self.suspect;
+        let Some(logs) = self.compare_logs().await? else { return Ok(OwnWrites::None) };
+        if !suspicion.needs_databases(logs.relation) {
             return Ok(OwnWrites::None);
         }
-        let heads = wal_head(&facts).zip(wal_head(&*self.fleet.facts(other).await?));
-        let is_other_cluster = heads.is_some_and(|(own, other)| own.cluster != other.cluster);
-        if is_other_cluster && *suspicion != Suspicion::Differs {
+        let suspect_size = read_database_size(self.suspect_fleet, host).await?;
+        if suspect_size == 0 {
             return Ok(OwnWrites::None);
+        }
+        if self.effort == Effort::Quick {
+            let other_size = read_database_size(self.fleet, other).await?;
+            if suspect_size.max(other_size) > QUICK_SIZE {
+                return Ok(OwnWrites::NotCompared);
+            }
+        }
+        self.workspace.notifier.step(format!("comparing the data of {} with that of {}", host.name, other.name));
+        match fetch_database(self.suspect_fleet, self.workspace, host).await {
+            Ok(database) => self.judge_database(database, &logs).await,
+            // A damaged file has nothing to save. But that of a member that serves may only have changed while it was read.
+            Err(TaskError::BadBackup { .. }) if !logs.is_suspect_serving => Ok(OwnWrites::None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Compares the write-ahead log of the suspect member with that of the member that stays. `None` if nothing is at stake: the
+    /// suspect is unreachable, has no database, or has another cluster's data and is not suspected of differing.
+    async fn compare_logs(&self) -> Result<Option<LogComparison>, TaskError> {
+        let Suspect { host, other, suspicion } = self.suspect;
+        // No command changes the data on a host that it cannot reach.
+        let Ok(facts) = self.suspect_fleet.facts(host).await else { return Ok(None) };
+        if !facts.may_have_database() {
+            return Ok(None);
+        }
+        let other_facts = self.fleet.facts(other).await?;
+        let log_headers = wal_head(&facts).zip(wal_head(&other_facts));
+        let is_other_cluster = log_headers.is_some_and(|(own, other)| own.cluster != other.cluster);
+        if is_other_cluster && *suspicion != Suspicion::Differs {
+            return Ok(None);
         }
         // The other member is always read second, so that it has the writes that arrive meanwhile.
-        let own_log = there.fleet.wal(host).await.ok().flatten();
-        let logs = match &own_log {
-            _ if is_other_cluster => LogRelation::Conflict,
-            Some(own) => {
-                self.fleet.wal(other).await.ok().flatten().map_or(LogRelation::Unknown, |log| own.relation_to(&log))
-            }
-            None => LogRelation::Unknown,
+        let suspect_log = self.suspect_fleet.wal(host).await.ok().flatten();
+        let relation = if is_other_cluster {
+            LogRelation::Conflict
+        } else if let Some(suspect_log) = &suspect_log
+            && let Ok(Some(other_log)) = self.fleet.wal(other).await
+        {
+            suspect_log.relation_to(&other_log)
+        } else {
+            LogRelation::Unknown
         };
-        if !suspicion.needs_databases(logs) {
-            return Ok(OwnWrites::None);
-        }
-        let size = there.database_size(host).await?;
-        if size == 0 {
-            return Ok(OwnWrites::None);
-        }
-        if effort == Effort::Quick && size.max(self.database_size(other).await?) > QUICK_SIZE {
-            return Ok(OwnWrites::NotCompared);
-        }
-        self.step(format!("comparing the data of {} with that of {}", host.name, other.name));
-        let own = match there.database_on(host).await {
-            // The file of a member that serves may only have changed while it was read.
-            Err(TaskError::BadBackup { .. }) if !facts.unit.ready() => return Ok(OwnWrites::None),
-            own => own?,
-        };
-        let log_has_more = |data: &Opened| {
-            !facts.unit.ready() && own_log.as_ref().is_some_and(|log| log.has_write_after(data.keys.index))
-        };
-        let (other_side, unshared) = match self.look_up(&own, other).await {
-            Ok(found) => found,
-            Err(error) if effort == Effort::CompareAndSave => {
-                let path = self.save_own_writes(own, host).await?;
-                return Ok(OwnWrites::Unknown(format!(
-                    "{}; the database of {} is saved as {path}",
-                    line(&error),
-                    host.name
-                )));
+        Ok(Some(LogComparison { relation, suspect_log, is_suspect_serving: facts.unit.ready() }))
+    }
+
+    /// Decides whether the suspect member's `database` or its log has writes that the other member lacks.
+    /// With `Effort::CompareAndSave`, the data is saved as a backup if it has, or if the comparison fails.
+    async fn judge_database(&self, database: Opened, logs: &LogComparison) -> Result<OwnWrites, TaskError> {
+        let host = &self.suspect.host;
+        let must_save = self.effort == Effort::CompareAndSave;
+        let KeyComparison { other_side, unshared } = match self.compare_keys(&database).await {
+            Ok(comparison) => comparison,
+            Err(error) if must_save => {
+                let path = self.save_once(database).await?;
+                let cause = format!("{}; the database of {} is saved as {path}", line(&error), host.name);
+                return Ok(OwnWrites::Unknown(cause));
             }
             Err(error) => return Err(error),
         };
-        let unshared_keys = keys_at_risk(unshared, logs);
-        let has_own_entries = matches!(logs, LogRelation::Conflict | LogRelation::Ahead);
-        if unshared_keys == 0 && !(has_own_entries && log_has_more(&own)) {
+        let unshared_keys = keys_at_risk(unshared, logs.relation);
+        let has_own_entries = matches!(logs.relation, LogRelation::Conflict | LogRelation::Ahead);
+        let has_own_writes_in_log = has_own_entries && logs.has_writes_beyond(&database);
+        if unshared_keys == 0 && !has_own_writes_in_log {
             return Ok(OwnWrites::None);
         }
-        let mut sides = Sides { own: side(host, &own), other: other_side, unshared_keys, ..Sides::default() };
-        if effort == Effort::CompareAndSave {
-            // A replay works on the host, which needs the lock.
-            let replays = log_has_more(&own) && there.fleet.connections.holds_lock(host).await;
-            let data = if replays { there.copy_of(host).await.unwrap_or(own) } else { own };
-            sides.backup_lacks_log = log_has_more(&data);
-            sides.backup = Some(self.save_own_writes(data, host).await.map_err(|error| line(&error)));
+        let mut sides = Sides { own: side(host, &database), other: other_side, unshared_keys, ..Sides::default() };
+        if must_save {
+            let data = self.add_writes_from_log(database, logs).await;
+            sides.backup_lacks_log = logs.has_writes_beyond(&data);
+            sides.backup = Some(self.save_once(data).await.map_err(|error| line(&error)));
         }
         Ok(OwnWrites::Found(sides))
     }
 
-    /// Looks for the writes of `own` in the database on `other`.
-    async fn look_up(&self, own: &Opened, other: &Host) -> Result<(Side, Unshared), TaskError> {
-        let others = self.database_on(other).await?;
-        let others_keys = others.keys.clone();
-        let unshared = self.read("comparing the keys", own, move |keys| keys.unshared(&others_keys)).await?;
-        Ok((side(other, &others), unshared))
+    /// Returns the suspect member's data with the writes that are only in its log. If there are none, or they cannot be applied,
+    /// returns `database` as it is.
+    async fn add_writes_from_log(&self, database: Opened, logs: &LogComparison) -> Opened {
+        let host = &self.suspect.host;
+        // Applying the log writes a copy on the host, which needs the lock.
+        if !logs.has_writes_beyond(&database) || !self.suspect_fleet.connections.holds_lock(host).await {
+            return database;
+        }
+        copy_member_data(self.suspect_fleet, self.workspace, host).await.unwrap_or(database)
     }
 
-    /// Stores the data on the controller, unless an earlier run has done that. Returns the path of the backup.
-    async fn save_own_writes(&self, mut data: Opened, host: &Host) -> Result<String, TaskError> {
-        let places = [Place::Folder(self.state.join("recovered"))];
-        let proof = self.prove(&data, &host.name, "").await?;
-        let is_same = |manifest: &Manifest| manifest.member == host.name && manifest.proof == proof;
-        for earlier in self.list(&places).await.backups {
-            if earlier.manifest.as_ref().is_some_and(|manifest| is_same(manifest) && manifest.size == earlier.size) {
+    /// Downloads the database of the member that stays, and counts the writes in `suspect_database` that it lacks.
+    async fn compare_keys(&self, suspect_database: &Opened) -> Result<KeyComparison, TaskError> {
+        let other_host = &self.suspect.other;
+        let other_database = fetch_database(self.fleet, self.workspace, other_host).await?;
+        let other_keys = other_database.keys.clone();
+        let notifier = self.workspace.notifier;
+        let unshared =
+            suspect_database.read_keys(notifier, "comparing the keys", move |keys| keys.unshared(&other_keys)).await?;
+        Ok(KeyComparison { other_side: side(other_host, &other_database), unshared })
+    }
+
+    /// Stores the suspect member's data on the controller, unless an earlier run has stored the same. Returns the backup's path.
+    async fn save_once(&self, mut data: Opened) -> Result<String, TaskError> {
+        let host = &self.suspect.host;
+        let places = [self.workspace.folder.spare_place()];
+        // The proof has the revision and the hash of the keys, so it identifies the data.
+        let proof = prove_without_members(self.workspace.notifier, &data).await?;
+        let listing = Catalog::new(self.fleet, self.workspace).list(&places, BackupFilter::Ordinary).await;
+        for earlier in listing.backups {
+            let Some(manifest) = &earlier.manifest else { continue };
+            if manifest.member == host.name && manifest.proof == proof && manifest.size == earlier.size {
                 return Ok(earlier.to_string());
             }
         }
         // With the cluster's ID, a verification would let the majority declare this backup damaged.
-        data.manifest = Some(self.describe(&data, host, String::new(), proof).await?);
-        let stored = self.store(&data, &places).await?.pop().ok_or_else(|| TaskError::unobserved(host))?;
+        let no_cluster_id = String::new();
+        data.manifest = Some(make_manifest(self.fleet, &data, host, no_cluster_id, proof).await?);
+        let mut results = store_backup(self.fleet, self.workspace, &data, &places).await?;
+        let stored = results.pop().ok_or_else(|| TaskError::unobserved(host))?;
         Ok(stored?.to_string())
     }
 }

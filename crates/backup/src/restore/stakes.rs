@@ -1,7 +1,8 @@
 //! What a restore would replace, and with what.
 
-use crate::catalog::member_folders::{Unreachable, with_member_folders};
-use crate::session::{Backups, Opened};
+use crate::catalog::Catalog;
+use crate::snapshot::Opened;
+use hosts::fleet::Fleet;
 use model::inventory::Place;
 use report::{count, one_line, whole_seconds};
 use std::fmt;
@@ -27,37 +28,51 @@ pub struct Stakes {
     searched: Vec<Place>,
 }
 
-impl Backups<'_> {
-    /// Compares a backup with the cluster. `is_latest` says whether a search has chosen the backup.
-    pub async fn stakes(&self, opened: &Opened, is_latest: bool) -> Stakes {
-        let (id, cluster) = self.live_content().await.unzip();
-        let manifest = opened.manifest.as_ref();
-        // A rewound backup is younger than its data.
-        let taken = manifest.filter(|manifest| manifest.rewound.is_none()).map(|manifest| manifest.taken);
-        Stakes {
-            name: opened.name.clone(),
-            age: taken.map(|taken| OffsetDateTime::now_utc() - taken),
-            backup: Content { keys: opened.keys.count() as usize, revision: opened.contents.newest },
-            cluster,
-            has_same_id: manifest.is_some_and(|manifest| Some(&manifest.cluster_id) == id.as_ref()),
-            searched: if is_latest {
-                with_member_folders(self, self.places(&[]), Unreachable::Skip).await
-            } else {
-                Vec::new()
-            },
+impl Stakes {
+    /// Collects the size and the age of a backup, and the size of the running cluster, for the question before a restore.
+    pub async fn assess(fleet: &Fleet, backup: &Opened) -> Self {
+        let live = read_live_content(fleet).await;
+        let mut age = None;
+        let mut has_same_id = false;
+        if let Some(manifest) = &backup.manifest {
+            has_same_id = live.as_ref().is_some_and(|live| live.cluster_id == manifest.cluster_id);
+            // A rewound backup was made later than the moment that it shows, so the age of its data is unknown.
+            if manifest.rewound.is_none() {
+                age = Some(OffsetDateTime::now_utc() - manifest.taken);
+            }
+        }
+        Self {
+            name: backup.name.clone(),
+            age,
+            backup: Content { keys: backup.keys.count() as usize, revision: backup.contents.newest },
+            cluster: live.map(|live| live.content),
+            has_same_id,
+            searched: Vec::new(),
         }
     }
 
-    /// The ID and the content of the cluster.
-    async fn live_content(&self) -> Option<(String, Content)> {
-        let members = self.fleet.standing_cluster(None).await.ok()?;
-        let serving = members.members.iter().find(|member| member.serves())?;
-        let id = serving.probe.report.as_ref().ok()?.status.cluster;
-        let member = self.fleet.member(self.fleet.inventory.host(&serving.probe.host)?).await.ok()?;
-        let revision = member.revision().await.ok()?;
-        let keys = member.count_keys(revision).await.ok()?;
-        Some((id.to_string(), Content { keys: keys.try_into().ok()?, revision }))
+    /// Adds the places that were searched, for a backup that the user has named as `latest`.
+    pub async fn add_searched_places(&mut self, catalog: &Catalog<'_>) {
+        self.searched = catalog.discover_places().await;
     }
+}
+
+struct LiveContent {
+    cluster_id: String,
+    content: Content,
+}
+
+/// Asks a serving member for the cluster's ID, revision and number of keys. `None` if no member serves, or a call fails.
+async fn read_live_content(fleet: &Fleet) -> Option<LiveContent> {
+    let members = fleet.standing_cluster(None).await.ok()?;
+    let serving = members.members.iter().find(|member| member.serves())?;
+    let report = serving.probe.report.as_ref().ok()?;
+    let host = fleet.inventory.host(&serving.probe.host)?;
+    let client = fleet.member(host).await.ok()?;
+    let revision = client.revision().await.ok()?;
+    let keys = client.count_keys(revision).await.ok()?;
+    let content = Content { keys: keys.try_into().ok()?, revision };
+    Some(LiveContent { cluster_id: report.status.cluster.to_string(), content })
 }
 
 impl fmt::Display for Content {

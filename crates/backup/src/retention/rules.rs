@@ -1,8 +1,8 @@
 //! Decides which backups of one place are read, and which are deleted.
 
 use crate::catalog::Stored;
-use crate::manifest::Proof;
 use etcd::snapshot::history::{Condition, Entry, Step, next_step};
+use etcd::snapshot::manifest::Proof;
 use model::inventory::Retention;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;

@@ -2,68 +2,75 @@
 //! a restore no time.
 
 use super::download::LogPlace;
-use crate::session::Backups;
 use common::shell::quote;
+use data_encoding::BASE64;
 use etcd::identity::{ClusterId, read_wal_head};
 use futures::future::join_all;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use hosts::host::Script;
 use model::cluster::restore::LastRestore;
 use model::host::RESTORE_DATA;
 use model::inventory::Host;
+use std::sync::Arc;
 
 /// The logs of so many earlier clusters are searched, unless the user names one.
-const SEARCHED: usize = 3;
+const MAX_EARLIER_CLUSTERS: usize = 3;
 
-impl<'a> Backups<'a> {
-    async fn aside_on(&self, host: &'a Host) -> Result<Vec<(ClusterId, LogPlace<'a>)>, TaskError> {
-        if !self.fleet.facts(host).await?.has_restore_files() {
-            return Ok(Vec::new());
+/// A write-ahead log that a restore has put aside.
+pub(super) struct EarlierLog<'a> {
+    pub cluster: ClusterId,
+    pub place: LogPlace<'a>,
+}
+
+/// Finds the write-ahead logs that restores have put aside, on the hosts that answer. Each host's newest comes first.
+pub(super) async fn find_earlier_logs(fleet: &Fleet) -> Vec<EarlierLog<'_>> {
+    let answers = join_all(fleet.inventory.hosts.iter().map(|host| find_earlier_logs_on(fleet, host))).await;
+    answers.into_iter().filter_map(Result::ok).flatten().collect()
+}
+
+/// Finds the write-ahead logs that restores have put aside on one host, the newest first.
+async fn find_earlier_logs_on<'a>(fleet: &Fleet, host: &'a Host) -> Result<Vec<EarlierLog<'a>>, TaskError> {
+    if !fleet.facts(host).await?.has_restore_files() {
+        return Ok(Vec::new());
+    }
+    // The shell function takes the folder to search, the prefix of the restores' folders, and the log's path within those.
+    let call = match &host.paths.wal {
+        Some(wal_folder) => format!("put_aside {} {RESTORE_DATA} ''", quote(wal_folder)),
+        None => format!("put_aside {} {RESTORE_DATA} /wal", quote(&host.paths.data)),
+    };
+    let text = LogPlace::of(host).build_script(fleet, &call).await?;
+    let script = Script::read_only("find the logs from before restores", &text).printing_secrets();
+    let answer = fleet.connection(host).await?.run(script).await?;
+    Ok(String::from_utf8_lossy(&answer).lines().filter_map(|line| parse_earlier_log(host, line)).collect())
+}
+
+/// Parses a line with the folder of a restore and, in Base64, the first bytes of the log in it, which name its cluster.
+fn parse_earlier_log<'a>(host: &'a Host, line: &str) -> Option<EarlierLog<'a>> {
+    let (folder, encoded_head) = line.split_once(' ')?;
+    // The name goes into later paths, so only a hexadecimal ID may follow the prefix.
+    u64::from_str_radix(folder.strip_prefix(RESTORE_DATA)?, 16).ok()?;
+    let head = read_wal_head(&BASE64.decode(encoded_head.as_bytes()).ok()?)?;
+    Some(EarlierLog { cluster: head.cluster, place: LogPlace { host, aside: Some(folder.to_owned()) } })
+}
+
+/// Finds the last few IDs that the cluster had before restores, the newest first.
+pub(super) async fn find_earlier_clusters(fleet: &Fleet) -> Vec<ClusterId> {
+    let mut ids = Vec::new();
+    for log in find_earlier_logs(fleet).await {
+        if !ids.contains(&log.cluster) {
+            ids.push(log.cluster);
         }
-        let (parent, below) = host.paths.wal.as_ref().map_or((&host.paths.data, "/wal"), |wal| (wal, "''"));
-        let text = self
-            .log_script(&LogPlace::of(host), &format!("put_aside {} {RESTORE_DATA} {below}", quote(parent)))
-            .await?;
-        let answer = self
-            .fleet
-            .connection(host)
-            .await?
-            .run(Script::read_only("find the logs from before restores", &text).printing_secrets())
-            .await?;
-        let read = |line: &str| {
-            let (folder, head) = line.split_once(' ')?;
-            u64::from_str_radix(folder.strip_prefix(RESTORE_DATA)?, 16).ok()?;
-            let head = read_wal_head(&data_encoding::BASE64.decode(head.as_bytes()).ok()?)?;
-            Some((head.cluster, LogPlace { host, aside: Some(folder.to_owned()) }))
-        };
-        Ok(String::from_utf8_lossy(&answer).lines().filter_map(read).collect())
     }
+    ids.truncate(MAX_EARLIER_CLUSTERS);
+    ids
+}
 
-    /// Those of the hosts that answer, each host's newest first.
-    pub(super) async fn logs_put_aside(&self) -> Vec<(ClusterId, LogPlace<'a>)> {
-        join_all(self.fleet.inventory.hosts.iter().map(|host| self.aside_on(host)))
-            .await
-            .into_iter()
-            .flatten()
-            .flatten()
-            .collect()
+/// Returns the revision with which the cluster with this ID began. `None` unless the last restore has made that cluster.
+pub(super) async fn find_restored_revision(fleet: &Fleet, cluster_id: &str) -> Option<i64> {
+    let facts = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
+    let restore = LastRestore::on(facts.iter().flatten().map(Arc::as_ref))?;
+    if ClusterId(restore.record.cluster_id).to_string() != cluster_id {
+        return None;
     }
-
-    /// The IDs that the cluster had before restores, the newest first.
-    pub(crate) async fn earlier_clusters(&self) -> Vec<ClusterId> {
-        let mut ids = Vec::new();
-        for (id, _) in self.logs_put_aside().await {
-            if !ids.contains(&id) && ids.len() < SEARCHED {
-                ids.push(id);
-            }
-        }
-        ids
-    }
-
-    /// The first revision of a cluster, if the last restore has made that cluster.
-    pub(super) async fn restored_at(&self, cluster_id: &str) -> Option<i64> {
-        let facts = join_all(self.fleet.inventory.hosts.iter().map(|host| self.fleet.facts(host))).await;
-        let last = LastRestore::on(facts.iter().flatten().map(|facts| &**facts))?;
-        (ClusterId(last.record.cluster_id).to_string() == cluster_id).then_some(last.record.revision)
-    }
+    Some(restore.record.revision)
 }

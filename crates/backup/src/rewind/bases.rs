@@ -1,14 +1,14 @@
 //! The backups with which a replay can begin.
 
+use super::kept_bases::{keep_base, keep_oldest_bases};
 use super::logs::Logs;
 use crate::catalog::Stored;
-use crate::catalog::member_folders::{Unreachable, with_member_folders};
-use crate::catalog::store::Store;
-use crate::session::{Backups, Opened};
-use etcd::snapshot::Manifest;
+use crate::catalog::listing::BackupFilter;
+use crate::catalog::member_folders::Unreachable;
+use crate::snapshot::Opened;
+use etcd::snapshot::manifest::Manifest;
 use etcd::wal::Log;
-use hosts::fleet::TaskError;
-use model::inventory::Place;
+use model::inventory::{Inventory, Place};
 use std::collections::BTreeMap;
 
 /// After so many backups whose replays the members contradict, no other one is tried.
@@ -45,89 +45,125 @@ pub(super) fn of_cluster<'a>(backup: &'a Stored, cluster_id: &str) -> Option<&'a
     (manifest.cluster_id == cluster_id && manifest.rewound.is_none()).then_some(manifest)
 }
 
-impl Backups<'_> {
-    fn searched(&self, logs: &Logs<'_>) -> Vec<Place> {
-        let (usual, named) =
-            (self.all_places(&[]), logs.search.places.iter().map(|place| self.configured(place.clone())));
-        named.filter(|place| !usual.contains(place)).chain(usual.clone()).collect()
+/// Finds the backups with which a replay of the write-ahead log might begin, the oldest first.
+/// The oldest one that each log continues is copied to this machine, so that no retention deletes it.
+pub(super) async fn find_candidates(logs: &mut Logs<'_>) -> Vec<Candidate> {
+    let catalog = logs.catalog();
+    let usual_places = catalog.places.searched_with_snapshots();
+    let mut named_places = catalog.places.complete_all(&logs.search.places);
+    named_places.retain(|place| !usual_places.contains(place));
+    let places = catalog.add_member_folders([named_places, usual_places].concat(), Unreachable::Skip).await;
+    let listing = catalog.list(&places, BackupFilter::Ordinary).await;
+    for (_place, error) in &listing.failures {
+        logs.note_error(error);
     }
+    let mut candidates = group_copies(listing.backups, &logs.present.cluster_id);
+    keep_oldest_bases(&mut candidates, logs).await;
+    candidates
+}
 
-    /// The cluster's backups, the oldest first. The bases of the logs are kept from now on.
-    pub(super) async fn candidates(&self, logs: &mut Logs<'_>) -> Vec<Candidate> {
-        let places = with_member_folders(self, self.searched(logs), Unreachable::Skip).await;
-        let mut listing = self.list(&places).await;
-        listing.failures.iter().for_each(|(_, error)| logs.note_error(error));
-        listing.backups.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
-        let mut all = BTreeMap::new();
-        for copy in listing.backups {
-            let Some(manifest) = of_cluster(&copy, &logs.present.cluster_id).cloned() else { continue };
-            let (key, revision, index) =
-                ((manifest.taken, copy.file.clone()), manifest.point().revision, manifest.applied);
-            let new = Candidate { copies: Vec::new(), manifest, revision, index, is_read: false };
-            all.entry(key).or_insert(new).copies.push(copy);
-        }
-        let mut candidates: Vec<Candidate> = all.into_values().collect();
-        self.keep_oldest_bases(&mut candidates, logs).await;
-        candidates
+/// Groups the usable copies of the backups with this cluster ID by backup, the oldest first.
+fn group_copies(mut copies: Vec<Stored>, cluster_id: &str) -> Vec<Candidate> {
+    // Local copies come first, since they need no download.
+    copies.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
+    let mut by_time_and_name = BTreeMap::new();
+    for copy in copies {
+        let Some(manifest) = of_cluster(&copy, cluster_id) else { continue };
+        let candidate = by_time_and_name.entry((manifest.taken, copy.file.clone())).or_insert_with(|| Candidate {
+            copies: Vec::new(),
+            manifest: manifest.clone(),
+            revision: manifest.point().revision,
+            index: manifest.applied,
+            is_read: false,
+        });
+        candidate.copies.push(copy);
     }
+    by_time_and_name.into_values().collect()
+}
 
-    /// The first copy that can be read. The others are not tried again.
-    pub(super) async fn open_candidate(&self, candidate: &mut Candidate, logs: &mut Logs<'_>) -> Option<Opened> {
-        while let Some(copy) = candidate.copies.first_mut() {
-            match self.open_copy(&Store::new(self, &copy.place), copy).await.map_err(TaskError::from) {
+impl Candidate {
+    /// Opens the first readable copy of this backup, and records its exact revision and last log entry.
+    /// A copy that fails is reported in `logs` and forgotten, so that it is not tried again.
+    pub async fn open(&mut self, logs: &mut Logs<'_>) -> Option<Opened> {
+        let catalog = logs.catalog();
+        while let Some(copy) = self.copies.first_mut() {
+            match catalog.open_copy(copy).await {
                 Ok(opened) => {
-                    (candidate.revision, candidate.index) = (Some(opened.contents.newest), Some(opened.keys.index));
-                    candidate.is_read = true;
+                    self.revision = Some(opened.contents.newest);
+                    self.index = Some(opened.keys.index);
+                    self.is_read = true;
                     return Some(opened);
                 }
                 Err(error) => logs.note_failure(&error),
             }
-            candidate.copies.remove(0);
+            self.copies.remove(0);
         }
         None
     }
 
-    /// Opens a backup if the log continues it.
-    pub(super) async fn base(&self, candidate: &mut Candidate, log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
-        let range = log.earliest_base()..=log.last().index;
-        if candidate.index.is_some_and(|index| index > *range.end() || candidate.is_read && index < *range.start()) {
+    /// Opens this backup as the base, the starting point, for a replay of `log`. `None` unless the log continues the backup:
+    /// the last entry that the backup has applied must lie within the log, and belong to the same history.
+    pub async fn open_as_base(&mut self, log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
+        if let Some(index) = self.index {
+            let is_too_new = index > log.last().index;
+            // Until the backup is read, its index is only a lower bound.
+            let is_too_old = self.is_read && index < log.earliest_base();
+            if is_too_new || is_too_old {
+                return None;
+            }
+        }
+        let backup = self.open(logs).await?;
+        let index = backup.keys.index;
+        let is_within_log = (log.earliest_base()..=log.last().index).contains(&index);
+        let has_other_term = backup.keys.term.zip(log.term_at(index)).is_some_and(|(own, logged)| own != logged);
+        if !is_within_log || has_other_term || is_forked_copy(&self.manifest, &backup, &logs.fleet.inventory) {
             return None;
         }
-        let backup = self.open_candidate(candidate, logs).await?;
-        let (index, manifest) = (backup.keys.index, &candidate.manifest);
-        // The copy of a survivor's data was a cluster of its own for a moment.
-        let is_forked = manifest.applied.is_none()
-            && !manifest.proof.is_confirmed()
-            && backup.keys.peer_urls.len() == 1
-            && self.fleet.inventory.hosts.len() > 1;
-        let has_other_term = backup.keys.term.zip(log.term_at(index)).is_some_and(|(own, logged)| own != logged);
-        (range.contains(&index) && !is_forked && !has_other_term).then_some(Base { backup: Some(backup), index })
+        Some(Base { backup: Some(backup), index })
     }
+}
 
-    /// The base with which a replay reaches furthest back.
-    pub(super) async fn oldest_base(&self, all: &mut [Candidate], log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
-        if log.earliest_base() == 0 {
-            return Some(Base::default());
-        }
-        // The manifests of earlier releases lack the index.
-        let (mut low, mut high) = (0, all.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            if all[middle].index.is_none() {
-                self.open_candidate(&mut all[middle], logs).await;
-            }
-            if all[middle].index.is_some_and(|index| index < log.earliest_base()) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        for candidate in &mut all[low..] {
-            if let Some(base) = self.base(candidate, log, logs).await {
-                self.keep_base(candidate, logs).await;
-                return Some(base);
-            }
-        }
-        None
+/// Whether a backup is the copy of a surviving member's data. That copy ran as a cluster of one for a moment, and so has applied
+/// entries that the real cluster's log lacks.
+fn is_forked_copy(manifest: &Manifest, backup: &Opened, inventory: &Inventory) -> bool {
+    let is_unconfirmed_copy = manifest.applied.is_none() && !manifest.proof.is_confirmed();
+    let has_lost_its_peers = backup.keys.peer_urls.len() == 1 && inventory.hosts.len() > 1;
+    is_unconfirmed_copy && has_lost_its_peers
+}
+
+/// Opens the base with which a replay of `log` reaches furthest back: an empty database if the log has all writes, and else the
+/// oldest backup that the log continues. `candidates` has the oldest first.
+pub(super) async fn open_oldest_base(candidates: &mut [Candidate], log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
+    let has_all_writes = log.earliest_base() == 0;
+    if has_all_writes {
+        return Some(Base::default());
     }
+    let too_old = count_backups_before(log.earliest_base(), candidates, logs).await;
+    for candidate in &mut candidates[too_old..] {
+        if let Some(base) = candidate.open_as_base(log, logs).await {
+            keep_base(candidate, logs).await;
+            return Some(base);
+        }
+    }
+    None
+}
+
+/// Counts the backups that end before the log entry `index`. It is a binary search, since the manifests of earlier releases lack
+/// the index, and such a backup has to be opened.
+async fn count_backups_before(index: u64, oldest_first: &mut [Candidate], logs: &mut Logs<'_>) -> usize {
+    let mut low = 0;
+    let mut high = oldest_first.len();
+    while low < high {
+        let middle = usize::midpoint(low, high);
+        let candidate = &mut oldest_first[middle];
+        if candidate.index.is_none() {
+            candidate.open(logs).await;
+        }
+        if candidate.index.is_some_and(|last_applied| last_applied < index) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    low
 }

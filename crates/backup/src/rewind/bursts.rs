@@ -3,7 +3,7 @@
 use super::cuts::{self, cuts, folder};
 use super::logs::Search;
 use super::queues::{Lifetime, find_queue_folders};
-use crate::put_back::MADE;
+use crate::keys::MADE;
 use model::kubernetes::{DEFINITIONS, Object, Registry};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

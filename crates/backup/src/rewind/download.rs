@@ -1,14 +1,15 @@
 //! Reads the WAL files and the time marks of a host. It writes nothing there.
 
 use super::marks::Mark;
-use crate::session::Backups;
+use crate::scripts::DownloadLogScript;
+use crate::workspace::{ByteProgress, Notifier, StateFolder, Workspace};
 use common::shell::quote;
+use data_encoding::BASE64;
 use etcd::snapshot::NewSnapshot;
-use etcd::wal::{FileEnd, Log, Scanner};
-use etcd::wal::{LogEntry, last_entries};
-use hosts::fleet::TaskError;
-use hosts::host::{AS_USER, Script, UNTRUSTED};
-use model::host::{HostLayout, with_parameters};
+use etcd::wal::{FileEnd, Log, LogEntry, Scanner, last_entries};
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::{Script, Stream};
+use model::host::HostLayout;
 use model::inventory::Host;
 use ssh::Said;
 use std::cell::Cell;
@@ -76,133 +77,175 @@ pub(super) struct Download {
     pub is_whole: bool,
 }
 
-impl Backups<'_> {
-    pub(crate) async fn log_script(&self, place: &LogPlace<'_>, call: &str) -> Result<String, TaskError> {
-        let ((wal, marks), user) = (place.paths(), self.fleet.facts(place.host).await?.data_user(place.host));
-        Ok(with_parameters(
-            &[("ACCOUNT", &user), ("WAL", &wal), ("MARKS", &marks)],
-            &[UNTRUSTED, AS_USER, include_str!("download.sh"), call, "\n"].concat(),
-        ))
+impl LogPlace<'_> {
+    /// Builds the script that calls a function of `download.sh` for this log, as the user who owns the member's data.
+    pub(super) async fn build_script(&self, fleet: &Fleet, call: &str) -> Result<String, TaskError> {
+        let (wal_folder, marks_file) = self.paths();
+        let user = fleet.facts(self.host).await?.data_user(self.host);
+        Ok(DownloadLogScript { account: &user, wal: &wal_folder, marks: &marks_file }.text() + call + "\n")
     }
 
-    async fn ask_for(&self, place: &LogPlace<'_>, what: &str, call: &str) -> Result<String, TaskError> {
-        let text = self.log_script(place, call).await?;
-        let answer = self.fleet.connection(place.host).await?.run(Script::read_only(what, &text)).await?;
+    /// Calls a function of `download.sh` on the host, and returns its output. `purpose` names the step in errors.
+    async fn run_function(&self, fleet: &Fleet, purpose: &str, call: &str) -> Result<String, TaskError> {
+        let text = self.build_script(fleet, call).await?;
+        let answer = fleet.connection(self.host).await?.run(Script::read_only(purpose, &text)).await?;
         Ok(String::from_utf8_lossy(&answer).into_owned())
     }
 
-    /// The oldest first.
-    pub(super) async fn wal_files(&self, place: &LogPlace<'_>) -> Result<Vec<WalFile>, TaskError> {
-        Ok(self.ask_for(place, "list the WAL files", "list").await?.lines().filter_map(WalFile::read).collect())
+    /// Lists the files of this log, the oldest first.
+    pub(super) async fn list_files(&self, fleet: &Fleet) -> Result<Vec<WalFile>, TaskError> {
+        let answer = self.run_function(fleet, "list the WAL files", "list").await?;
+        Ok(answer.lines().filter_map(WalFile::read).collect())
     }
 
-    /// The marks by the later of the host's clock and this machine's, so that a rewind has no write after its time by either one.
-    pub(crate) async fn marks_on(&self, place: &LogPlace<'_>) -> Result<Vec<Mark>, TaskError> {
-        let skew = self.fleet.facts(place.host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
-        let marks = Mark::read_all(&self.ask_for(place, "read the time marks", "marks").await?, skew.min(0));
-        if skew.unsigned_abs() > MAX_SKEW && !marks.is_empty() {
-            self.warn(format!(
-                "the clocks of {} and of this machine differ by {} s, and so may the times",
-                place.host.name,
-                skew.unsigned_abs()
+    /// Reads the host's time marks, which say how far its log had come at each time. If the host's clock is behind this machine's,
+    /// the times are corrected, so that a rewind has no write after its time by either clock.
+    pub async fn read_marks(&self, fleet: &Fleet, notifier: Notifier<'_>) -> Result<Vec<Mark>, TaskError> {
+        let seconds_ahead = fleet.facts(self.host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
+        let text = self.run_function(fleet, "read the time marks", "marks").await?;
+        let marks = Mark::read_all(&text, seconds_ahead.min(0));
+        let skew = seconds_ahead.unsigned_abs();
+        if skew > MAX_SKEW && !marks.is_empty() {
+            notifier.warn(format!(
+                "the clocks of {} and of this machine differ by {skew} s, and so may the times",
+                self.host.name
             ));
         }
         Ok(marks)
     }
 
-    /// A scanner, and the temporary file with its copy.
-    pub(super) fn scanner(&self) -> Result<(Scanner, NewSnapshot), TaskError> {
-        let file = self.temporary()?;
-        let copy = File::options().read(true).write(true).open(file.path()).map_err(StorageError::Io)?;
-        Ok((Scanner::new(copy), file))
-    }
-
-    /// The entries in about so many of the last bytes of a running member's log.
-    pub(crate) async fn log_tail(&self, host: &Host, size: usize) -> Result<Vec<LogEntry>, TaskError> {
-        let script = self.log_script(&LogPlace::of(host), &format!("last_bytes {}", size.next_multiple_of(8))).await?;
-        let mut stream = self.fleet.connection(host).await?.stream_secrets("send the end of the log", &script).await?;
-        let mut bytes = Vec::new();
-        while bytes.len() <= size
-            && let Some(Said::Out(part)) = tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?
-        {
-            bytes.extend_from_slice(&part);
-        }
-        Ok(last_entries(&bytes))
-    }
-
-    /// A member's log from this entry on, or from an earlier one. `None` if its files are damaged, or have more than `max_size` bytes.
-    ///
-    /// # Errors
-    /// The files cannot be downloaded.
-    pub async fn log_from(&self, host: &Host, index: u64, max_size: u64) -> Result<Option<Log>, TaskError> {
-        let place = LogPlace::of(host);
-        let files = self.wal_files(&place).await?;
-        let files = &files[files.iter().rposition(|file| file.first <= index).unwrap_or(0)..];
-        if size_of_all(files) > max_size {
-            return Ok(None);
-        }
-        let mut download = self.download_log(&place, files).await?;
-        Ok(if download.damage.is_empty() { download.logs.pop() } else { None })
-    }
-
-    /// The first entries in a file.
-    pub(super) async fn beginning_of(&self, place: &LogPlace<'_>, file: &WalFile) -> Result<Option<Log>, TaskError> {
-        let text = self.log_script(place, &format!("beginning {}", quote(&file.name))).await?;
+    /// Reads only the first entries of a WAL file. `None` if it has no intact entry.
+    pub(super) async fn read_beginning(
+        &self,
+        fleet: &Fleet,
+        folder: &StateFolder,
+        file: &WalFile,
+    ) -> Result<Option<Log>, TaskError> {
+        let text = self.build_script(fleet, &format!("beginning {}", quote(&file.name))).await?;
         let script = Script::read_only("read the oldest WAL file", &text).printing_secrets();
-        let answer = self.fleet.connection(place.host).await?.run(script).await?;
-        let (mut scanner, _copy) = self.scanner()?;
-        scanner
-            .read(&data_encoding::BASE64.decode(answer.trim_ascii()).unwrap_or_default())
-            .map_err(StorageError::Io)?;
+        let answer = fleet.connection(self.host).await?.run(script).await?;
+        let bytes = BASE64.decode(answer.trim_ascii()).unwrap_or_default();
+        let copy = folder.create_temporary()?;
+        let mut scanner = create_scanner(&copy)?;
+        scanner.read(&bytes).map_err(StorageError::Io)?;
         Ok(scanner.finish().pop())
     }
 
-    pub(super) async fn download_log(&self, place: &LogPlace<'_>, files: &[WalFile]) -> Result<Download, TaskError> {
-        let (done, total) = (Cell::new(0), size_of_all(files));
-        let ((mut scanner, file), mut damage) = (self.scanner()?, Vec::new());
-        let all = async {
-            for (number, file) in (1..).zip(files) {
-                let problem = match self.scan(place, file, &mut scanner, &done).await? {
+    /// Downloads the intact records of these WAL files, the oldest first. Damaged files are listed in the result, and split the
+    /// log into several parts.
+    pub(super) async fn download_files(
+        &self,
+        fleet: &Fleet,
+        workspace: &Workspace<'_>,
+        files: &[WalFile],
+    ) -> Result<Download, TaskError> {
+        let (wal_folder, _marks_file) = self.paths();
+        let copy = workspace.folder.create_temporary()?;
+        let mut scanner = create_scanner(&copy)?;
+        let mut damage = Vec::new();
+        let received = Cell::new(0);
+        let downloading = async {
+            for (position, file) in files.iter().enumerate() {
+                let is_newest = position + 1 == files.len();
+                let problem = match self.stream_file(fleet, file, &mut scanner, &received).await? {
                     Some(FileEnd::Complete) => continue,
-                    Some(FileEnd::Torn(_)) if number == files.len() => continue,
-                    Some(FileEnd::Torn(at) | FileEnd::Damaged(at)) => format!("is damaged at byte {at}"),
+                    // The member may be writing its last record right now.
+                    Some(FileEnd::Torn(_)) if is_newest => continue,
+                    Some(FileEnd::Torn(offset) | FileEnd::Damaged(offset)) => format!("is damaged at byte {offset}"),
                     None => "cannot be read, or was just purged".to_owned(),
                 };
-                damage.push(format!("`{}/{}` on {} {problem}", place.paths().0, file.name, place.host.name));
+                damage.push(format!("`{wal_folder}/{}` on {} {problem}", file.name, self.host.name));
             }
             Ok::<_, TaskError>(())
         };
-        self.with_progress("downloading the log", || (done.get(), total), all).await?;
-        let logs = scanner.finish();
-        let is_whole = matches!((&logs[..], files), ([only], [oldest, ..]) if only.first() <= oldest.first.max(1));
-        Ok(Download { file, logs, damage, is_whole })
+        let progress = || ByteProgress { done: received.get(), total: size_of_all(files) };
+        workspace.notifier.show_progress("downloading the log", progress, downloading).await?;
+        let parts = scanner.finish();
+        Ok(Download { is_whole: has_no_gap(&parts, files), file: copy, logs: parts, damage })
     }
 
-    /// Reads a file up to its last record. Most of the newest one is zeros.
-    async fn scan(
+    /// Feeds a WAL file to `scanner`, and stops after its last record, since most of the newest file is zeros. Adds the bytes to
+    /// `received`. Returns how the file ends, or `None` if the host did not send it completely.
+    async fn stream_file(
         &self,
-        place: &LogPlace<'_>,
+        fleet: &Fleet,
         file: &WalFile,
         scanner: &mut Scanner,
-        done: &Cell<u64>,
+        received: &Cell<u64>,
     ) -> Result<Option<FileEnd>, TaskError> {
-        let script = self.log_script(place, &format!("send {}", quote(&file.name))).await?;
-        let mut stream = self.fleet.connection(place.host).await?.stream_secrets("send a WAL file", &script).await?;
-        let limit = done.get() + file.size + GROWTH;
-        while done.get() < limit
-            && let Some(said) = tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?
-        {
-            let (Said::Out(bytes) | Said::Err(bytes)) = &said;
-            done.set(done.get() + bytes.len() as u64);
-            if matches!(said, Said::Out(_))
-                && !bytes.is_empty()
-                && let Some(end) = scanner.read(bytes).map_err(StorageError::Io)?
-            {
+        let script = self.build_script(fleet, &format!("send {}", quote(&file.name))).await?;
+        let mut stream = fleet.connection(self.host).await?.stream_secrets("send a WAL file", &script).await?;
+        // The file may have grown since it was listed, but a host must not send without end.
+        let byte_limit = received.get() + file.size + GROWTH;
+        while received.get() < byte_limit {
+            let Some(output) = read_unless_idle(&mut stream).await? else { break };
+            let (Said::Out(bytes) | Said::Err(bytes)) = &output;
+            received.set(received.get() + bytes.len() as u64);
+            let is_file_content = matches!(output, Said::Out(_)) && !bytes.is_empty();
+            if is_file_content && let Some(end) = scanner.read(bytes).map_err(StorageError::Io)? {
                 return Ok(Some(end));
             }
         }
-        Ok(scanner.read(&[]).map_err(StorageError::Io)?.filter(|_| stream.status() == Some(0)))
+        // An empty slice tells the scanner that the file has ended.
+        let end = scanner.read(&[]).map_err(StorageError::Io)?;
+        let has_succeeded = stream.status() == Some(0);
+        Ok(if has_succeeded { end } else { None })
     }
+}
+
+/// Whether the entries that were read from `files` form one log, which begins where the oldest file begins.
+fn has_no_gap(parts: &[Log], files: &[WalFile]) -> bool {
+    let [only_part] = parts else { return false };
+    // The name of a cluster's first file has index 0, but entries begin at 1.
+    files.first().is_some_and(|oldest| only_part.first() <= oldest.first.max(1))
+}
+
+/// Waits for a script's next output. `None` if the script has ended, or stays silent for too long.
+async fn read_unless_idle(stream: &mut Stream) -> Result<Option<Said>, TaskError> {
+    Ok(tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?)
+}
+
+/// Creates a parser of WAL files that keeps their intact records in the temporary file `copy`.
+pub(super) fn create_scanner(copy: &NewSnapshot) -> Result<Scanner, TaskError> {
+    let file = File::options().read(true).write(true).open(copy.path()).map_err(StorageError::Io)?;
+    Ok(Scanner::new(file))
+}
+
+/// Reads the entries in about the last `size` bytes of a running member's write-ahead log.
+pub(crate) async fn read_log_tail(fleet: &Fleet, host: &Host, size: usize) -> Result<Vec<LogEntry>, TaskError> {
+    const RECORD_ALIGNMENT: usize = 8;
+    let call = format!("last_bytes {}", size.next_multiple_of(RECORD_ALIGNMENT));
+    let script = LogPlace::of(host).build_script(fleet, &call).await?;
+    let mut stream = fleet.connection(host).await?.stream_secrets("send the end of the log", &script).await?;
+    let mut bytes = Vec::new();
+    while bytes.len() <= size {
+        let Some(Said::Out(part)) = read_unless_idle(&mut stream).await? else { break };
+        bytes.extend_from_slice(&part);
+    }
+    Ok(last_entries(&bytes))
+}
+
+/// Downloads a member's write-ahead log from the file with the entry `index` on. `None` if those files are damaged, or have more
+/// than `max_size` bytes.
+///
+/// # Errors
+/// The files cannot be downloaded.
+pub async fn download_log_since(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    index: u64,
+    max_size: u64,
+) -> Result<Option<Log>, TaskError> {
+    let place = LogPlace::of(host);
+    let all_files = place.list_files(fleet).await?;
+    let first_needed = all_files.iter().rposition(|file| file.first <= index).unwrap_or(0);
+    let needed_files = &all_files[first_needed..];
+    if size_of_all(needed_files) > max_size {
+        return Ok(None);
+    }
+    let mut download = place.download_files(fleet, workspace, needed_files).await?;
+    Ok(if download.damage.is_empty() { download.logs.pop() } else { None })
 }
 
 /// In bytes.

@@ -2,7 +2,9 @@
 
 use super::bases::Candidate;
 use super::logs::Logs;
-use crate::session::{Backups, Opened};
+use crate::snapshot::{LocalFile, Opened, open_snapshot};
+use crate::take::{download_snapshot, take_backup};
+use crate::workspace::Workspace;
 use common::error::line;
 use etcd::snapshot::manifest::Proof;
 use hosts::fleet::TaskError;
@@ -21,67 +23,82 @@ fn before_last_fall(revisions: &[Option<i64>]) -> usize {
     revisions.iter().rposition(falls).map_or(0, |at| at + 1)
 }
 
-impl Backups<'_> {
-    /// Takes a backup or, without a quorum, the snapshot of any member. Call it at the first sign of a gap: a compaction may be near.
-    pub(super) async fn hold_history(&self, logs: &mut Logs<'_>) {
-        let host = logs.present.witnesses.first().and_then(|witness| self.fleet.inventory.host(&witness.member));
-        if let Some(host) = host.filter(|_| logs.history.is_none()) {
-            let taken = if logs.present.has_quorum { self.take(None).await } else { self.snapshot_of(host).await };
-            logs.history = Some(taken.inspect_err(|error| logs.note(line(error))).ok());
-        }
+/// Takes a snapshot of the running cluster for the old revisions in it, and keeps it in `logs`. Only the first call tries.
+/// Call it at the first sign of a gap in the write-ahead log, since the next compaction drops those revisions.
+pub(super) async fn secure_live_history(logs: &mut Logs<'_>) {
+    if logs.history.is_some() {
+        return;
     }
-
-    pub(super) async fn live_history(&self, logs: &mut Logs<'_>) -> Option<Opened> {
-        self.hold_history(logs).await;
-        logs.history.take()?
+    let fleet = logs.fleet;
+    let Some(answering) = logs.present.witnesses.first() else { return };
+    let Some(host) = fleet.inventory.host(&answering.member) else { return };
+    let result = if logs.present.has_quorum {
+        take_backup(fleet, logs.workspace, None).await
+    } else {
+        download_snapshot(fleet, logs.workspace, host).await
+    };
+    if let Err(error) = &result {
+        logs.note(line(error));
     }
+    logs.history = Some(result.ok());
+}
 
-    /// A snapshot that has a revision in its history: the first backup after that revision, or the members' data. `ranges` gets the
-    /// revisions of those that lack it.
-    pub(super) async fn history_with(
-        &self,
-        revision: i64,
-        candidates: &mut [Candidate],
-        logs: &mut Logs<'_>,
-        ranges: &mut Vec<RangeInclusive<i64>>,
-    ) -> Option<Opened> {
-        let revisions: Vec<_> =
-            candidates.iter().map(|one| one.revision).chain([Some(logs.present.last_revision())]).collect();
-        for candidate in candidates
-            .iter_mut()
-            .skip(before_last_fall(&revisions))
-            .filter(|candidate| candidate.revision >= Some(revision))
-        {
-            let Some(backup) = self.open_candidate(candidate, logs).await else { continue };
-            if revisions_in(&backup).contains(&revision) {
-                return Some(backup);
-            }
-            ranges.push(revisions_in(&backup));
-            break;
+/// Hands over the snapshot of the running cluster, and takes it first if needed. `None` if no member gives one.
+pub(super) async fn take_live_history(logs: &mut Logs<'_>) -> Option<Opened> {
+    secure_live_history(logs).await;
+    logs.history.take()?
+}
+
+/// Finds a snapshot in which `revision` is not compacted yet: the first backup after that revision, or else the members' data.
+/// `candidates` has the oldest backup first. `available` gets the revisions that were found instead, for the error message.
+pub(super) async fn find_snapshot_with_revision(
+    revision: i64,
+    candidates: &mut [Candidate],
+    logs: &mut Logs<'_>,
+    available: &mut Vec<RangeInclusive<i64>>,
+) -> Option<Opened> {
+    let mut revisions: Vec<Option<i64>> = candidates.iter().map(|candidate| candidate.revision).collect();
+    revisions.push(Some(logs.present.last_revision()));
+    // If the revisions ever fell, the same number means other data in the backups before that.
+    let outdated_backups = before_last_fall(&revisions);
+    for candidate in candidates.iter_mut().skip(outdated_backups) {
+        if candidate.revision < Some(revision) {
+            continue;
         }
-        let live = self.live_history(logs).await?;
-        ranges.push(revisions_in(&live));
-        revisions_in(&live).contains(&revision).then_some(live)
+        let Some(backup) = candidate.open(logs).await else { continue };
+        if revisions_in(&backup).contains(&revision) {
+            return Some(backup);
+        }
+        available.push(revisions_in(&backup));
+        // Later backups are compacted at least as far.
+        break;
     }
+    let live = take_live_history(logs).await?;
+    available.push(revisions_in(&live));
+    if revisions_in(&live).contains(&revision) { Some(live) } else { None }
+}
 
-    /// The snapshot without its changes after a revision, and the members that confirm the result or have confirmed the snapshot.
-    pub(super) async fn cut(
-        &self,
-        later: &Opened,
-        revision: i64,
-        cluster_id: &str,
-    ) -> Result<(Opened, Vec<String>), TaskError> {
-        self.require_space("the backup", 2 * later.contents.size)?;
-        let file = self.temporary()?;
-        let path = file.path().to_owned();
-        self.read("writing the snapshot", later, move |keys| keys.write_up_to(revision, &path)).await?;
-        let result = self.open_snapshot(later.name.clone(), file.path().to_owned(), Some(file)).await?;
-        let proofs = [self.prove(&result, "its history", cluster_id).await?];
-        let mut proofs = proofs.into_iter().chain(later.manifest.iter().map(|manifest| manifest.proof.clone()));
-        match proofs.find(Proof::is_confirmed) {
-            Some(Proof::Verified { confirmed_by, .. }) => Ok((result, confirmed_by)),
-            _ => Ok((result, Vec::new())),
-        }
+/// Writes a copy of a snapshot without the changes of keys after `revision`, and opens that copy.
+pub(super) async fn drop_changes_after(
+    workspace: &Workspace<'_>,
+    snapshot: &Opened,
+    revision: i64,
+) -> Result<Opened, TaskError> {
+    // The result needs room once as a temporary file, and once when it is stored.
+    workspace.folder.require_space("the backup", 2 * snapshot.contents.size)?;
+    let file = workspace.folder.create_temporary()?;
+    let path = file.path().to_owned();
+    snapshot
+        .read_keys(workspace.notifier, "writing the snapshot", move |keys| keys.write_up_to(revision, &path))
+        .await?;
+    open_snapshot(workspace.notifier, snapshot.name.clone(), LocalFile::temporary(file)).await
+}
+
+/// The members that have confirmed the data with this proof.
+pub(super) fn confirming_members(proof: &Proof) -> Vec<String> {
+    match proof {
+        Proof::Verified { confirmed_by, .. } => confirmed_by.clone(),
+        _ => Vec::new(),
     }
 }
 

@@ -2,18 +2,21 @@
 //! knowing these logs, so this machine has a copy.
 
 use super::bases::{Candidate, of_cluster};
-use super::logs::Logs;
-use super::upkeep::{KEPT_BASES, is_new_base};
-use crate::catalog::Stored;
-use crate::catalog::store::Store;
-use crate::retention::remove;
-use crate::session::Backups;
+use super::logs::{Chain, Logs};
+use super::saved::list_saved_logs;
+use crate::catalog::listing::BackupFilter;
+use crate::catalog::name::BackupKind;
+use crate::catalog::{Catalog, Stored};
+use crate::workspace::{StateFolder, Workspace};
 use common::boxed;
 use common::error::line;
-use etcd::snapshot::Manifest;
+use etcd::snapshot::manifest::Manifest;
 use hosts::fleet::TaskError;
 use model::inventory::Place;
 use std::ops::RangeInclusive;
+
+/// So many bases from after restores and upgrades are kept, beside those that saved logs need.
+const KEPT_BASES: usize = 3;
 
 /// The position of the cluster's oldest backup that has applied one of these entries last.
 fn oldest_within(backups: &[Stored], cluster_id: &str, indexes: &RangeInclusive<u64>) -> Option<usize> {
@@ -22,75 +25,95 @@ fn oldest_within(backups: &[Stored], cluster_id: &str, indexes: &RangeInclusive<
     within.min().map(|(_, position)| position)
 }
 
-impl Backups<'_> {
-    pub(crate) fn base_place(&self) -> Place {
-        Place::Folder(self.state.join("bases"))
-    }
-
-    /// The positions of the backups that retention spares. A log may lack a copy of its base: earlier releases made none.
-    pub(crate) fn bases_among(&self, backups: &[Stored]) -> Vec<usize> {
-        let logs = self.saved_logs().into_iter().filter(|saved| saved.earliest_base != Some(0));
-        logs.filter_map(|saved| oldest_within(backups, &saved.present.cluster_id, &saved.base_indexes())).collect()
-    }
-
-    /// Keeps the oldest base of each log. This needs neither the private key nor a replay, which may both be missing.
-    pub(super) async fn keep_oldest_bases(&self, candidates: &mut [Candidate], logs: &Logs<'_>) {
-        for chain in logs.chains().iter().filter(|chain| chain.log.earliest_base() > 0) {
-            let indexes = chain.log.earliest_base()..=chain.log.last().index;
-            if let Some(oldest) =
-                candidates.iter_mut().find(|one| one.index.is_some_and(|index| indexes.contains(&index)))
-            {
-                self.keep_base(oldest, logs).await;
-            }
+/// Returns the positions of the backups with which the replay of a saved write-ahead log would begin.
+/// Retention spares them, since earlier releases saved a log without a copy of that backup.
+pub(crate) fn find_bases_of_saved_logs(folder: &StateFolder, backups: &[Stored]) -> Vec<usize> {
+    let mut positions = Vec::new();
+    for log in list_saved_logs(folder) {
+        let has_all_writes = log.earliest_base == Some(0);
+        if !has_all_writes {
+            positions.extend(oldest_within(backups, &log.present.cluster_id, &log.base_indexes()));
         }
     }
+    positions
+}
 
-    /// A failure is only a warning, since the replay can go on.
-    #[boxed(?Send)]
-    pub(super) async fn keep_base(&self, candidate: &mut Candidate, logs: &Logs<'_>) {
-        let Some(source) = candidate.copies.first() else { return };
-        if logs.search.is_dry || candidate.copies.iter().any(|copy| copy.place == self.base_place()) {
-            return;
+/// Copies to this machine the oldest backup that each write-ahead log continues. `candidates` has the oldest first.
+/// The manifests decide, so this needs neither the private key nor a replay, which may both be missing.
+pub(super) async fn keep_oldest_bases(candidates: &mut [Candidate], logs: &Logs<'_>) {
+    for Chain { log, .. } in logs.chains() {
+        let has_all_writes = log.earliest_base() == 0;
+        if has_all_writes {
+            continue;
         }
-        match self.copy_base(source, Manifest { applied: candidate.index, ..candidate.manifest.clone() }).await {
-            Ok(kept) => {
-                self.step(format!("saved the base of the log as {kept}"));
-                candidate.copies.push(kept);
-                candidate.copies.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
-            }
-            Err(error) => self.warn(format!("the saved log needs {source}, which is not copied: {}", line(&error))),
+        let log_entries = log.earliest_base()..=log.last().index;
+        let oldest =
+            candidates.iter_mut().find(|backup| backup.index.is_some_and(|index| log_entries.contains(&index)));
+        if let Some(oldest) = oldest {
+            keep_base(oldest, logs).await;
         }
     }
+}
 
-    async fn copy_base(&self, source: &Stored, manifest: Manifest) -> Result<Stored, TaskError> {
-        // The replay needs room for two more.
-        self.require_space("the copy", source.size.saturating_mul(3))?;
-        let (path, temporary) = self.fetch(&Store::new(self, &source.place), source).await?;
-        self.check_digest(source, &path).await?;
-        let mut store = Store::new(self, &self.base_place());
-        store.may_link = temporary.is_some();
-        store.put(&source.file, &path, &(manifest.size, manifest.sha256.clone())).await?;
-        self.write_manifest(&store, &manifest).await?;
-        Ok(Stored { place: self.base_place(), manifest: Some(manifest), ..source.clone() })
+/// Copies a base, the backup with which a replay begins, into the controller's folder for bases, where no retention deletes it.
+/// A failure is only a warning, since the replay can go on.
+#[boxed(?Send)]
+pub(super) async fn keep_base(candidate: &mut Candidate, logs: &Logs<'_>) {
+    let Workspace { folder, notifier } = logs.workspace;
+    let Some(source) = candidate.copies.first() else { return };
+    let is_kept_already = candidate.copies.iter().any(|copy| copy.place == folder.base_place());
+    if logs.search.is_dry || is_kept_already {
+        return;
     }
+    let manifest = Manifest { applied: candidate.index, ..candidate.manifest.clone() };
+    match copy_to_base_folder(&logs.catalog(), source, manifest).await {
+        Ok(copy) => {
+            notifier.step(format!("saved the base of the log as {copy}"));
+            candidate.copies.push(copy);
+            // Local copies come first, since they need no download.
+            candidate.copies.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
+        }
+        Err(error) => notifier.warn(format!("the saved log needs {source}, which is not copied: {}", line(&error))),
+    }
+}
 
-    /// Deletes the copies that no saved log continues, except those from after the last restores and upgrades.
-    pub(super) async fn expire_bases(&self) {
-        let logs = self.saved_logs();
-        let mut new_bases = 0;
-        for base in self.list(&[self.base_place()]).await.backups {
-            if is_new_base(&base) && new_bases < KEPT_BASES {
-                new_bases += 1;
-                continue;
-            }
-            let Some(Manifest { cluster_id, applied: Some(index), .. }) = &base.manifest else { continue };
-            if logs.iter().any(|log| log.present.cluster_id == *cluster_id && log.base_indexes().contains(index)) {
-                continue;
-            }
-            match remove(&Store::new(self, &base.place), &base).await {
-                Ok(()) => self.step(format!("deleted {base}, which no saved log continues")),
-                Err(error) => self.warn(line(&error)),
-            }
+/// Copies a backup as it is, also an encrypted one, into the controller's folder for the bases of replays. Returns the new copy.
+async fn copy_to_base_folder(catalog: &Catalog<'_>, source: &Stored, manifest: Manifest) -> Result<Stored, TaskError> {
+    /// This copy, and two more for the replay.
+    const COPIES: u64 = 3;
+    let folder = &catalog.workspace.folder;
+    folder.require_space("the copy", source.size.saturating_mul(COPIES))?;
+    let file = catalog.store_at(&source.place).fetch_unchanged(source).await?;
+    let mut destination = catalog.store_at(&folder.base_place());
+    // A download is a copy already, so a hard link to it is enough.
+    destination.may_link = file.temporary.is_some();
+    destination.put(&source.file, &file.path, &(manifest.size, manifest.sha256.clone())).await?;
+    destination.write_manifest(&manifest).await?;
+    Ok(Stored { place: folder.base_place(), manifest: Some(manifest), ..source.clone() })
+}
+
+/// Deletes the controller's bases (backups kept as the start of a replay) that no saved log continues.
+/// The newest few that restores and upgrades have taken stay, since the members' own logs continue them.
+pub(super) async fn delete_unneeded_bases(catalog: &Catalog<'_>) {
+    let Workspace { folder, notifier } = catalog.workspace;
+    let saved_logs = list_saved_logs(folder);
+    let newest_first = catalog.list(&[folder.base_place()], BackupFilter::Ordinary).await.backups;
+    let mut spared = 0;
+    for base in newest_first {
+        let is_from_restore_or_upgrade = base.kind() == Some(BackupKind::Base);
+        if is_from_restore_or_upgrade && spared < KEPT_BASES {
+            spared += 1;
+            continue;
+        }
+        let Some(Manifest { cluster_id, applied: Some(index), .. }) = &base.manifest else { continue };
+        let is_continued =
+            saved_logs.iter().any(|log| log.present.cluster_id == *cluster_id && log.base_indexes().contains(index));
+        if is_continued {
+            continue;
+        }
+        match catalog.store_at(&base.place).delete_backup(&base).await {
+            Ok(()) => notifier.step(format!("deleted {base}, which no saved log continues")),
+            Err(error) => notifier.warn(line(&error)),
         }
     }
 }

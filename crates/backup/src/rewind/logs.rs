@@ -1,17 +1,21 @@
 //! The logs that a run has at hand. It begins with that of one member, and reads further ones only if they are needed.
 
-use super::download::LogPlace;
-use super::download::{Download, size_of_all};
+use super::aside::{find_earlier_clusters, find_earlier_logs};
+use super::download::{Download, LogPlace, size_of_all};
+use super::kept_bases::delete_unneeded_bases;
 use super::marks::{Mark, Marks};
-use super::present::Present;
-use super::saved::Saved;
-use crate::session::{Backups, Opened};
+use super::present::{LogHolders, NamedClient, Present, collect_hashes, find_log_holders};
+use super::saved::{Saved, delete_old_logs, list_saved_logs, save_log};
+use crate::catalog::Catalog;
+use crate::live::identity::identify_live_cluster;
+use crate::snapshot::Opened;
+use crate::workspace::Workspace;
 use common::error::{Explain as _, line};
 use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
 use etcd::wal::Log;
 use futures::future::join_all;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use model::inventory::{Host, Place};
 use semver::Version;
 use std::cmp::Reverse;
@@ -44,7 +48,8 @@ pub(super) struct Chain {
 }
 
 pub(super) struct Logs<'a> {
-    backups: &'a Backups<'a>,
+    pub fleet: &'a Fleet,
+    pub workspace: &'a Workspace<'a>,
     pub search: &'a Search,
     /// The members' snapshot, once they were asked for it.
     pub history: Option<Option<Opened>>,
@@ -70,9 +75,9 @@ pub(super) struct Logs<'a> {
 
 impl<'a> Logs<'a> {
     /// Saves the log of a member, and the hashes that prove a replay of it.
-    pub async fn save(backups: &'a Backups<'a>, search: &'a Search) -> Result<Self, TaskError> {
-        let (mut logs, clients) = Self::empty(backups, search).await?;
-        let hashes = backups.hashes(clients, logs.present.revision.unwrap_or_default());
+    pub async fn save(fleet: &'a Fleet, workspace: &'a Workspace<'a>, search: &'a Search) -> Result<Self, TaskError> {
+        let (mut logs, clients) = Self::empty(fleet, workspace, search).await?;
+        let hashes = collect_hashes(workspace.notifier, clients, logs.present.revision.unwrap_or_default());
         let mut next;
         (next, logs.present.witnesses) = tokio::join!(logs.download_next(), hashes);
         while let Some((host, download)) = next {
@@ -86,34 +91,37 @@ impl<'a> Logs<'a> {
         Ok(logs)
     }
 
+    /// The backups that the logs may continue.
+    pub fn catalog(&self) -> Catalog<'a> {
+        Catalog::new(self.fleet, self.workspace)
+    }
+
     /// The present and the time marks without any log yet, and the members to ask for their hashes.
     pub async fn empty(
-        backups: &'a Backups<'a>,
+        fleet: &'a Fleet,
+        workspace: &'a Workspace<'a>,
         search: &'a Search,
-    ) -> Result<(Self, Vec<(String, rpc::MemberClient)>), TaskError> {
-        let ((live, mut hosts), saved) = (backups.log_holders().await, backups.saved_logs());
+    ) -> Result<(Self, Vec<NamedClient>), TaskError> {
+        let notifier = workspace.notifier;
+        let LogHolders { cluster_id: live, mut hosts } = find_log_holders(fleet, notifier).await;
+        let saved = list_saved_logs(&workspace.folder);
         let last_known = saved.first().filter(|_| live.is_empty()).map_or(&live, |saved| &saved.present.cluster_id);
         let cluster_id = search.cluster_id.map_or_else(|| last_known.clone(), |id| id.to_string());
         hosts.retain(|_| live.is_empty() || live == cluster_id);
         let mut places: Vec<LogPlace<'_>> = hosts.iter().map(|host| LogPlace::of(host)).collect();
         if hosts.is_empty() {
-            places.extend(
-                backups
-                    .logs_put_aside()
-                    .await
-                    .into_iter()
-                    .filter(|(id, _)| id.to_string() == cluster_id)
-                    .map(|(_, place)| place),
-            );
+            let earlier_logs = find_earlier_logs(fleet).await.into_iter();
+            places.extend(earlier_logs.filter(|log| log.cluster.to_string() == cluster_id).map(|log| log.place));
         }
         // No mark may be later than the present.
-        let marks = join_all(places.iter().map(|place| backups.marks_on(place))).await;
-        marks.iter().filter_map(|marks| marks.as_ref().err()).for_each(|error| backups.warn(line(error)));
+        let marks = join_all(places.iter().map(|place| place.read_marks(fleet, notifier))).await;
+        marks.iter().filter_map(|marks| marks.as_ref().err()).for_each(|error| notifier.warn(line(error)));
         let mut marks: Vec<Mark> = marks.into_iter().flatten().flatten().collect();
         if let Some(saved) = saved.iter().find(|saved| places.is_empty() && saved.present.cluster_id == cluster_id) {
-            marks = Mark::read_all(&backups.saved_marks(saved), 0);
+            marks = Mark::read_all(&saved.read_marks(&workspace.folder), 0);
         }
-        let (present, clients) = backups.present(cluster_id, &hosts).await;
+        let mut present = Present::begin(fleet, cluster_id, &hosts).await;
+        let clients = present.read_revision(fleet, notifier, &hosts).await;
         if present.version < OLDEST {
             return Err(TaskError::refused(BackupObstacle::TooOldToRewind { version: present.version.to_string() }));
         }
@@ -125,7 +133,8 @@ impl<'a> Logs<'a> {
             marks.drop_idle_end();
         }
         let logs = Self {
-            backups,
+            fleet,
+            workspace,
             search,
             history: None,
             present,
@@ -146,7 +155,7 @@ impl<'a> Logs<'a> {
     /// Warns of something that cannot be used, and remembers it.
     pub fn note(&mut self, problem: String) {
         if !self.problems.contains(&problem) {
-            self.backups.warn(problem.clone());
+            self.workspace.notifier.warn(problem.clone());
             self.problems.push(problem);
         }
     }
@@ -176,15 +185,15 @@ impl<'a> Logs<'a> {
 
     async fn download_next(&mut self) -> Option<(&'a Host, Download)> {
         while let Some(place) = self.unread_hosts.pop_front() {
-            let download = match self.backups.wal_files(&place).await {
+            let download = match place.list_files(self.fleet).await {
                 Ok(files) if self.has_all_from(files.first().map_or(0, |oldest| oldest.first)) => continue,
                 Ok(files) => {
                     // As it arrives, encrypted, and saved. The history may fit nevertheless.
-                    if let Err(error) = self.backups.require_space("the log", 3 * size_of_all(&files)) {
+                    if let Err(error) = self.workspace.folder.require_space("the log", 3 * size_of_all(&files)) {
                         self.note_failure(&error);
                         continue;
                     }
-                    self.backups.download_log(&place, &files).await
+                    place.download_files(self.fleet, self.workspace, &files).await
                 }
                 Err(error) => Err(error),
             };
@@ -208,9 +217,10 @@ impl<'a> Logs<'a> {
         // A log that was put aside is never purged.
         if !self.search.is_dry
             && !self.is_earlier
-            && let Err(error) = self.backups.save_log(&host.name, &download, &self.present, self.marks.text()).await
+            && let Err(error) =
+                save_log(self.fleet, self.workspace, &host.name, &download, &self.present, self.marks.text()).await
         {
-            self.backups.warn(format!("the log of {} is not saved: {}", host.name, line(&error)));
+            self.workspace.notifier.warn(format!("the log of {} is not saved: {}", host.name, line(&error)));
         }
         download.damage.into_iter().for_each(|problem| self.note(problem));
         self.has_whole |= self.add(host.name.clone(), self.present.clone(), download.logs) && download.is_whole;
@@ -240,8 +250,8 @@ impl<'a> Logs<'a> {
         let is_unread = |Saved { present, file, .. }: &Saved| {
             present.cluster_id == self.present.cluster_id && *present != self.present && !self.read_files.contains(file)
         };
-        let Some(saved) = self.backups.saved_logs().into_iter().find(is_unread) else { return false };
-        match self.backups.open_saved(&saved).await {
+        let Some(saved) = list_saved_logs(&self.workspace.folder).into_iter().find(is_unread) else { return false };
+        match saved.open(self.workspace, self.fleet.inventory.backup.identity.as_ref()).await {
             Ok(parts) => _ = self.add(saved.member, saved.present, parts),
             Err(error) => self.note_failure(&error),
         }
@@ -252,21 +262,21 @@ impl<'a> Logs<'a> {
     /// Ends a rewind that has succeeded.
     pub async fn expire(&self) {
         if !self.search.is_dry {
-            self.backups.expire_logs(&self.read_files);
-            self.backups.expire_bases().await;
+            delete_old_logs(self.workspace, &self.read_files);
+            delete_unneeded_bases(&self.catalog()).await;
         }
     }
 
     /// A sentence on logs from before a restore.
     pub async fn other_cluster(&self) -> Option<String> {
         let (aside, live) = (
-            self.backups.earlier_clusters().await,
-            self.backups.live().await.map(|live| ClusterId(live.cluster).to_string()),
+            find_earlier_clusters(self.fleet).await,
+            identify_live_cluster(self.fleet).await.map(|live| ClusterId(live.cluster).to_string()),
         );
         let mut ids = aside
             .iter()
             .map(ToString::to_string)
-            .chain(self.backups.saved_logs().into_iter().map(|saved| saved.present.cluster_id));
+            .chain(list_saved_logs(&self.workspace.folder).into_iter().map(|saved| saved.present.cluster_id));
         let id = ids.find(|id| *id != self.present.cluster_id && Some(id) != live.as_ref())?;
         Some(format!("there is a log from before a restore; `--cluster-id {id}` uses that log"))
     }

@@ -1,22 +1,24 @@
-//! Makes the backup of a past moment, or says which moments can be reached.
+//! Makes the backup of a past moment.
 
-use super::bases::{Base, Candidate, MAX_FAILURES};
-use super::history::revisions_in;
+use super::bases::{Base, Candidate, MAX_FAILURES, find_candidates};
+use super::history::{confirming_members, drop_changes_after, find_snapshot_with_revision, secure_live_history};
 use super::logs::{Chain, Logs, Search};
-use super::marks::shown;
+use super::marks::{Marks, shown};
+use super::out_of_reach::refuse_moment;
+use super::present::Present;
 use super::replay::Replay;
-use crate::catalog::REWOUND;
-use crate::session::{Backups, Opened};
+use crate::catalog::name::name_rewound_backup;
+use crate::snapshot::Opened;
+use crate::verify::proof::{MemberCheck, make_proof};
+use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::ExitStatus;
-use diagnosis::refusal::BackupObstacle;
-use etcd::snapshot::manifest::{Manifest, Proof, Rewound};
-use etcd::snapshot::timestamp;
+use etcd::snapshot::manifest::{Manifest, Rewound};
 use etcd::wal::{Effect, LogEntry};
-use hosts::fleet::TaskError;
+use hosts::fleet::{Controller, Fleet, TaskError};
 use model::desired::config::peer_url;
 use report::count;
-use std::ops::RangeInclusive;
+use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +53,7 @@ impl Goal {
 }
 
 /// The data of the moment.
-struct Found {
+struct PastData {
     snapshot: Opened,
     confirmed_by: Vec<String>,
     /// The member with the log. `None` if the data comes from the history in `base`.
@@ -59,256 +61,300 @@ struct Found {
     base: Option<Manifest>,
 }
 
-/// The values of `--before-revision` that lead to these revisions.
-fn reachable(mut ranges: Vec<RangeInclusive<i64>>) -> String {
-    ranges.sort_by_key(|range| *range.start());
-    ranges.dedup_by(|later, kept| {
-        let touches = *later.start() <= kept.end().saturating_add(1);
-        *kept = *kept.start()..=if touches { *kept.end().max(later.end()) } else { *kept.end() };
-        touches
-    });
-    let text = |range: RangeInclusive<i64>| match range.into_inner() {
-        (first, i64::MAX) => format!("{} to the end of the log", first + 1),
-        (first, last) if first == last => (first + 1).to_string(),
-        (first, last) => format!("{} to {}", first + 1, last + 1),
+/// Makes a snapshot of a past moment, with its manifest. It replays the members' write-ahead log on an earlier backup or, if that
+/// fails, takes the keys from the old revisions that a later snapshot still has.
+///
+/// # Errors
+/// The moment cannot be reached exactly, or this machine cannot run the replay.
+#[boxed(?Send)]
+pub async fn rewind_to(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    moment: Moment,
+    search: &Search,
+) -> Result<Opened, TaskError> {
+    let mut logs = Logs::save(fleet, workspace, search).await?;
+    let goal = match moment {
+        Moment::BeforeRevision(revision) => find_goal_before_revision(revision, &logs.present)?,
+        Moment::At(time) => find_goal_at_time(workspace.notifier, time, &logs.present, &logs.marks)?,
     };
-    ranges.into_iter().map(text).collect::<Vec<_>>().join(", and ")
+    let mut backups = find_candidates(&mut logs).await;
+    let replay_error = match replay_any_log(goal, &mut backups, &mut logs).await {
+        Ok(Some(data)) => return finish_rewind(data, &logs).await,
+        Ok(None) => None,
+        // The other way needs no private etcd, so it may still work.
+        Err(error) => Some(error),
+    };
+    let mut available_revisions = Vec::new();
+    if let Goal::Revision(revision) = goal
+        && let Some(later) =
+            find_snapshot_with_revision(revision, &mut backups, &mut logs, &mut available_revisions).await
+    {
+        let data = rewind_keys_only(fleet, workspace, &later, revision, &logs.present.cluster_id).await?;
+        if let Some(error) = &replay_error {
+            logs.note_error(error);
+        }
+        workspace.notifier.warn(format!(
+            "no replay leads to this moment, so the keys come from etcd's history; leases, users and roles are those of revision {}",
+            later.contents.newest
+        ));
+        return finish_rewind(data, &logs).await;
+    }
+    match replay_error {
+        Some(error) => Err(error),
+        None => Err(refuse_moment(moment, available_revisions, &mut backups, logs).await),
+    }
 }
 
-impl Backups<'_> {
-    /// Makes a snapshot of a past moment, with its manifest.
-    ///
-    /// # Errors
-    /// The moment cannot be reached exactly, or this machine cannot run the replay.
-    #[boxed(?Send)]
-    pub async fn rewind(&self, moment: Moment, search: &Search) -> Result<Opened, TaskError> {
-        let mut logs = Logs::save(self, search).await?;
-        let goal = self.goal(moment, &logs)?;
-        let mut candidates = self.candidates(&mut logs).await;
-        // The history needs no private etcd.
-        let failure = match self.rewind_with_any(goal, &mut candidates, &mut logs).await {
-            Ok(Some(found)) => return self.described(found, &logs).await,
-            other => other.err(),
-        };
-        let mut ranges = Vec::new();
-        if let Goal::Revision(revision) = goal
-            && let Some(later) = self.history_with(revision, &mut candidates, &mut logs, &mut ranges).await
-        {
-            let (snapshot, confirmed_by) = self.cut(&later, revision, &logs.present.cluster_id).await?;
-            failure.iter().for_each(|error| logs.note_error(error));
-            self.warn(format!(
-                "no replay leads to this moment, so the keys come from etcd's history; leases, users and roles are those of revision {}",
-                later.contents.newest
-            ));
-            return self.described(Found { snapshot, confirmed_by, member: None, base: later.manifest }, &logs).await;
-        }
-        failure.map_or(Ok(()), Err)?;
-        Err(self.out_of_reach(moment, ranges, &mut candidates, logs).await)
+/// Returns where a replay stops to show the data just before `revision`. Fails if the cluster has not come that far.
+fn find_goal_before_revision(revision: i64, present: &Present) -> Result<Goal, TaskError> {
+    let newest = present.last_revision();
+    let previous = revision - 1;
+    if previous > newest {
+        let problem = format!("there is no revision {revision}: the cluster is at {newest}");
+        let hint = "`etcd-ha backup timeline` shows the revisions of deletions";
+        return Err(TaskError::problem(ExitStatus::Usage, problem, hint));
     }
+    Ok(Goal::Revision(previous))
+}
 
-    /// Reads further logs until one leads to the goal.
-    async fn rewind_with_any(
-        &self,
-        goal: Goal,
-        candidates: &mut [Candidate],
-        logs: &mut Logs<'_>,
-    ) -> Result<Option<Found>, TaskError> {
-        let mut tried = Vec::new();
-        // Of the cluster before a restore, only a saved log has the members' hashes.
-        if logs.search.cluster_id.is_some() {
-            logs.read_saved().await;
-        }
-        loop {
-            let mut chains = logs.chains();
-            chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
-            for chain in chains {
-                let key = (chain.present.time, chain.log.first());
-                if !tried.contains(&key)
-                    && !goal.is_after(&chain)
-                    && let Some(found) = self.rewind_with(&chain, goal, candidates, logs).await?
-                {
-                    return Ok(Some(found));
-                }
-                tried.push(key);
-            }
-            if matches!(goal, Goal::Revision(_)) {
-                self.hold_history(logs).await;
-            }
-            if !logs.read_member().await && !logs.read_saved().await {
-                return Ok(None);
-            }
-        }
+/// Returns the log entry at which a replay stops to show the data at `time`. Entries have no time, so the last mark before it
+/// decides: a mark is a member's note of how far its log had come at a time.
+fn find_goal_at_time(
+    notifier: Notifier<'_>,
+    time: OffsetDateTime,
+    present: &Present,
+    marks: &Marks,
+) -> Result<Goal, TaskError> {
+    if time > present.time {
+        let problem = format!("{} is in the future", shown(time.unix_timestamp()));
+        let hint = "a time without a day and a zone is of today in UTC; `2026-11-26T14:02:00+01:00` has both";
+        return Err(TaskError::problem(ExitStatus::Usage, problem, hint));
     }
-
-    fn goal(&self, moment: Moment, logs: &Logs<'_>) -> Result<Goal, TaskError> {
-        let wrong = |problem, hint| Err(TaskError::problem(ExitStatus::Usage, problem, hint));
-        match (moment, logs.present.last_revision()) {
-            (Moment::BeforeRevision(revision), newest) if revision - 1 > newest => wrong(
-                format!("there is no revision {revision}: the cluster is at {newest}"),
-                "`etcd-ha backup timeline` shows the revisions of deletions",
-            ),
-            (Moment::BeforeRevision(revision), _) => Ok(Goal::Revision(revision - 1)),
-            (Moment::At(time), _) if time > logs.present.time => wrong(
-                format!("{} is in the future", shown(time.unix_timestamp())),
-                "a time without a day and a zone is of today in UTC; `2026-11-26T14:02:00+01:00` has both",
-            ),
-            (Moment::At(time), _) => {
-                let (mark, age) = logs.marks.rewind_to(time.unix_timestamp())?;
-                let lacking =
-                    if age > 0 { format!("; writes of the {age} s after that are left out") } else { String::new() };
-                self.step(format!("the last noted time is {}{lacking}", shown(mark.time)));
-                Ok(Goal::Entry(mark.index, time))
-            }
-        }
+    let (mark, missing_seconds) = marks.rewind_to(time.unix_timestamp())?;
+    let mut message = format!("the last noted time is {}", shown(mark.time));
+    if missing_seconds > 0 {
+        message += &format!("; writes of the {missing_seconds} s after that are left out");
     }
+    notifier.step(message);
+    Ok(Goal::Entry(mark.index, time))
+}
 
-    /// Tries the newest backups before the goal, and then an empty database.
-    async fn rewind_with(
-        &self,
-        chain: &Chain,
-        goal: Goal,
-        candidates: &mut [Candidate],
-        logs: &mut Logs<'_>,
-    ) -> Result<Option<Found>, TaskError> {
-        let (earliest, mut failures) = (chain.log.earliest_base(), 0);
-        for candidate in candidates.iter_mut().rev().filter(|candidate| !goal.is_before(candidate)) {
-            if let Some(base) = self.base(candidate, &chain.log, logs).await.filter(|_| !goal.is_before(candidate)) {
-                match self.replay_to(goal, chain, base).await? {
-                    Ok(found) => return Ok(Some(found)),
-                    Err(why) => logs.note_inexact(&format!("`{}`", candidate.manifest.file), &why),
-                }
-                failures += 1;
+/// Takes the keys of `revision` from the old revisions in a `later` snapshot, and compares them with the members.
+/// If no member can confirm the result any more, the confirmations of the later snapshot count.
+async fn rewind_keys_only(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    later: &Opened,
+    revision: i64,
+    cluster_id: &str,
+) -> Result<PastData, TaskError> {
+    let snapshot = drop_changes_after(workspace, later, revision).await?;
+    let check = MemberCheck { fleet, notifier: workspace.notifier, source: "its history", cluster_id };
+    let mut confirmed_by = confirming_members(&check.prove_stored(&snapshot).await?);
+    if confirmed_by.is_empty()
+        && let Some(manifest) = &later.manifest
+    {
+        confirmed_by = confirming_members(&manifest.proof);
+    }
+    Ok(PastData { snapshot, confirmed_by, member: None, base: later.manifest.clone() })
+}
+
+/// Replays each chain (a stretch of write-ahead log without a gap) until one leads to the goal. If none does, it reads the log of
+/// another member, or a saved one, and tries the chains that are new. `None` when all logs are used up.
+async fn replay_any_log(
+    goal: Goal,
+    backups: &mut [Candidate],
+    logs: &mut Logs<'_>,
+) -> Result<Option<PastData>, TaskError> {
+    // Of the cluster before a restore, only a saved log has the members' hashes.
+    if logs.search.cluster_id.is_some() {
+        logs.read_saved().await;
+    }
+    let mut tried_chains = BTreeSet::new();
+    loop {
+        let mut chains = logs.chains();
+        // Those that the members' hashes can confirm come first.
+        chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
+        for chain in chains {
+            let is_new = tried_chains.insert((chain.present.time, chain.log.first()));
+            if !is_new || goal.is_after(&chain) {
+                continue;
             }
-            if failures == MAX_FAILURES || candidate.index.is_some_and(|index| index < earliest) {
-                break;
+            if let Some(data) = replay_on_newest_base(&chain, goal, backups, logs).await? {
+                return Ok(Some(data));
             }
         }
-        if earliest > 0 {
+        // The members may still have the revision themselves, but only until the next compaction.
+        if matches!(goal, Goal::Revision(_)) {
+            secure_live_history(logs).await;
+        }
+        let has_another_log = logs.read_member().await || logs.read_saved().await;
+        if !has_another_log {
             return Ok(None);
         }
-        let replayed = self.replay_to(goal, chain, Base::default()).await?;
-        Ok(replayed.map_err(|why| logs.note_inexact("the whole log", &why)).ok())
+    }
+}
+
+/// Replays a write-ahead log up to the goal: on the newest backups before the goal, and at last on an empty database.
+/// `backups` has the oldest first. `None` if no replay is exact; `logs` then has the reasons.
+async fn replay_on_newest_base(
+    chain: &Chain,
+    goal: Goal,
+    backups: &mut [Candidate],
+    logs: &mut Logs<'_>,
+) -> Result<Option<PastData>, TaskError> {
+    let controller = &logs.fleet.controller;
+    let mut failures = 0;
+    for backup in backups.iter_mut().rev() {
+        if goal.is_before(backup) {
+            continue;
+        }
+        // Opening a backup shows its exact revision, which may be after the goal after all.
+        if let Some(base) = backup.open_as_base(&chain.log, logs).await
+            && !goal.is_before(backup)
+        {
+            match replay_to_goal(controller, logs.workspace, goal, chain, base).await? {
+                Ok(data) => return Ok(Some(data)),
+                Err(reason) => logs.note_inexact(&format!("`{}`", backup.manifest.file), &reason),
+            }
+            failures += 1;
+        }
+        let is_older_than_log = backup.index.is_some_and(|index| index < chain.log.earliest_base());
+        if failures == MAX_FAILURES || is_older_than_log {
+            break;
+        }
+    }
+    let has_all_writes = chain.log.earliest_base() == 0;
+    if has_all_writes {
+        match replay_to_goal(controller, logs.workspace, goal, chain, Base::default()).await? {
+            Ok(data) => return Ok(Some(data)),
+            Err(reason) => logs.note_inexact("the whole log", &reason),
+        }
+    }
+    Ok(None)
+}
+
+/// Replays a write-ahead log on `base`, takes a snapshot at the goal, and continues to the present, where the members' hashes
+/// confirm the replay. The inner error says why the result would not be exact.
+#[boxed(?Send)]
+async fn replay_to_goal(
+    controller: &Controller,
+    workspace: &Workspace<'_>,
+    goal: Goal,
+    chain: &Chain,
+    base: Base,
+) -> Result<Result<PastData, String>, TaskError> {
+    let mut replay = Replay::start(controller, workspace, chain, &base).await?;
+    let base_manifest = base.backup.and_then(|backup| backup.manifest);
+    match goal {
+        Goal::Entry(index, _) => replay.advance(i64::MAX, index).await?,
+        Goal::Revision(revision) => replay.advance(revision, u64::MAX).await?,
+    }
+    let reached = replay.revision;
+    if matches!(goal, Goal::Revision(revision) if revision != reached) {
+        replay.end().await;
+        return Ok(Err(format!("the log ends at revision {reached}")));
     }
 
-    /// The inner error says why the result would not be exact.
-    #[boxed(?Send)]
-    async fn replay_to(&self, goal: Goal, chain: &Chain, base: Base) -> Result<Result<Found, String>, TaskError> {
-        let mut replay = Replay::start(self, chain, &base).await?;
-        let base = base.backup.and_then(|backup| backup.manifest);
-        match goal {
-            Goal::Entry(index, _) => replay.advance(i64::MAX, index).await?,
-            Goal::Revision(revision) => replay.advance(revision, u64::MAX).await?,
-        }
-        let reached = replay.revision;
-        if matches!(goal, Goal::Revision(revision) if revision != reached) {
-            replay.end().await;
-            return Ok(Err(format!("the log ends at revision {reached}")));
-        }
-        // Entries after the present revision may not be committed.
-        let seeks_next = matches!(goal, Goal::Revision(_)) && chain.present.revision != Some(reached);
-        while seeks_next && replay.step(&mut |entry| !entry.request.effect.may_write()).await? {}
-        let (mut snapshot, index, doubtful) = (replay.snapshot().await?, replay.index, replay.doubtful);
-        let later = if seeks_next {
-            replay.with_bar(async |replay| last_change_before_next(replay).await).await?
-        } else {
-            None
-        };
-        let confirmed_by = match replay.prove().await?.1 {
-            Ok(members) => members,
-            Err(why) => return Ok(Err(why)),
-        };
-        if let Some(later) = later {
-            let mut replay = Replay::start(self, chain, &Base { backup: Some(snapshot), index }).await?;
-            replay.advance(i64::MAX, later).await?;
-            snapshot = replay.snapshot().await?;
-            replay.end().await;
-        }
-        if doubtful > 0 {
-            self.warn(format!(
-                "the log has {} that read a compacted revision; etcd before 3.7 applies their writes although the client gets an error",
-                count(doubtful, "transaction")
-            ));
-        }
-        Ok(Ok(Found { snapshot, confirmed_by, member: Some(chain.member.clone()), base }))
+    // Leases and users change without a new revision, and such changes before the next write belong to the moment.
+    // But entries after the present revision may not be committed.
+    let goes_to_next_write = matches!(goal, Goal::Revision(_)) && chain.present.revision != Some(reached);
+    if goes_to_next_write {
+        while replay.step(&mut |entry| !entry.request.effect.may_write()).await? {}
+    }
+    let mut snapshot = replay.snapshot().await?;
+    let snapshot_index = replay.index;
+    let compacted_reads = replay.doubtful;
+    // If that next write fails, further such changes may follow, which the snapshot has missed.
+    let mut last_missed_entry = None;
+    if goes_to_next_write {
+        last_missed_entry = replay.with_bar(async |replay| last_change_before_next(replay).await).await?;
     }
 
-    async fn described(&self, found: Found, logs: &Logs<'_>) -> Result<Opened, TaskError> {
-        let (Found { mut snapshot, confirmed_by, member, base }, inventory) = (found, &self.fleet.inventory);
-        if confirmed_by.is_empty() {
-            self.warn("no member has given a hash to compare with, so the result is unconfirmed".to_owned());
-        }
-        let (revision, compacted, keys) = (snapshot.contents.newest, snapshot.keys.compacted, snapshot.keys.count());
-        let hash = self.hash(&snapshot, compacted).await?;
-        let rewound = Rewound {
-            base: base.as_ref().map(|base| base.file.clone()),
-            keys_only: member.is_none(),
-            peer_urls: inventory.hosts.iter().map(peer_url).collect(),
-        };
-        let member = member.or(base.map(|base| base.member)).unwrap_or_default();
-        let file = format!("{REWOUND}{}-{}-revision-{revision}.db", inventory.cluster, timestamp(logs.present.time));
-        let mut manifest = Manifest {
-            ca: self.fleet.ca_digest().await.ok(),
-            proof: Proof::Verified { revision, compacted, hash, keys, confirmed_by },
-            rewound: Some(rewound),
-            ..Manifest::new(file, &inventory.cluster, logs.present.cluster_id.clone(), &member, &snapshot.contents)
-        };
-        manifest.set_content(revision, keys);
-        if let Some(host) = inventory.host(&member).or(inventory.hosts.first()) {
-            manifest.revoked = self.fleet.revocation_list(host).await;
-        }
-        snapshot.manifest = Some(manifest);
-        logs.expire().await;
-        Ok(snapshot)
+    let (_, verdict) = replay.prove().await?;
+    let confirmed_by = match verdict {
+        Ok(members) => members,
+        Err(reason) => return Ok(Err(reason)),
+    };
+    if let Some(index) = last_missed_entry {
+        snapshot = replay_up_to_entry(
+            controller,
+            workspace,
+            chain,
+            Base { backup: Some(snapshot), index: snapshot_index },
+            index,
+        )
+        .await?;
     }
+    warn_of_compacted_reads(workspace.notifier, compacted_reads);
+    Ok(Ok(PastData { snapshot, confirmed_by, member: Some(chain.member.clone()), base: base_manifest }))
+}
 
-    async fn out_of_reach(
-        &self,
-        moment: Moment,
-        mut ranges: Vec<RangeInclusive<i64>>,
-        candidates: &mut [Candidate],
-        mut logs: Logs<'_>,
-    ) -> TaskError {
-        let is_contradicted = logs.is_contradicted;
-        let mut problems = vec![match moment {
-            Moment::BeforeRevision(revision) => format!("the moment before revision {revision} cannot be reached"),
-            Moment::At(time) => format!("{} cannot be reached", shown(time.unix_timestamp())),
-        }];
-        let chains = logs.chains();
-        let places = self
-            .places(&[])
-            .iter()
-            .chain(&logs.search.places)
-            .map(|place| format!("`{place}`"))
-            .collect::<Vec<_>>()
-            .join(", ");
-        problems.extend(match chains.first().map(|chain| &chain.log) {
-            None => Some("there is no intact log up to the present".to_owned()),
-            Some(log) if log.upgrade().is_some() => {
-                Some("a replay does not cross a change of etcd's minor version".to_owned())
-            }
-            Some(_) => {
-                (!is_contradicted).then(|| format!("the log continues no backup from before that moment in {places}"))
-            }
-        });
-        for chain in chains.iter().filter(|_| !is_contradicted) {
-            let Some(base) = self.oldest_base(candidates, &chain.log, &mut logs).await else { continue };
-            let first = base.backup.as_ref().map_or(1, |backup| *revisions_in(backup).start());
-            ranges.push(first..=chain.present.last_revision());
-            if let (Moment::At(_), Some(since)) = (moment, logs.marks.around(base.index).1) {
-                problems.push(format!(
-                    "`--at` can be {} to {}",
-                    shown(since),
-                    shown(chain.present.time.unix_timestamp())
-                ));
-            }
-        }
-        problems.append(&mut logs.problems);
-        problems.extend(logs.other_cluster().await);
-        if !ranges.is_empty() {
-            problems.push(format!("`--before-revision` can be {}", reachable(ranges)));
-        }
-        TaskError::refused(BackupObstacle::MomentOutOfReach { problems })
+/// Applies the write-ahead log to `base` up to the entry `last_index`, in a private etcd, and returns a snapshot of the result.
+async fn replay_up_to_entry(
+    controller: &Controller,
+    workspace: &Workspace<'_>,
+    chain: &Chain,
+    base: Base,
+    last_index: u64,
+) -> Result<Opened, TaskError> {
+    const ANY_REVISION: i64 = i64::MAX;
+    let mut replay = Replay::start(controller, workspace, chain, &base).await?;
+    // etcd has its own copy now, so this frees disk space.
+    drop(base);
+    replay.advance(ANY_REVISION, last_index).await?;
+    let snapshot = replay.snapshot().await?;
+    replay.end().await;
+    Ok(snapshot)
+}
+
+/// Warns if a replay has applied transactions that their clients may believe to have failed.
+fn warn_of_compacted_reads(notifier: Notifier<'_>, transactions: usize) {
+    if transactions > 0 {
+        notifier.warn(format!(
+            "the log has {} that read a compacted revision; etcd before 3.7 applies their writes although the client gets an error",
+            count(transactions, "transaction")
+        ));
     }
+}
+
+/// Gives the snapshot of a past moment its manifest, and deletes the old saved logs that this rewind did not need.
+async fn finish_rewind(mut data: PastData, logs: &Logs<'_>) -> Result<Opened, TaskError> {
+    let notifier = logs.workspace.notifier;
+    if data.confirmed_by.is_empty() {
+        notifier.warn("no member has given a hash to compare with, so the result is unconfirmed".to_owned());
+    }
+    let hash = data.snapshot.hash_keys(notifier).await?;
+    data.snapshot.manifest = Some(make_rewound_manifest(logs.fleet, &data, hash, &logs.present).await);
+    logs.expire().await;
+    Ok(data.snapshot)
+}
+
+/// Makes the manifest for the snapshot of a past moment, whose keys have this hash.
+async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, present: &Present) -> Manifest {
+    let inventory = &fleet.inventory;
+    let PastData { snapshot, confirmed_by, member: member_with_log, base } = data;
+    let member_of_base = base.as_ref().map(|base| base.member.as_str());
+    let member = member_with_log.as_deref().or(member_of_base).unwrap_or_default();
+    let revision = snapshot.contents.newest;
+    let file = name_rewound_backup(&inventory.cluster, present.time, revision);
+    let ca = fleet.ca_digest().await.ok();
+
+    let mut manifest = Manifest::new(file, &inventory.cluster, present.cluster_id.clone(), member, &snapshot.contents);
+    manifest.ca = ca;
+    manifest.proof = make_proof(snapshot, hash, confirmed_by.clone());
+    manifest.rewound = Some(Rewound {
+        base: base.as_ref().map(|base| base.file.clone()),
+        keys_only: member_with_log.is_none(),
+        // After a replay, the snapshot itself lists only the private etcd as a member.
+        peer_urls: inventory.hosts.iter().map(peer_url).collect(),
+    });
+    manifest.set_content(revision, snapshot.keys.count());
+    if let Some(host) = inventory.host(member).or(inventory.hosts.first()) {
+        manifest.revoked = fleet.revocation_list(host).await;
+    }
+    manifest
 }
 
 /// Goes on to the next revision. Only applying a write shows whether it fails, so leases or users may have changed since the last
@@ -323,15 +369,4 @@ async fn last_change_before_next(replay: &mut Replay<'_>) -> Result<Option<u64>,
     };
     while replay.step_towards(revision + 1, &mut note).await? {}
     Ok(changes.into_iter().flatten().find(|index| replay.revision == revision || *index < replay.index))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reachable_revisions_are_joined_where_they_touch() {
-        assert_eq!(reachable(vec![20..=30, 1..=4, 22..=25, 5..=9, 12..=12]), "2 to 10, and 13, and 21 to 31");
-        assert_eq!(reachable(vec![7..=i64::MAX, 9..=9]), "8 to the end of the log");
-    }
 }

@@ -1,12 +1,15 @@
 //! What the members have when their log is saved. A replay that continues to this point has to arrive at the same hash.
 
-use crate::session::Backups;
+use crate::live::identity::identify_live_cluster;
+use crate::live::source::reported_status;
+use crate::workspace::Notifier;
 use common::error::line;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::bootstrap::Found;
+use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::inventory::Host;
 use rpc::MemberClient;
 use semver::Version;
@@ -37,6 +40,46 @@ pub(super) struct Present {
 }
 
 impl Present {
+    /// Notes the time, and the version that these hosts run. The revision and the hashes are still unknown.
+    pub async fn begin(fleet: &Fleet, cluster_id: String, hosts: &[&Host]) -> Self {
+        let time = OffsetDateTime::now_utc();
+        let version = find_oldest_running_version(fleet, hosts).await;
+        Self { time, cluster_id, version, index: 0, revision: None, has_quorum: false, witnesses: Vec::new() }
+    }
+
+    /// Takes the cluster's present revision and log index from the first of `hosts` whose member answers.
+    /// Returns the members that have reached this revision, and so can be asked for their hashes at it.
+    pub async fn read_revision(&mut self, fleet: &Fleet, notifier: Notifier<'_>, hosts: &[&Host]) -> Vec<NamedClient> {
+        let members = match fleet.standing_cluster(None).await {
+            Ok(members) => members,
+            Err(error) => {
+                notifier.warn(line(&error));
+                return Vec::new();
+            }
+        };
+        for warning in members.refusal_lines() {
+            notifier.warn(warning);
+        }
+        let mut up_to_date = Vec::new();
+        for host in hosts {
+            let Some(health) = members.member(&host.name) else { continue };
+            let Ok(report) = &health.probe.report else { continue };
+            let Ok(client) = fleet.member(host).await else { continue };
+            // A linearizable read makes the member catch up, but needs a quorum.
+            let answer = if health.serves() { client.acknowledged_revision().await } else { client.revision().await };
+            let Ok(revision) = answer else { continue };
+            if self.revision.is_none() {
+                self.revision = Some(revision);
+                self.index = report.status.applied_index;
+                self.has_quorum = health.serves();
+            }
+            if Some(revision) >= self.revision {
+                up_to_date.push(NamedClient { member: host.name.clone(), client });
+            }
+        }
+        up_to_date
+    }
+
     /// The cluster's newest revision, or the highest number if that is unknown.
     pub fn last_revision(&self) -> i64 {
         self.revision.filter(|_| self.has_quorum).unwrap_or(i64::MAX)
@@ -62,98 +105,98 @@ async fn hash_at(member: &MemberClient, revision: i64) -> Result<KeyHash, CallEr
     member.hash_kv(revision).await
 }
 
-impl Backups<'_> {
-    /// The live cluster or, if the hosts are split, the side that a backup would save.
-    async fn cluster_to_read(&self) -> Option<ClusterId> {
-        if let Some(live) = self.live().await {
-            return Some(ClusterId(live.cluster));
-        }
-        let split = self.fleet.split().await?;
-        let members = self.fleet.standing_cluster(None).await.ok();
-        let side = members.and_then(|members| split.default_side(&members)).or(split.sides.first())?;
-        self.warn(format!("{split}\n    only the log of {side} is read"));
-        Some(side.cluster)
-    }
+pub(super) struct NamedClient {
+    member: String,
+    client: MemberClient,
+}
 
-    /// The cluster's ID, and the hosts with its data: followers first, then the leader, then members that do not serve.
-    pub(super) async fn log_holders(&self) -> (String, Vec<&Host>) {
-        let live = self.cluster_to_read().await;
-        let mut found = Vec::new();
-        for host in &self.fleet.inventory.hosts {
-            match self.fleet.facts(host).await {
-                Ok(facts) if facts.has_wal() => found.push((host, Found::on(host, &facts).cluster())),
-                Ok(_) => {}
-                Err(error) => self.warn(line(&error)),
-            }
-        }
-        let ids = || found.iter().filter_map(|(_, id)| *id);
-        let cluster = ids().max_by_key(|id| (Some(*id) == live, ids().filter(|other| other == id).count())).or(live);
-        // A damaged file does not tell its cluster.
-        found.retain(|(_, id)| id.is_none() || *id == cluster);
-        let members = self.fleet.standing_cluster(None).await.ok();
-        found.sort_by_key(|(host, _)| {
-            let member = members.as_ref().and_then(|members| members.member(&host.name));
-            let status = member.and_then(|member| Some(&member.probe.report.as_ref().ok()?.status));
-            let serves = member.is_some_and(|member| member.serves());
-            let leads = status.is_some_and(|status| status.leader == Some(status.member));
-            (!serves, leads, Reverse(status.filter(|_| !serves).map(|status| status.applied_index)))
-        });
-        (cluster.map(|id| id.to_string()).unwrap_or_default(), found.into_iter().map(|(host, _)| host).collect())
-    }
+/// The hosts that have a cluster's write-ahead log.
+pub(super) struct LogHolders<'a> {
+    /// Empty if it is unknown.
+    pub cluster_id: String,
+    /// The best one to read first.
+    pub hosts: Vec<&'a Host>,
+}
 
-    /// The oldest release that one of these hosts runs.
-    pub(super) async fn running_version(&self, hosts: &[&Host]) -> Version {
-        let members = self.fleet.standing_cluster(None).await.ok();
-        let version = async |host: &Host| {
-            let report = members.as_ref().and_then(|members| members.member(&host.name)?.probe.report.as_ref().ok());
-            let facts = self.fleet.facts(host).await.ok()?;
-            let found = facts.service.started.as_ref().and_then(|started| started.version.clone());
-            report.and_then(|report| report.status.version.parse().ok()).or(found).or(facts.active_version())
-        };
-        let versions = join_all(hosts.iter().map(|host| version(host))).await;
-        versions.into_iter().flatten().min().unwrap_or_else(|| self.fleet.inventory.version.clone())
+/// Chooses the cluster whose log is read: the one that runs or, if the hosts are split into several, the side that a backup would save.
+async fn choose_cluster_to_read(fleet: &Fleet, notifier: Notifier<'_>) -> Option<ClusterId> {
+    if let Some(live) = identify_live_cluster(fleet).await {
+        return Some(ClusterId(live.cluster));
     }
+    let split = fleet.split().await?;
+    let members = fleet.standing_cluster(None).await.ok();
+    let side = members.and_then(|members| split.default_side(&members)).or(split.sides.first())?;
+    notifier.warn(format!("{split}\n    only the log of {side} is read"));
+    Some(side.cluster)
+}
 
-    /// The present without its hashes, and the members to ask for those.
-    pub(super) async fn present(&self, cluster_id: String, hosts: &[&Host]) -> (Present, Vec<(String, MemberClient)>) {
-        let (time, version) = (OffsetDateTime::now_utc(), self.running_version(hosts).await);
-        let mut present =
-            Present { time, cluster_id, version, index: 0, revision: None, has_quorum: false, witnesses: Vec::new() };
-        let (members, mut clients) = (self.fleet.standing_cluster(None).await, Vec::new());
-        let Ok(members) = members.inspect_err(|error| self.warn(line(error))) else { return (present, clients) };
-        members.refusal_lines().into_iter().for_each(|warning| self.warn(warning));
-        for host in hosts {
-            let Some(health) = members.member(&host.name) else { continue };
-            let Ok(report) = &health.probe.report else { continue };
-            let Ok(client) = self.fleet.member(host).await else { continue };
-            // After a linearizable read, a member has the revision that an earlier one has told.
-            let revision = if health.serves() { client.acknowledged_revision().await } else { client.revision().await };
-            if let Some(revision) = revision.ok().filter(|revision| Some(*revision) >= present.revision) {
-                if present.revision.is_none() {
-                    (present.revision, present.index) = (Some(revision), report.status.applied_index);
-                    present.has_quorum = health.serves();
-                }
-                clients.push((host.name.clone(), client));
-            }
+/// Finds the hosts that have the write-ahead log of the running cluster or, if none has that, of the cluster that most logs name.
+pub(super) async fn find_log_holders<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> LogHolders<'a> {
+    let running_cluster = choose_cluster_to_read(fleet, notifier).await;
+    let mut host_clusters = Vec::new();
+    for host in &fleet.inventory.hosts {
+        match fleet.facts(host).await {
+            Ok(facts) if facts.has_wal() => host_clusters.push((host, Found::on(host, &facts).cluster())),
+            Ok(_) => {}
+            Err(error) => notifier.warn(line(&error)),
         }
-        (present, clients)
     }
+    let ids: Vec<ClusterId> = host_clusters.iter().filter_map(|(_, id)| *id).collect();
+    let most_common = ids.iter().copied().max_by_key(|id| ids.iter().filter(|other| *other == id).count());
+    let has_running_log = running_cluster.is_some_and(|id| ids.contains(&id));
+    let cluster = if has_running_log { running_cluster } else { most_common.or(running_cluster) };
+    // A damaged file does not tell its cluster, so its host stays.
+    host_clusters.retain(|(_, id)| id.is_none() || *id == cluster);
+    let mut hosts: Vec<&Host> = host_clusters.into_iter().map(|(host, _)| host).collect();
+    if let Ok(members) = fleet.standing_cluster(None).await {
+        sort_for_reading(&mut hosts, &members);
+    }
+    LogHolders { cluster_id: cluster.map(|id| id.to_string()).unwrap_or_default(), hosts }
+}
 
-    /// Asks one member after the other, since a hash delays the member's writes.
-    pub(super) async fn hashes(&self, clients: Vec<(String, MemberClient)>, revision: i64) -> Vec<Witness> {
-        let mut witnesses = Vec::new();
-        for (member, client) in clients {
-            if !witnesses.is_empty() {
-                tokio::time::sleep(PAUSE).await;
-            }
-            match hash_at(&client, revision).await {
-                Ok(KeyHash { hash, compacted }) => witnesses.push(Witness { member, hash, compacted }),
-                Err(source) => self.warn(line(&TaskError::Member { member, source })),
-            }
-            if witnesses.len() == WITNESSES && witnesses.windows(2).all(|pair| pair[0].hash == pair[1].hash) {
-                break;
-            }
-        }
-        witnesses
+/// Sorts hosts by whose log to read first: followers, then the leader, which has the most load, and then the members that do not
+/// serve, beginning with the one that has applied most.
+fn sort_for_reading(hosts: &mut [&Host], members: &ClusterHealth) {
+    hosts.sort_by_key(|host| {
+        let status = reported_status(members, host);
+        let serves = members.member(&host.name).is_some_and(MemberHealth::serves);
+        let leads = status.is_some_and(|status| status.leader == Some(status.member));
+        let applied_index = if serves { None } else { status.map(|status| status.applied_index) };
+        (!serves, leads, Reverse(applied_index))
+    });
+}
+
+/// Finds the oldest etcd release that one of these hosts runs. If none tells, it is the inventory's.
+pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) -> Version {
+    let members = fleet.standing_cluster(None).await.ok();
+    let all_facts = join_all(hosts.iter().map(|host| fleet.facts(host))).await;
+    let mut versions: Vec<Version> = Vec::new();
+    for (host, facts) in hosts.iter().zip(all_facts) {
+        let Ok(facts) = facts else { continue };
+        let status = members.as_ref().and_then(|members| reported_status(members, host));
+        let reported: Option<Version> = status.and_then(|status| status.version.parse().ok());
+        let started = facts.service.started.as_ref().and_then(|started| started.version.clone());
+        let installed = facts.active_version();
+        versions.extend(reported.or(started).or(installed));
     }
+    versions.into_iter().min().unwrap_or_else(|| fleet.inventory.version.clone())
+}
+
+/// Asks members for the hash of their keys at `revision`. It stops early if the first answers agree, and otherwise asks all.
+/// A hash delays the member's writes, so they are asked one after the other, with a pause.
+pub(super) async fn collect_hashes(notifier: Notifier<'_>, members: Vec<NamedClient>, revision: i64) -> Vec<Witness> {
+    let mut witnesses = Vec::new();
+    for NamedClient { member, client } in members {
+        if !witnesses.is_empty() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        match hash_at(&client, revision).await {
+            Ok(KeyHash { hash, compacted }) => witnesses.push(Witness { member, hash, compacted }),
+            Err(source) => notifier.warn(line(&TaskError::Member { member, source })),
+        }
+        if witnesses.len() == WITNESSES && witnesses.windows(2).all(|pair| pair[0].hash == pair[1].hash) {
+            break;
+        }
+    }
+    witnesses
 }

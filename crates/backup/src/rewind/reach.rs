@@ -3,12 +3,14 @@
 use super::bases::of_cluster;
 use super::download::LogPlace;
 use super::logs::OLDEST;
-use crate::catalog::member_folders::{Unreachable, with_member_folders};
-use crate::catalog::store::Store;
-use crate::session::Backups;
+use super::present::{LogHolders, find_log_holders, find_oldest_running_version};
+use crate::catalog::Catalog;
+use crate::catalog::member_folders::Unreachable;
+use crate::workspace::{StateFolder, Workspace};
 use common::boxed;
-use etcd::snapshot::Manifest;
+use etcd::snapshot::manifest::Manifest;
 use futures::future::join_all;
+use hosts::fleet::Fleet;
 use model::cluster::Reach;
 use model::inventory::{Host, Place};
 use semver::Version;
@@ -41,53 +43,76 @@ fn reach<'a>(mut starts: Vec<Start>, backups: impl Iterator<Item = &'a Manifest>
     }
 }
 
-impl Backups<'_> {
-    async fn start_on(&self, host: &Host, minor: u64) -> Option<Start> {
-        let oldest = self.wal_files(&LogPlace::of(host)).await.ok()?.into_iter().next()?;
-        let index = match oldest.first {
-            0 => {
-                let log = self.beginning_of(&LogPlace::of(host), &oldest).await.ok()??;
-                log.earliest_base().max(log.minor().is_some_and(|first| first != minor).into())
-            }
-            first => first - 1,
-        };
-        Some(Start { index, time: oldest.modified })
-    }
+/// Where the members' logs begin.
+struct LogStarts {
+    cluster_id: String,
+    /// The minor version that the members run.
+    minor: u64,
+    starts: Vec<Start>,
+}
 
-    /// `limit` is the time limit for the hosts, and for each place with backups.
-    #[boxed(?Send)]
-    pub async fn reach(&self, limit: Duration) -> Reach {
-        let usual = self.all_places(&[]);
-        let reach = self.reach_with(&usual, limit).await;
-        if reach != Reach::Nothing {
-            return reach;
-        }
-        match tokio::time::timeout(limit, with_member_folders(self, usual.clone(), Unreachable::Skip)).await {
-            Ok(all) if all == usual => Reach::Nothing,
-            Ok(all) => self.reach_with(&all, limit).await,
-            Err(_) => Reach::Unknown,
-        }
+/// Estimates how far back a rewind reaches, without downloading a log or a backup. `limit` is the time limit for the hosts, and
+/// for each place with backups.
+#[boxed(?Send)]
+pub async fn estimate_reach(fleet: &Fleet, catalog: &Catalog<'_>, limit: Duration) -> Reach {
+    let usual_places = catalog.places.searched_with_snapshots();
+    let estimate = estimate_with_places(fleet, catalog, &usual_places, limit).await;
+    if estimate != Reach::Nothing {
+        return estimate;
     }
+    // Asking the hosts for their earlier folders costs a round trip, so it is the last resort.
+    let asking_hosts = catalog.add_member_folders(usual_places.clone(), Unreachable::Skip);
+    let Ok(all_places) = tokio::time::timeout(limit, asking_hosts).await else { return Reach::Unknown };
+    if all_places == usual_places {
+        return Reach::Nothing;
+    }
+    estimate_with_places(fleet, catalog, &all_places, limit).await
+}
 
-    async fn reach_with(&self, places: &[Place], limit: Duration) -> Reach {
-        let on_hosts = async {
-            let (cluster_id, hosts) = self.log_holders().await;
-            let minor = Some(self.running_version(&hosts).await).filter(|version| *version >= OLDEST)?.minor;
-            let starts = join_all(hosts.into_iter().map(|host| self.start_on(host, minor))).await;
-            Some((cluster_id, minor, starts.into_iter().flatten().collect::<Vec<_>>()))
-        };
-        let list = async |place| tokio::time::timeout(limit, self.sample_in(&Store::new(self, place))).await.ok()?.ok();
-        let (on_hosts, lists) = tokio::join!(tokio::time::timeout(limit, on_hosts), join_all(places.iter().map(list)));
-        let Ok(Some((cluster_id, minor, starts))) = on_hosts else { return Reach::Unknown };
-        match reach(
-            starts,
-            lists.iter().flatten().flatten().filter_map(|backup| of_cluster(backup, &cluster_id)),
-            minor,
-        ) {
-            Reach::Nothing if lists.iter().any(Option::is_none) => Reach::Unknown,
-            reach => reach,
-        }
+/// Estimates how far back a rewind reaches, from the beginning of the members' logs and the manifests at `places`.
+async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Place], limit: Duration) -> Reach {
+    let asking_hosts = tokio::time::timeout(limit, find_log_starts(fleet, catalog.workspace));
+    let (log_starts, backups_by_place) = tokio::join!(asking_hosts, catalog.sample_within(places, limit));
+    let Ok(Some(LogStarts { cluster_id, minor, starts })) = log_starts else { return Reach::Unknown };
+    let backups = backups_by_place.iter().flatten().flatten();
+    let manifests = backups.filter_map(|backup| of_cluster(backup, &cluster_id));
+    let estimate = reach(starts, manifests, minor);
+    // A place that did not answer may have the backup that the log continues.
+    if estimate == Reach::Nothing && backups_by_place.iter().any(Option::is_none) {
+        return Reach::Unknown;
     }
+    estimate
+}
+
+/// Finds out where each member's write-ahead log begins. `None` if their etcd is too old for a rewind.
+async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<LogStarts> {
+    let LogHolders { cluster_id, hosts } = find_log_holders(fleet, workspace.notifier).await;
+    let version = find_oldest_running_version(fleet, &hosts).await;
+    if version < OLDEST {
+        return None;
+    }
+    let answers =
+        join_all(hosts.into_iter().map(|host| find_log_start(fleet, &workspace.folder, host, version.minor))).await;
+    Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().collect() })
+}
+
+/// Finds the entry that a backup must have applied for the write-ahead log on `host` to continue it. Index 0 means that no backup
+/// is needed. `None` if the log cannot be read.
+async fn find_log_start(fleet: &Fleet, folder: &StateFolder, host: &Host, running_minor: u64) -> Option<Start> {
+    let place = LogPlace::of(host);
+    let files = place.list_files(fleet).await.ok()?;
+    let oldest_file = files.first()?;
+    if oldest_file.first > 0 {
+        return Some(Start { index: oldest_file.first - 1, time: oldest_file.modified });
+    }
+    // Each member's first file is named with index 0, so only its content shows whether it has all writes.
+    let beginning = place.read_beginning(fleet, folder, oldest_file).await.ok()??;
+    let mut index = beginning.earliest_base();
+    // A replay cannot cross an upgrade, so it needs a backup then.
+    if beginning.minor().is_some_and(|first_minor| first_minor != running_minor) {
+        index = index.max(1);
+    }
+    Some(Start { index, time: oldest_file.modified })
 }
 
 #[cfg(test)]

@@ -3,13 +3,13 @@
 use super::bases::Base;
 use super::logs::Chain;
 use super::private::PrivateEtcd;
-use crate::session::{Backups, Opened, unreadable};
+use crate::programs::require_local_arch;
+use crate::snapshot::{LocalFile, Opened, index_keys, open_checked_snapshot, unreadable};
+use crate::workspace::{ByteProgress, Workspace};
 use bytes::Bytes;
-use common::error::ExitStatus;
 use etcd::snapshot::{Keyspace, SnapshotError};
 use etcd::wal::{Effect, LogEntry};
-use hosts::fleet::{TaskError, blocking};
-use release::Arch;
+use hosts::fleet::{Controller, TaskError, blocking};
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -24,7 +24,7 @@ const OWN_FILES: u64 = 256 << 20;
 const NAME: &str = "the replayed data";
 
 pub(super) struct Replay<'a> {
-    backups: &'a Backups<'a>,
+    workspace: &'a Workspace<'a>,
     chain: &'a Chain,
     etcd: PrivateEtcd,
     /// The next entries.
@@ -43,29 +43,32 @@ pub(super) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    pub async fn start(backups: &'a Backups<'a>, chain: &'a Chain, base: &Base) -> Result<Self, TaskError> {
-        let Some(arch) = Arch::from_uname(std::env::consts::ARCH).filter(|_| cfg!(target_os = "linux")) else {
-            return Err(TaskError::problem(
-                ExitStatus::Failed,
-                "etcd's release does not run here",
-                "run this on Linux",
-            ));
-        };
+    /// Starts a private etcd with the data of `base`, ready for the entries of `chain` after it.
+    pub async fn start(
+        controller: &Controller,
+        workspace: &'a Workspace<'a>,
+        chain: &'a Chain,
+        base: &Base,
+    ) -> Result<Self, TaskError> {
+        let arch = require_local_arch("run this on Linux")?;
         let (backup, total) = (base.backup.as_ref(), chain.log.size_after(base.index));
         // The database and its snapshot. Entries take more room there, and are also in the private etcd's own log.
-        backups
+        workspace
+            .folder
             .require_space("the replay", 2 * backup.map_or(0, |backup| backup.contents.size) + 4 * total + OWN_FILES)?;
-        let archive = backups.fleet.controller.archive_for_data_of(&chain.present.version, arch).await?;
-        let (folder, path) = (backups.scratch(), backup.map(|backup| backup.path.as_path()));
-        backups.step(format!(
+        let archive = controller.archive_for_data_of(&chain.present.version, arch).await?;
+        let (folder, path) = (workspace.folder.scratch(), backup.map(|backup| backup.path.as_path()));
+        workspace.notifier.step(format!(
             "replaying the log from revision {} in a private etcd {}",
             base.revision(),
             archive.version
         ));
-        let mut etcd =
-            backups.waiting("starting the private etcd", PrivateEtcd::start(&folder, &archive.path, path)).await?;
+        let mut etcd = workspace
+            .notifier
+            .show_waiting("starting the private etcd", PrivateEtcd::start(&folder, &archive.path, path))
+            .await?;
         Ok(Self {
-            backups,
+            workspace,
             chain,
             revision: etcd.apply(vec![Bytes::new()]).await?,
             etcd,
@@ -81,8 +84,11 @@ impl<'a> Replay<'a> {
 
     /// Shows a progress bar during `work`.
     pub async fn with_bar<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
-        let (backups, done, total) = (self.backups, self.done.clone(), self.total);
-        backups.with_progress("replaying the log", || (done.get(), total), work(self)).await
+        let (workspace, done, total) = (self.workspace, self.done.clone(), self.total);
+        workspace
+            .notifier
+            .show_progress("replaying the log", || ByteProgress { done: done.get(), total }, work(self))
+            .await
     }
 
     /// Applies a batch of the next entries, for as long as `takes` accepts them. Returns false if there was none.
@@ -136,22 +142,21 @@ impl<'a> Replay<'a> {
 
     /// A snapshot of the data as it is now.
     pub async fn snapshot(&mut self) -> Result<Opened, TaskError> {
-        let (database, mut file, revision) = (self.etcd.database().await?, self.backups.temporary()?, self.revision);
+        let (database, mut file, revision) =
+            (self.etcd.database().await?, self.workspace.folder.create_temporary()?, self.revision);
         let source = database.clone();
         let write = move || Ok((file.write_database(source).and_then(|()| file.verify(revision))?, file));
-        let written = self.backups.reading("writing the snapshot", &[&database], blocking(write)).await?;
+        let written =
+            self.workspace.notifier.show_reading("writing the snapshot", &[&database], blocking(write)).await?;
         let (contents, file) = written.map_err(|error: SnapshotError| unreadable(NAME, &error))?;
-        self.backups.index(NAME.to_owned(), file.path().to_owned(), contents, Some(file)).await
+        open_checked_snapshot(self.workspace.notifier, NAME.to_owned(), LocalFile::temporary(file), contents).await
     }
 
     /// Ends the private etcd, and returns its data.
     pub async fn into_keys(mut self) -> Result<Keyspace, TaskError> {
         let database = self.etcd.database().await?;
         self.etcd.end().await;
-        let source = database.clone();
-        let keys =
-            self.backups.reading("indexing the keys", &[&database], blocking(move || Keyspace::of(source))).await?;
-        keys.map_err(|error| unreadable(NAME, &error))
+        index_keys(self.workspace.notifier, NAME, database).await
     }
 
     pub async fn end(self) {
@@ -161,7 +166,7 @@ impl<'a> Replay<'a> {
     /// Continues to the present, and compares the data with the members' hashes. Returns the data, and the members that confirm it
     /// or how they contradict it.
     pub async fn prove(mut self) -> Result<(Keyspace, Result<Vec<String>, String>), TaskError> {
-        let (backups, present) = (self.backups, &self.chain.present);
+        let (notifier, present) = (self.workspace.notifier, &self.chain.present);
         let is_provable =
             |revision: &i64| !present.witnesses.is_empty() && (present.has_quorum || self.revision <= *revision);
         let Some(revision) = present.revision.filter(is_provable) else {
@@ -183,7 +188,7 @@ impl<'a> Replay<'a> {
             }
             Ok((keys, agreeing, differing))
         };
-        let compared = backups.reading("hashing the keys", &[&file], blocking(compare)).await?;
+        let compared = notifier.show_reading("hashing the keys", &[&file], blocking(compare)).await?;
         let (keys, agreeing, differing) = compared.map_err(|error: SnapshotError| unreadable(NAME, &error))?;
         let difference = format!("at revision {revision}, its data differs from that of {}", differing.join(" and "));
         // If the members differ among themselves, the log decides a tie.
@@ -191,7 +196,7 @@ impl<'a> Replay<'a> {
             return Ok((keys, Err(difference)));
         }
         if !differing.is_empty() {
-            backups.warn(format!("{} confirms the replay, but {difference}", agreeing.join(" and ")));
+            notifier.warn(format!("{} confirms the replay, but {difference}", agreeing.join(" and ")));
         }
         Ok((keys, Ok(agreeing)))
     }

@@ -1,33 +1,11 @@
-//! The disk space and the memory of this machine, on which a member may run, too.
+//! The memory of this machine, on which a member may run, too.
 
-use crate::session::Backups;
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
 use report::human_bytes;
-use storage::StorageError;
 
-/// So many bytes of the disk stay free. A member needs room for its next WAL files.
-const RESERVE: u64 = 256 << 20;
 /// etcd does not work with fewer bytes of memory.
 const LEAST_MEMORY: u64 = 256 << 20;
-
-impl Backups<'_> {
-    /// Fails unless the folder for temporary files has room for so many bytes.
-    pub(super) fn require_space(&self, what: &str, bytes: u64) -> Result<(), TaskError> {
-        let disk = rustix::fs::statvfs(self.temporary()?.path()).map_err(|error| StorageError::Io(error.into()))?;
-        let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), bytes.saturating_add(RESERVE));
-        if free >= needed {
-            return Ok(());
-        }
-        let (needed, folder, free) = (human_bytes(needed), self.state.display(), human_bytes(free));
-        let problem = format!("{what} needs {needed} in `{folder}`, and only {free} are free");
-        Err(TaskError::problem(
-            ExitStatus::Failed,
-            problem,
-            "free disk space, or set `XDG_STATE_HOME` to another folder",
-        ))
-    }
-}
 
 /// The bytes of memory that a replay may use: half of what is available by the text of `/proc/meminfo`.
 pub(super) fn memory_limit(meminfo: &str) -> Result<u64, TaskError> {

@@ -1,18 +1,22 @@
 //! Copies of the members' logs on the controller. They have deleted values, so they are protected and encrypted like backups.
 
-use super::download::Download;
+use super::download::{Download, create_scanner};
 use super::present::Present;
 use crate::catalog::store::on_thread;
-use crate::session::Backups;
+use crate::workspace::{StateFolder, Workspace};
 use common::error::ExitStatus;
-use etcd::snapshot::{ENCRYPTED, SnapshotStore, timestamp};
-use etcd::wal::{FileEnd, Log};
-use hosts::fleet::TaskError;
+use etcd::snapshot::manifest::ENCRYPTED;
+use etcd::snapshot::{SnapshotStore, timestamp};
+use etcd::wal::{FileEnd, Log, Scanner};
+use hosts::fleet::{Fleet, TaskError};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::fs::File;
 use std::io::Read as _;
+use std::path::Path;
 use storage::encryption::decrypt;
+use storage::{SecretSource, StorageError};
+use time::OffsetDateTime;
 
 const FORMAT: u64 = 1;
 /// The maximum size of a description, or of time marks, in bytes.
@@ -53,108 +57,151 @@ impl Saved {
     fn delete(&self, folder: &SnapshotStore) -> std::io::Result<()> {
         ["", ".marks", ".json"].iter().try_for_each(|end| folder.delete(&format!("{}{end}", self.file)))
     }
-}
 
-impl Backups<'_> {
-    fn log_folder(&self) -> SnapshotStore {
-        SnapshotStore::new(self.state.join("wal"))
-    }
-
-    /// The newest first. Copies of a newer format are neither read nor deleted.
-    pub(super) fn saved_logs(&self) -> Vec<Saved> {
-        let folder = self.log_folder();
-        let read = |name: String| {
-            let file = name.strip_suffix(".json")?;
-            let saved: Saved = serde_json::from_slice(&folder.head(&name, MAX_SIZE).ok()?).ok()?;
-            (saved.format == FORMAT && saved.file == file).then_some(saved)
-        };
-        let mut all: Vec<Saved> = folder.files().unwrap_or_default().into_keys().filter_map(read).collect();
-        all.sort_by_key(|saved| Reverse(saved.present.time));
-        all
-    }
-
-    /// Keeps a download, and deletes the copies that it replaces.
-    pub(super) async fn save_log(
-        &self,
-        member: &str,
-        download: &Download,
-        present: &Present,
-        marks: String,
-    ) -> Result<(), TaskError> {
-        let (Some(first), Some(log)) = (download.logs.iter().map(Log::first).min(), download.logs.last()) else {
-            return Ok(());
-        };
-        let mut file = format!("{}-{:03}-{member}.wal", timestamp(present.time), present.time.millisecond());
-        let (encrypted, mut path) = (self.temporary()?, download.file.path().to_owned());
-        if !self.fleet.inventory.backup.recipients.is_empty() {
-            self.waiting("encrypting the log", self.fleet.encrypt(&path, encrypted.path())).await?;
-            (path, file) = (encrypted.path().to_owned(), file + ENCRYPTED);
+    /// Reads the description of a saved log from the file `name`. `None` for any other file, and for a newer format.
+    fn read_description(folder: &SnapshotStore, name: &str) -> Option<Self> {
+        let log_file = name.strip_suffix(".json")?;
+        let json = folder.head(name, MAX_SIZE).ok()?;
+        let saved: Self = serde_json::from_slice(&json).ok()?;
+        if saved.format != FORMAT || saved.file != log_file {
+            return None;
         }
-        let (folder, last, mut replaced) = (self.log_folder(), log.last().index, self.saved_logs());
-        replaced.retain(|old| old.is_replaced_by(log, present));
-        let text = format!("saved the log of {member} as {}", folder.path(&file).display());
-        let (member, fingerprint) = (member.to_owned(), log.fingerprint(last));
-        let earliest_base = download.logs.iter().map(Log::earliest_base).min();
-        let saved =
-            Saved { format: FORMAT, file, member, first, last, fingerprint, earliest_base, present: present.clone() };
-        let write = move || {
-            // A copy without a description would never be deleted.
-            folder.put(&format!("{}.json", saved.file), format!("{:#}\n", serde_json::json!(saved)).as_bytes())?;
-            folder.copy(&saved.file, &path, drop)?;
-            if !marks.is_empty() {
-                folder.put(&format!("{}.marks", saved.file), marks.as_bytes())?;
-            }
-            Ok(replaced.iter().try_for_each(|old| old.delete(&folder))?)
-        };
-        self.waiting("saving the log", on_thread(write)).await?;
-        self.step(text);
+        Some(saved)
+    }
+
+    /// Writes this description, a copy of the log at `log_path`, and the time marks into `folder`.
+    fn write(&self, folder: &SnapshotStore, log_path: &Path, marks: &str) -> Result<(), StorageError> {
+        // The description comes first, since a copy without one would never be deleted.
+        folder.put(&format!("{}.json", self.file), format!("{:#}\n", serde_json::json!(self)).as_bytes())?;
+        folder.copy(&self.file, log_path, |_progress| {})?;
+        if !marks.is_empty() {
+            folder.put(&format!("{}.marks", self.file), marks.as_bytes())?;
+        }
         Ok(())
     }
 
-    /// Deletes the old copies that have none of these names.
-    pub(super) fn expire_logs(&self, needed: &[String]) {
-        let (folder, limit) = (self.log_folder(), time::OffsetDateTime::now_utc() - KEPT);
-        for old in self.saved_logs().iter().filter(|old| old.present.time < limit && !needed.contains(&old.file)) {
-            let path = folder.path(&old.file);
-            match old.delete(&folder) {
-                Ok(()) => self.step(format!("deleted the old log {}", path.display())),
-                Err(error) => self.warn(format!("cannot delete the old log `{}`: {error}", path.display())),
-            }
-        }
-    }
-
-    /// The text of the time marks that the hosts had.
-    pub(super) fn saved_marks(&self, saved: &Saved) -> String {
-        let bytes = self.log_folder().head(&format!("{}.marks", saved.file), MAX_SIZE).unwrap_or_default();
+    /// Reads the text of the time marks that the hosts had when this log was saved. Empty if there are none.
+    pub fn read_marks(&self, folder: &StateFolder) -> String {
+        let bytes = folder.saved_logs().head(&format!("{}.marks", self.file), MAX_SIZE).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    pub(super) async fn open_saved(&self, saved: &Saved) -> Result<Vec<Log>, TaskError> {
-        let path = self.log_folder().path(&saved.file);
-        let (name, is_encrypted) = (path.display().to_string(), saved.file.ends_with(ENCRYPTED));
-        let identity = self.fleet.inventory.backup.identity.clone().filter(|_| is_encrypted);
-        if is_encrypted && identity.is_none() {
+    /// Reads this saved write-ahead log, and decrypts it if needed. Returns its intact parts; damage is only a warning.
+    pub async fn open(
+        &self,
+        workspace: &Workspace<'_>,
+        private_key: Option<&SecretSource>,
+    ) -> Result<Vec<Log>, TaskError> {
+        let Workspace { folder, notifier } = workspace;
+        let mut path = folder.saved_logs().path(&self.file);
+        let name = path.display().to_string();
+        let is_encrypted = self.file.ends_with(ENCRYPTED);
+        if is_encrypted && private_key.is_none() {
             let hint = "name the private key with `--identity FILE`";
             return Err(TaskError::problem(ExitStatus::Usage, format!("`{name}` is encrypted"), hint));
         }
-        self.step(format!("reading {name}"));
-        self.require_space("the saved log", 2 * path.metadata().map_or(0, |file| file.len()))?;
-        let ((mut scanner, _copy), plain) = (self.scanner()?, self.temporary()?);
-        let read = move || {
-            identity.map_or(Ok(()), |identity| decrypt(&identity, &path, plain.path()))?;
-            let (mut file, mut buffer) =
-                (File::open(if is_encrypted { plain.path() } else { &path })?, vec![0; 1 << 20]);
-            loop {
-                let length = file.read(&mut buffer)?;
-                if let Some(end) = scanner.read(&buffer[..length])? {
-                    return Ok((end, scanner.finish()));
-                }
+        notifier.step(format!("reading {name}"));
+        // The log needs room in each of the two temporary files.
+        folder.require_space("the saved log", 2 * path.metadata().map_or(0, |file| file.len()))?;
+        let intact_records = folder.create_temporary()?;
+        let mut scanner = create_scanner(&intact_records)?;
+        let decrypted = folder.create_temporary()?;
+        let private_key = private_key.cloned();
+        let reading = on_thread(move || {
+            if is_encrypted && let Some(private_key) = private_key {
+                decrypt(&private_key, &path, decrypted.path())?;
+                path = decrypted.path().to_owned();
             }
-        };
-        let (end, logs) = self.waiting("reading the saved log", on_thread(read)).await?;
-        if let FileEnd::Torn(at) | FileEnd::Damaged(at) = end {
-            self.warn(format!("`{name}` is damaged at byte {at}"));
+            let end = scan_file(&mut scanner, &path)?;
+            Ok((end, scanner.finish()))
+        });
+        let (end, parts) = notifier.show_waiting("reading the saved log", reading).await?;
+        if let FileEnd::Torn(offset) | FileEnd::Damaged(offset) = end {
+            notifier.warn(format!("`{name}` is damaged at byte {offset}"));
         }
-        Ok(logs)
+        Ok(parts)
+    }
+}
+
+/// Feeds a local WAL file to `scanner`, and returns how the file ends. At the latest, the empty read at its end finishes the scan.
+fn scan_file(scanner: &mut Scanner, path: &Path) -> std::io::Result<FileEnd> {
+    const BUFFER_SIZE: usize = 1 << 20;
+    let mut file = File::open(path)?;
+    let mut buffer = vec![0; BUFFER_SIZE];
+    loop {
+        let length = file.read(&mut buffer)?;
+        if let Some(end) = scanner.read(&buffer[..length])? {
+            return Ok(end);
+        }
+    }
+}
+
+/// Lists the logs that earlier runs have saved, the newest first. Those of a newer format are left out, and so never deleted.
+pub(super) fn list_saved_logs(state: &StateFolder) -> Vec<Saved> {
+    let folder = state.saved_logs();
+    let files = folder.files().unwrap_or_default();
+    let mut logs: Vec<Saved> = files.keys().filter_map(|name| Saved::read_description(&folder, name)).collect();
+    logs.sort_by_key(|saved| Reverse(saved.present.time));
+    logs
+}
+
+/// Keeps the downloaded write-ahead log of a member on the controller, encrypted like a backup, since the member soon purges it.
+/// Earlier copies that the new one contains are deleted.
+pub(super) async fn save_log(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    member: &str,
+    download: &Download,
+    present: &Present,
+    marks: String,
+) -> Result<(), TaskError> {
+    let Some(first) = download.logs.iter().map(Log::first).min() else { return Ok(()) };
+    let Some(newest_part) = download.logs.last() else { return Ok(()) };
+    let last = newest_part.last().index;
+    let mut saved = Saved {
+        format: FORMAT,
+        file: format!("{}-{:03}-{member}.wal", timestamp(present.time), present.time.millisecond()),
+        member: member.to_owned(),
+        first,
+        last,
+        fingerprint: newest_part.fingerprint(last),
+        earliest_base: download.logs.iter().map(Log::earliest_base).min(),
+        present: present.clone(),
+    };
+
+    let encrypted = workspace.folder.create_temporary()?;
+    let mut log_path = download.file.path().to_owned();
+    if !fleet.inventory.backup.recipients.is_empty() {
+        workspace.notifier.show_waiting("encrypting the log", fleet.encrypt(&log_path, encrypted.path())).await?;
+        log_path = encrypted.path().to_owned();
+        saved.file += ENCRYPTED;
+    }
+
+    let mut replaced_logs = list_saved_logs(&workspace.folder);
+    replaced_logs.retain(|old| old.is_replaced_by(newest_part, present));
+    let folder = workspace.folder.saved_logs();
+    let saved_path = folder.path(&saved.file);
+    let writing = on_thread(move || {
+        saved.write(&folder, &log_path, &marks)?;
+        Ok(replaced_logs.iter().try_for_each(|old| old.delete(&folder))?)
+    });
+    workspace.notifier.show_waiting("saving the log", writing).await?;
+    workspace.notifier.step(format!("saved the log of {member} as {}", saved_path.display()));
+    Ok(())
+}
+
+/// Deletes the saved logs that are older than [`KEPT`], except `needed_files`. A failure is only a warning.
+pub(super) fn delete_old_logs(workspace: &Workspace<'_>, needed_files: &[String]) {
+    let folder = workspace.folder.saved_logs();
+    let cutoff = OffsetDateTime::now_utc() - KEPT;
+    for log in list_saved_logs(&workspace.folder) {
+        if log.present.time >= cutoff || needed_files.contains(&log.file) {
+            continue;
+        }
+        let path = folder.path(&log.file);
+        match log.delete(&folder) {
+            Ok(()) => workspace.notifier.step(format!("deleted the old log {}", path.display())),
+            Err(error) => workspace.notifier.warn(format!("cannot delete the old log `{}`: {error}", path.display())),
+        }
     }
 }

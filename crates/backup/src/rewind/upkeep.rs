@@ -1,56 +1,77 @@
 //! Keeps the way back open across a restore and an upgrade, neither of which a replay can cross.
 
+use super::bases::find_candidates;
+use super::kept_bases::delete_unneeded_bases;
 use super::logs::{Logs, OLDEST, Search};
-use crate::catalog::Stored;
-use crate::session::Backups;
+use super::present::{find_log_holders, find_oldest_running_version};
+use crate::catalog::Catalog;
+use crate::catalog::name::name_as_base;
+use crate::live::keys::LiveKeys;
+use crate::take::{store_backup, take_backup};
+use crate::workspace::Workspace;
 use common::boxed;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
+use rpc::MemberClient;
 use semver::Version;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The end of the names of these bases, before `.db`.
-const NEW_BASE: &str = "-base";
-/// So many of them are kept, beside those that saved logs need.
-pub(super) const KEPT_BASES: usize = 3;
 /// The leader compares the members' versions every four seconds.
-const AGREEMENT: Duration = Duration::from_secs(15);
+const AGREEMENT_LIMIT: Duration = Duration::from_secs(15);
+const POLLING_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) fn is_new_base(backup: &Stored) -> bool {
-    backup.file.trim_end_matches(etcd::snapshot::ENCRYPTED).ends_with(&format!("{NEW_BASE}.db"))
+/// Saves the members' write-ahead log, and the backup that it continues. An upgrade's own entries would soon displace the log.
+/// Does nothing if the `running` version is too old for a rewind.
+#[boxed(?Send)]
+pub async fn save_log_before_upgrade(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    running: &Version,
+) -> Result<(), TaskError> {
+    if *running < OLDEST {
+        return Ok(());
+    }
+    let search = Search::default();
+    let mut logs = Logs::save(fleet, workspace, &search).await?;
+    // The search copies the backup to this machine.
+    find_candidates(&mut logs).await;
+    Ok(())
 }
 
-impl Backups<'_> {
-    /// Saves the members' log with its base, as `timeline` does. An upgrade's own entries would soon displace it.
-    #[boxed(?Send)]
-    pub async fn keep_log(&self, running: &Version) -> Result<(), TaskError> {
-        if *running >= OLDEST {
-            self.candidates(&mut Logs::save(self, &Search::default()).await?).await;
-        }
-        Ok(())
+/// Takes a base: the backup with which later replays of the write-ahead log begin. A replay cannot cross a restore or an upgrade,
+/// so each needs a new one. Does nothing if etcd is too old for a rewind.
+#[boxed(?Send)]
+pub async fn take_new_base(fleet: &Fleet, workspace: &Workspace<'_>) -> Result<(), TaskError> {
+    let hosts = find_log_holders(fleet, workspace.notifier).await.hosts;
+    let running = find_oldest_running_version(fleet, &hosts).await;
+    if running < OLDEST {
+        return Ok(());
     }
+    let member = LiveKeys::connect(fleet).await?.client;
+    wait_for_cluster_version(&member, running.minor).await;
+    // The snapshot needs room once as a download, and once when it is stored.
+    workspace.folder.require_space("the backup", 2 * member.size().await)?;
+    let mut snapshot = take_backup(fleet, workspace, None).await?;
+    if let Some(manifest) = &mut snapshot.manifest {
+        manifest.file = name_as_base(&manifest.file);
+    }
+    for result in store_backup(fleet, workspace, &snapshot, &[workspace.folder.base_place()]).await? {
+        result?;
+    }
+    delete_unneeded_bases(&Catalog::new(fleet, workspace)).await;
+    Ok(())
+}
 
-    /// Takes the backup that the log continues from now on.
-    #[boxed(?Send)]
-    pub async fn take_base(&self) -> Result<(), TaskError> {
-        let running = self.running_version(&self.log_holders().await.1).await;
-        if running < OLDEST {
-            return Ok(());
+/// Waits until the members have agreed on this minor version, which they do a few seconds after an upgrade.
+/// It gives up silently at the time limit, or if the member does not tell the version.
+async fn wait_for_cluster_version(member: &MemberClient, minor: u64) {
+    let deadline = Instant::now() + AGREEMENT_LIMIT;
+    loop {
+        let Ok(answer) = member.cluster_version().await else { return };
+        let Ok(agreed) = answer.parse::<Version>() else { return };
+        if agreed.minor == minor || Instant::now() >= deadline {
+            return;
         }
-        let (member, deadline) = (self.live_keys().await?.client, Instant::now() + AGREEMENT);
-        let is_earlier = |agreed: String| agreed.parse::<Version>().is_ok_and(|agreed| agreed.minor != running.minor);
-        while member.cluster_version().await.is_ok_and(is_earlier) && Instant::now() < deadline {
-            sleep(Duration::from_millis(200)).await;
-        }
-        self.require_space("the backup", 2 * member.size().await)?;
-        let mut snapshot = self.take(None).await?;
-        if let Some(manifest) = &mut snapshot.manifest {
-            manifest.file = format!("{}{NEW_BASE}.db", manifest.file.trim_end_matches(".db"));
-        }
-        for stored in self.store(&snapshot, &[self.base_place()]).await? {
-            stored?;
-        }
-        self.expire_bases().await;
-        Ok(())
+        sleep(POLLING_INTERVAL).await;
     }
 }

@@ -1,82 +1,137 @@
 //! Saves the data of a cluster in which no member can give a backup.
 
-use crate::session::{Backups, Opened};
-use crate::take::side_warning;
+use super::salvage::copy_member_data;
+use super::sources::{find_first_source, side_warning};
+use super::take_backup;
+use crate::snapshot::Opened;
+use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
-use hosts::fleet::{TaskError, survivors};
-use model::cluster::Cluster;
-use model::cluster::Needs;
+use hosts::fleet::{Fleet, TaskError, survivors};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::strays;
+use model::cluster::{Cluster, Needs};
+use model::inventory::Host;
 
-impl Backups<'_> {
-    /// The observed cluster, if a copy of a data folder may replace the backup that has failed with this error.
-    async fn cluster_to_copy(&self, error: &TaskError, unconfirmed: bool) -> Result<Option<Cluster<'_>>, TaskError> {
-        let lacks_source = error.exit() == ExitStatus::Unhealthy || (unconfirmed && error.exit() == ExitStatus::Failed);
-        if !lacks_source || (!unconfirmed && self.fleet.inventory.adopted().is_none()) {
-            return Ok(None);
-        }
-        let cluster = self.fleet.observe(None, Needs::default(), None).await?;
-        let serves = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
-        let is_foreign = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
-        Ok((unconfirmed || (is_foreign && !serves)).then_some(cluster))
-    }
+/// What the user says about the source of a backup.
+#[derive(Debug, Clone, Copy)]
+pub struct SourceOptions<'a> {
+    /// The host to read from.
+    pub from: Option<&'a str>,
+    /// Whether a copy of a data folder, which no member confirms, may replace the backup.
+    pub allows_unconfirmed: bool,
+}
 
-    /// The host whose member [`Backups::take_or_copy`] would ask first. `None` if it would copy a data folder.
-    ///
-    /// # Errors
-    /// Neither is possible.
-    pub async fn planned_source(&self, from: Option<&str>, unconfirmed: bool) -> Result<Option<String>, TaskError> {
-        let error = match self.first_source(from).await {
-            Ok(host) => return Ok(Some(host)),
-            Err(error) => error,
-        };
-        match self.cluster_to_copy(&error, unconfirmed).await? {
-            Some(cluster) if cluster.observed().any(|(_, facts)| facts.has_data()) => Ok(None),
-            _ => Err(error),
-        }
-    }
+/// The data for a backup, before it is stored.
+pub struct NewBackup {
+    pub snapshot: Opened,
+    /// Whether it is an unconfirmed copy of a data folder.
+    pub is_copy: bool,
+}
 
-    /// A backup or, if no member can give one, a copy of the best data folder, and whether it is such a copy. Members that others have
-    /// set up get the copy without `unconfirmed`, since no job can rely on a failure there.
-    ///
-    /// # Errors
-    /// As [`Backups::take`], or no data folder can be read.
-    #[boxed(?Send)]
-    pub async fn take_or_copy(&self, from: Option<&str>, unconfirmed: bool) -> Result<(Opened, bool), TaskError> {
-        let mut error = match self.take(from).await {
-            Ok(opened) => return Ok((opened, false)),
-            Err(error) => error,
-        };
-        let Some(cluster) = self.cluster_to_copy(&error, unconfirmed).await? else { return Err(error) };
-        let strays = strays(&cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>());
-        let is_wanted = |name: &String| from.map_or(!strays.contains_key(name), |from| from == name);
-        let (wals, refusal) = self.fleet.wals_and_refusal().await;
-        if let Some(refusal) = refusal {
-            self.warn(format!("the member with the newest data is unknown: {}", line(&refusal)));
-        }
-        let hosts = survivors(&cluster, &wals).into_iter().map(|survivor| survivor.host);
-        for host in hosts.filter(|host| is_wanted(&host.name)) {
-            match self.copy_of(host).await {
-                Ok(opened) => {
-                    self.warn(format!(
-                        "no member can give a backup, so this is an unconfirmed copy of the data of {}",
-                        host.name
-                    ));
-                    let split = Split::of(&cluster);
-                    if let Some(warning) = side_warning(split.as_ref(), &host.name, cluster.members.as_deref()) {
-                        self.warn(warning);
-                    }
-                    return Ok((opened, true));
-                }
-                Err(failure) => {
-                    self.warn(format!("the data of {} cannot be used: {}", host.name, line(&failure)));
-                    error = failure;
-                }
+/// Takes a backup or, if no member can give one and a copy is allowed, copies the best data folder.
+///
+/// # Errors
+/// No member can give a backup, and no data folder may or can be read.
+#[boxed(?Send)]
+pub async fn take_backup_or_copy(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    options: &SourceOptions<'_>,
+) -> Result<NewBackup, TaskError> {
+    let notifier = workspace.notifier;
+    let mut last_error = match take_backup(fleet, workspace, options.from).await {
+        Ok(snapshot) => return Ok(NewBackup { snapshot, is_copy: false }),
+        Err(error) => error,
+    };
+    let Some(cluster) = observe_if_copy_is_allowed(fleet, &last_error, options).await? else { return Err(last_error) };
+    for host in rank_hosts_to_copy(fleet, notifier, &cluster, options.from).await {
+        match copy_member_data(fleet, workspace, &host).await {
+            Ok(snapshot) => {
+                warn_of_unconfirmed_copy(notifier, &cluster, &host.name);
+                return Ok(NewBackup { snapshot, is_copy: true });
+            }
+            Err(error) => {
+                notifier.warn(format!("the data of {} cannot be used: {}", host.name, line(&error)));
+                last_error = error;
             }
         }
-        Err(error)
+    }
+    Err(last_error)
+}
+
+/// For a dry run: returns the host whose member would be asked for the backup first. `None` if a data folder would be copied instead.
+///
+/// # Errors
+/// Neither is possible.
+pub async fn preview_source(
+    fleet: &Fleet,
+    notifier: Notifier<'_>,
+    options: &SourceOptions<'_>,
+) -> Result<Option<String>, TaskError> {
+    let error = match find_first_source(fleet, notifier, options.from).await {
+        Ok(host) => return Ok(Some(host)),
+        Err(error) => error,
+    };
+    let Some(cluster) = observe_if_copy_is_allowed(fleet, &error, options).await? else { return Err(error) };
+    let has_data_to_copy = cluster.observed().any(|(_, facts)| facts.has_data());
+    if has_data_to_copy { Ok(None) } else { Err(error) }
+}
+
+/// Returns the observed cluster if a copy of a data folder may replace the backup that has failed with `error`, and else `None`.
+///
+/// The user has to allow that, since jobs rely on the failure. The exception is an adopted cluster without a quorum whose members
+/// other tools have installed.
+async fn observe_if_copy_is_allowed<'a>(
+    fleet: &'a Fleet,
+    error: &TaskError,
+    options: &SourceOptions<'_>,
+) -> Result<Option<Cluster<'a>>, TaskError> {
+    let may_be_allowed = match error.exit() {
+        ExitStatus::Unhealthy => options.allows_unconfirmed || fleet.inventory.adopted().is_some(),
+        ExitStatus::Failed => options.allows_unconfirmed,
+        _ => false,
+    };
+    if !may_be_allowed {
+        return Ok(None);
+    }
+    let cluster = fleet.observe(None, Needs::default(), None).await?;
+    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    if options.allows_unconfirmed || (is_installed_by_others && !has_quorum) {
+        return Ok(Some(cluster));
+    }
+    Ok(None)
+}
+
+/// Returns the hosts whose data folder may be copied, the one with the newest write-ahead log first. That is only `named_host`
+/// if the user names one, and otherwise all but the strays, whose data belongs to another cluster.
+async fn rank_hosts_to_copy(
+    fleet: &Fleet,
+    notifier: Notifier<'_>,
+    cluster: &Cluster<'_>,
+    named_host: Option<&str>,
+) -> Vec<Host> {
+    let data_on_hosts: Vec<_> = cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect();
+    let stray_hosts = strays(&data_on_hosts);
+    let (wals, refusal) = fleet.wals_and_refusal().await;
+    if let Some(refusal) = refusal {
+        notifier.warn(format!("the member with the newest data is unknown: {}", line(&refusal)));
+    }
+    let mut newest_first: Vec<Host> =
+        survivors(cluster, &wals).into_iter().map(|survivor| survivor.host.clone()).collect();
+    match named_host {
+        Some(name) => newest_first.retain(|host| host.name == name),
+        None => newest_first.retain(|host| !stray_hosts.contains_key(&host.name)),
+    }
+    newest_first
+}
+
+/// Says that the backup is only a copy of the data on `host` and, if the hosts form several clusters, which of them it saves.
+fn warn_of_unconfirmed_copy(notifier: Notifier<'_>, cluster: &Cluster<'_>, host: &str) {
+    notifier.warn(format!("no member can give a backup, so this is an unconfirmed copy of the data of {host}"));
+    if let Some(warning) = side_warning(Split::of(cluster).as_ref(), host, cluster.members.as_deref()) {
+        notifier.warn(warning);
     }
 }

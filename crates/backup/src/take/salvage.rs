@@ -1,22 +1,24 @@
 //! Makes a snapshot from a member's files: if its cluster has lost its quorum, or a restore has put them aside.
 
-use crate::catalog::member_folders::{Unreachable, with_member_folders};
+use super::download_snapshot;
+use super::keep::make_manifest;
 use crate::catalog::store::{download, on_thread};
-use crate::manifest::Proof;
-use crate::session::{Backups, Opened};
-use common::error::{ExitStatus, line};
+use crate::scripts::SalvageScript;
+use crate::snapshot::{LocalFile, Opened, open_snapshot};
+use crate::verify::proof::prove_without_members;
+use crate::workspace::{Notifier, Workspace};
+use common::error::line;
 use common::units::disk_time;
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::add_checksum;
-use etcd::wal::Wal;
-use hosts::fleet::{TaskError, stored_cluster};
-use hosts::host::{AS_USER, Script};
+use etcd::snapshot::manifest::Manifest;
+use hosts::fleet::{Fleet, TaskError, stored_cluster};
+use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
-use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER, with_parameters};
-use model::inventory::{Host, Place};
-use std::collections::BTreeMap;
+use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER};
+use model::inventory::Host;
 use std::time::Duration;
 
 /// The time limit for copying the data, and again for applying the log. No database is much larger than its quota.
@@ -28,20 +30,11 @@ fn copy_folder(host: &Host) -> String {
     format!("{}/{RESTORE_DATA}salvage", host.paths.data)
 }
 
-/// A file that begins with zeros has no damaged record, but no intact one either.
-fn is_intact(log: &Wal) -> bool {
-    !log.is_damaged() && log.end.length > 0
-}
-
-fn has_more_than(log: &Wal, database: &Opened) -> bool {
-    is_intact(log) && log.has_write_after(database.keys.index)
-}
-
 /// The folders of a member's data, and the program that reads them.
-struct Files<'a> {
-    host: &'a Host,
+pub(crate) struct MemberFiles<'a> {
+    pub host: &'a Host,
     member: String,
-    wal: String,
+    pub wal: String,
     etcd: String,
     /// The user who can read them.
     user: String,
@@ -49,8 +42,8 @@ struct Files<'a> {
     is_found: bool,
 }
 
-impl<'a> Files<'a> {
-    fn current(host: &'a Host, facts: &HostFacts) -> Self {
+impl<'a> MemberFiles<'a> {
+    pub fn current(host: &'a Host, facts: &HostFacts) -> Self {
         let layout = HostLayout::of(host);
         let release = facts.generation().and_then(Generation::release_folder);
         let found = facts.service.started.as_ref().and_then(|started| started.program.as_deref());
@@ -65,7 +58,7 @@ impl<'a> Files<'a> {
         }
     }
 
-    fn before(record: &RestoreRecord, host: &'a Host, release: &str) -> Self {
+    pub fn before(record: &RestoreRecord, host: &'a Host, release: &str) -> Self {
         let old = |top: &String| format!("{top}/{}/old", record.folder());
         let member = old(&host.paths.data);
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
@@ -75,258 +68,197 @@ impl<'a> Files<'a> {
 }
 
 /// A call of a function in `salvage.sh`.
-fn script(files: &Files<'_>, call: &str) -> String {
+fn script(files: &MemberFiles<'_>, call: &str) -> String {
     let (host, layout) = (files.host, HostLayout::of(files.host));
-    with_parameters(
-        &[
-            ("ACCOUNT", &files.user),
-            ("UNIT", &layout.unit),
-            ("ETCD", &files.etcd),
-            ("MEMBER", &files.member),
-            ("DATA", &host.paths.data),
-            ("WAL", &files.wal),
-            ("COPY", &copy_folder(host)),
-            ("QUOTA", &quota_in_settings(&host.settings)),
-            ("LOGGER", &if files.is_found { "" } else { "zap" }),
-            ("LIMIT", &limit(host).as_secs()),
-        ],
-        &[AS_USER, include_str!("salvage.sh"), call, "\n"].concat(),
-    )
+    let functions = SalvageScript {
+        account: &files.user,
+        unit: &layout.unit,
+        etcd: &files.etcd,
+        member: &files.member,
+        data: &host.paths.data,
+        wal: &files.wal,
+        copy: &copy_folder(host),
+        quota: &quota_in_settings(&host.settings),
+        logger: &if files.is_found { "" } else { "zap" },
+        limit: &limit(host).as_secs(),
+    };
+    functions.text() + call + "\n"
 }
 
-impl Backups<'_> {
-    /// Makes a snapshot of everything in a member's log, whether the member runs or not, and keeps it on the controller.
-    ///
-    /// # Errors
-    /// The member's data is damaged, or cannot be copied.
-    pub async fn salvage(&self, host: &Host) -> Result<Opened, TaskError> {
-        let facts = self.fleet.facts(host).await?;
-        let mut opened = match self.replay_current(host, &facts).await {
-            Ok(opened) => opened,
-            Err(error) => self.salvage_database(host, &facts, &error).await?,
-        };
-        self.describe_copy(&mut opened, host).await?;
-        if let Err(error) = self.fleet.check_identity().await {
-            self.warn(line(&error));
+/// Makes a snapshot of the data on `host`, whatever state its member is in. If the write-ahead log cannot be applied to a copy
+/// on the host, the database alone is taken, with a warning.
+pub(crate) async fn copy_member_data(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+) -> Result<Opened, TaskError> {
+    let notifier = workspace.notifier;
+    let facts = fleet.facts(host).await?;
+    let mut with_log = None;
+    if !host.is_read_only() {
+        match apply_current_log(fleet, workspace, host, &facts).await {
+            Ok(snapshot) => with_log = Some(snapshot),
+            Err(error) => notifier.warn(line(&error)),
         }
-        for stored in self.store(&opened, &[Place::Folder(self.state.join("recovered"))]).await? {
-            opened.name = stored?.to_string();
+        delete_working_copy(fleet, &MemberFiles::current(host, &facts)).await?;
+    }
+    let mut snapshot = match with_log {
+        Some(snapshot) => snapshot,
+        None => {
+            let database = fetch_database(fleet, workspace, host).await?;
+            notifier
+                .warn(format!("this is the database of {} without its log, so it may lack the last writes", host.name));
+            database
         }
-        Ok(opened)
-    }
+    };
+    snapshot.manifest = Some(make_unconfirmed_manifest(fleet, notifier, &snapshot, host).await?);
+    Ok(snapshot)
+}
 
-    /// The member's database alone, after the replay of its log has failed.
-    async fn salvage_database(&self, host: &Host, facts: &HostFacts, failure: &TaskError) -> Result<Opened, TaskError> {
-        let database = self.database_on(host).await.map_err(|error| {
-            let problem = format!("{}; its database alone cannot be used either: {}", line(failure), line(&error));
-            let hint = "remove the cause, and run this again; `--from HOST` takes another survivor. Only if no database is \
-                        intact: `etcd-ha restore latest` loses the writes since the last backup";
-            TaskError::problem(ExitStatus::Failed, problem, hint)
-        })?;
-        let log = self.fleet.wal(host).await.ok().flatten();
-        // A member that serves has applied all that it knows to be committed.
-        if !facts.unit.ready() && log.as_ref().is_some_and(|log| has_more_than(log, &database)) {
-            let hint = format!(
-                "its log has writes that its database lacks, so remove the cause, and run this again. To do without them, restore \
-                 the file from `etcd-ha backup --unconfirmed --from {}`",
-                host.name
-            );
-            return Err(TaskError::problem(ExitStatus::Failed, line(failure), hint));
-        }
-        Ok(self.without_replay(database, host, log.as_ref(), failure))
-    }
+/// Makes the manifest for a snapshot of the files on `host`. No member is asked, so the cluster's ID comes from those files.
+pub(crate) async fn make_unconfirmed_manifest(
+    fleet: &Fleet,
+    notifier: Notifier<'_>,
+    snapshot: &Opened,
+    host: &Host,
+) -> Result<Manifest, TaskError> {
+    let facts = fleet.facts(host).await?;
+    let data_on_host = Found::on(host, &facts);
+    let cluster_id = data_on_host.cluster().map(|id| id.to_string()).unwrap_or_default();
+    let proof = prove_without_members(notifier, snapshot).await?;
+    make_manifest(fleet, snapshot, host, cluster_id, proof).await
+}
 
-    /// Notes what a database may lack, to which its log could not be applied. After a power cut, it can be ahead of the log.
-    fn without_replay(&self, mut database: Opened, host: &Host, log: Option<&Wal>, failure: &TaskError) -> Opened {
-        if log.is_some_and(|log| is_intact(log) && log.ends_by(database.keys.index)) {
-            self.step(format!("the database of {} has all writes of its log, and is used as it is", host.name));
-        } else {
-            database.warning =
-                Some(format!("{}. Its snapshot is used instead, which may lack the last writes", line(failure)));
-        }
-        database
+/// Downloads the member's snapshot or, if it gives none, its database file. Nothing is written on the host.
+pub(crate) async fn fetch_database(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Opened, TaskError> {
+    if let Ok(snapshot) = download_snapshot(fleet, workspace, host).await {
+        return Ok(snapshot);
     }
+    let facts = fleet.facts(host).await?;
+    download_database_file(fleet, workspace, &MemberFiles::current(host, &facts)).await
+}
 
-    /// Gives a snapshot of the host's files its manifest, in which no member confirms it.
-    async fn describe_copy(&self, opened: &mut Opened, host: &Host) -> Result<(), TaskError> {
-        let cluster_id = Found::on(host, &*self.fleet.facts(host).await?).cluster().map(|id| id.to_string());
-        let proof = self.prove(opened, &host.name, "").await?;
-        opened.manifest = Some(self.describe(opened, host, cluster_id.unwrap_or_default(), proof).await?);
-        Ok(())
-    }
+/// Returns the size of the member's database file in bytes, or 0 if there is none.
+pub(crate) async fn read_database_size(fleet: &Fleet, host: &Host) -> Result<u64, TaskError> {
+    let facts = fleet.facts(host).await?;
+    let size = measure_database(fleet, &MemberFiles::current(host, &facts)).await?;
+    size.ok_or_else(|| TaskError::unobserved(host))
+}
 
-    /// The data of the host's member, whatever state that is in.
-    ///
-    /// # Errors
-    /// The data is damaged, or cannot be read.
-    pub(crate) async fn copy_of(&self, host: &Host) -> Result<Opened, TaskError> {
-        let facts = self.fleet.facts(host).await?;
-        let (files, mut replayed) = (Files::current(host, &facts), None);
-        // Nothing is written on the hosts of such a cluster.
-        if !host.is_read_only() {
-            replayed = self.replay_current(host, &facts).await.inspect_err(|error| self.warn(line(error))).ok();
-            self.fleet.connection(host).await?.run(Script::new("delete the copy", &script(&files, "discard"))).await?;
-        }
-        let mut opened = match replayed {
-            Some(opened) => opened,
-            None => {
-                let opened = self.database_on(host).await?;
-                self.warn(format!(
-                    "this is the database of {} without its log, so it may lack the last writes",
-                    host.name
-                ));
-                opened
-            }
-        };
-        self.describe_copy(&mut opened, host).await?;
-        Ok(opened)
-    }
+/// Downloads a member's database file as it is, without the writes that are only in its write-ahead log.
+pub(crate) async fn download_database_file(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+) -> Result<Opened, TaskError> {
+    let size = measure_database(fleet, files).await?.unwrap_or_default();
+    receive_database(fleet, workspace, files, "send_database", size).await
+}
 
-    /// The member's snapshot or, if it gives none, its database file. Nothing is written on the host.
-    pub(crate) async fn database_on(&self, host: &Host) -> Result<Opened, TaskError> {
-        match self.snapshot_of(host).await {
-            Ok(snapshot) => Ok(snapshot),
-            Err(_) => self.database_of(&Files::current(host, &*self.fleet.facts(host).await?)).await,
-        }
-    }
+/// Asks the host for the size of the database file in bytes. `None` if the answer is no number.
+async fn measure_database(fleet: &Fleet, files: &MemberFiles<'_>) -> Result<Option<u64>, TaskError> {
+    let connection = fleet.connection(files.host).await?;
+    let answer = connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?;
+    Ok(parse_number(&answer))
+}
 
-    /// The size of the member's database file in bytes, or 0 if there is none.
-    pub(crate) async fn database_size(&self, host: &Host) -> Result<u64, TaskError> {
-        let size = self.measure(&Files::current(host, &*self.fleet.facts(host).await?)).await?;
-        String::from_utf8_lossy(&size).trim().parse().map_err(|_| TaskError::unobserved(host))
-    }
+fn parse_number<T: std::str::FromStr>(output: &[u8]) -> Option<T> {
+    String::from_utf8_lossy(output).trim().parse().ok()
+}
 
-    /// Downloads the database file as it is.
-    async fn database_of(&self, files: &Files<'_>) -> Result<Opened, TaskError> {
-        self.download(files, "send_database", &self.measure(files).await?).await
-    }
+/// Runs a function of `salvage.sh` that prints a database of `size` bytes, and opens that output as a snapshot.
+async fn receive_database(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    shell_function: &str,
+    size: u64,
+) -> Result<Opened, TaskError> {
+    let connection = fleet.connection(files.host).await?;
+    let sender = script(files, shell_function);
+    let file = workspace.folder.create_temporary()?;
+    let downloading = download(&connection, &sender, size, file.path());
+    workspace.notifier.show_writing("downloading", file.path(), size, downloading).await?;
+    // A snapshot is a database with a checksum at its end.
+    let path = file.path().to_owned();
+    on_thread(move || Ok(add_checksum(&path)?)).await?;
+    open_snapshot(workspace.notifier, format!("data of {}", files.host.name), LocalFile::temporary(file)).await
+}
 
-    /// The line with the size of the database file.
-    async fn measure(&self, files: &Files<'_>) -> Result<Vec<u8>, TaskError> {
-        let connection = self.fleet.connection(files.host).await?;
-        Ok(connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?)
+/// Reads the revision of a member: from the member if it runs, and else from its database file, whose log may have later ones.
+/// `None` after any failure.
+pub(crate) async fn read_member_revision(fleet: &Fleet, host: &Host) -> Option<i64> {
+    let facts = fleet.facts(host).await.ok()?;
+    if facts.unit.runs() {
+        let member = fleet.member(host).await.ok()?;
+        return member.revision().await.ok();
     }
+    let text = script(&MemberFiles::current(host, &facts), "revision");
+    let connection = fleet.connection(host).await.ok()?;
+    let answer = connection.run(Script::read_only("read the revision", &text).extend_limit(limit(host))).await.ok()?;
+    parse_number(&answer)
+}
 
-    /// Makes a snapshot of the database that a function of the script sends. `size` is the line with its size.
-    async fn download(&self, files: &Files<'_>, call: &str, size: &[u8]) -> Result<Opened, TaskError> {
-        let (connection, send) = (self.fleet.connection(files.host).await?, script(files, call));
-        let (file, size) = (self.temporary()?, String::from_utf8_lossy(size).trim().parse().unwrap_or_default());
-        self.writing("downloading", file.path(), size, download(&connection, &send, size, file.path())).await?;
-        let path = file.path().to_owned();
-        on_thread(move || Ok(add_checksum(&path)?)).await?;
-        self.open_snapshot(format!("data of {}", files.host.name), file.path().to_owned(), Some(file)).await
-    }
+/// Deletes the copy of a member's data that [`apply_log_to_copy`] leaves on its host.
+pub(crate) async fn delete_working_copy(fleet: &Fleet, files: &MemberFiles<'_>) -> Result<(), TaskError> {
+    let connection = fleet.connection(files.host).await?;
+    connection.run(Script::new("delete the copy", &script(files, "discard"))).await?;
+    Ok(())
+}
 
-    /// Makes a snapshot of the data that a restore has put aside, on the one of the `holders` whose log ends last.
-    ///
-    /// # Errors
-    /// The data is damaged, or cannot be copied.
-    pub async fn salvage_old(
-        &self,
-        record: &RestoreRecord,
-        holders: &BTreeMap<String, String>,
-    ) -> Result<Opened, TaskError> {
-        let mut logs = Vec::new();
-        for host in &self.fleet.inventory.hosts {
-            let Some(release) = holders.get(&host.name) else { continue };
-            let files = Files::before(record, host, release);
-            logs.extend(self.fleet.wal_in(host, &files.wal).await?.map(|wal| (wal, files)));
-        }
-        let Some((log, files)) = logs.iter().max_by_key(|(log, _)| log.end.last()) else {
-            return Err(TaskError::refused(RestoreObstacle::NoEarlierLog));
-        };
-        match self.replay(files).await {
-            Ok(opened) => Ok(opened),
-            Err(error) => match self.database_of(files).await {
-                Ok(database) if !has_more_than(log, &database) => {
-                    Ok(self.without_replay(database, files.host, Some(log), &error))
-                }
-                _ => Err(error),
-            },
-        }
-    }
+/// Makes a snapshot with all writes in the log of the member on `host`, by running the host's etcd on a copy of the data.
+pub(crate) async fn apply_current_log(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    facts: &HostFacts,
+) -> Result<Opened, TaskError> {
+    refuse_upgrade_of_data(fleet, host, facts).await?;
+    apply_log_to_copy(fleet, workspace, &MemberFiles::current(host, facts)).await
+}
 
-    /// Describes a backup with later writes than the host's member has, or than `revision` if that is known.
-    pub async fn newer_than(&self, host: &Host, revision: Option<i64>) -> Option<String> {
-        let cluster = Found::on(host, &*self.fleet.facts(host).await.ok()?).cluster()?.to_string();
-        let places = with_member_folders(self, self.places(&[]), Unreachable::Skip).await;
-        let backups = self.list(&places).await.backups;
-        let revisions = backups.iter().filter_map(|backup| {
-            let manifest =
-                backup.manifest.as_ref().filter(|manifest| !matches!(manifest.proof, Proof::Damaged { .. }))?;
-            // The member's own log has the writes of such a copy, although its database may not show them yet.
-            if revision.is_none() && manifest.member == host.name && !manifest.proof.is_confirmed() {
-                return None;
-            }
-            Some((manifest.point().revision.filter(|_| manifest.cluster_id == cluster)?, backup))
-        });
-        let (newest, backup) = revisions.max_by_key(|(revision, _)| *revision)?;
-        // An unknown revision is not an older one. The copy of the data shows it later.
-        let own = match revision {
-            Some(revision) => revision,
-            None => self.revision_on(host).await?,
-        };
-        (own < newest).then(|| format!("the backup `{backup}` has revision {newest}, and {} has only {own}", host.name))
+/// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
+/// Running that program would raise the version of the data. Unknown versions pass.
+async fn refuse_upgrade_of_data(fleet: &Fleet, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
+    if !facts.installation().is_foreign() {
+        return Ok(());
     }
+    let Some(program_version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) else {
+        return Ok(());
+    };
+    let connection = fleet.connection(host).await?;
+    let Ok(Some(stored)) = stored_cluster(&connection, &host.paths.data).await else { return Ok(()) };
+    let Some(data_version) = stored.version else { return Ok(()) };
+    // A cluster has version 3.0 until its members have agreed on one.
+    if data_version.minor == 0 || data_version.minor >= program_version.minor {
+        return Ok(());
+    }
+    Err(TaskError::refused(RestoreObstacle::WouldUpgradeData {
+        program: program_version.to_string(),
+        host: host.name.clone(),
+        minor: data_version.minor,
+    }))
+}
 
-    /// The revision of a member, whether it runs or not. Its log may have later ones.
-    async fn revision_on(&self, host: &Host) -> Option<i64> {
-        let facts = self.fleet.facts(host).await.ok()?;
-        if facts.unit.runs() {
-            return self.fleet.member(host).await.ok()?.revision().await.ok();
-        }
-        let text = script(&Files::current(host, &facts), "revision");
-        let answer = self
-            .fleet
-            .connection(host)
-            .await
-            .ok()?
-            .run(Script::read_only("read the revision", &text).extend_limit(limit(host)))
-            .await
-            .ok()?;
-        String::from_utf8_lossy(&answer).trim().parse().ok()
-    }
+/// Copies a member's data on its host, has etcd apply the whole write-ahead log to the copy, and downloads the result.
+/// The member's own files stay as they are. The caller deletes the copy.
+pub(crate) async fn apply_log_to_copy(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+) -> Result<Opened, TaskError> {
+    let host = files.host;
+    let time_limit = limit(host);
+    workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
+    let connection = fleet.connection(host).await?;
+    connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(time_limit)).await?;
 
-    /// Deletes the copies that salvages have made on the hosts, also interrupted ones.
-    ///
-    /// # Errors
-    /// A host cannot be reached.
-    pub async fn discard_copies(&self) -> Result<(), TaskError> {
-        for host in &self.fleet.inventory.hosts {
-            let facts = self.fleet.facts(host).await?;
-            if facts.system.has_etcd_user || facts.data_user(host) != USER {
-                let text = script(&Files::current(host, &facts), "discard");
-                self.fleet.connection(host).await?.run(Script::new("delete the copy", &text)).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Applies the member's log, unless the program on its host would raise the version of the data.
-    async fn replay_current(&self, host: &Host, facts: &HostFacts) -> Result<Opened, TaskError> {
-        if facts.installation().is_foreign()
-            && let Some(program) = facts.service.started.as_ref().and_then(|started| started.version.as_ref())
-            && let Ok(Some(stored)) = stored_cluster(&self.fleet.connection(host).await?, &host.paths.data).await
-            && let Some(data) = stored.version.filter(|data| (1..program.minor).contains(&data.minor))
-        {
-            return Err(TaskError::refused(RestoreObstacle::WouldUpgradeData {
-                program: program.to_string(),
-                host: host.name.clone(),
-                minor: data.minor,
-            }));
-        }
-        self.replay(&Files::current(host, facts)).await
-    }
-
-    async fn replay(&self, files: &Files<'_>) -> Result<Opened, TaskError> {
-        let host = files.host;
-        self.step(format!("applying the log of {} to a copy of its data", host.name));
-        let connection = self.fleet.connection(host).await?;
-        connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(limit(host))).await?;
-        let wal = self.fleet.wal_in(host, &format!("{}/member/wal", copy_folder(host))).await?;
-        let end = wal.ok_or_else(|| TaskError::unobserved(host))?.end;
-        let replay = script(files, &format!("replay {} {}", end.length, BASE64.encode(&end.commit_record())));
-        let size = connection.run(Script::new("apply the log", &replay).extend_limit(limit(host))).await?;
-        self.download(files, "send", &size).await
-    }
+    let copied_log = fleet.wal_in(host, &format!("{}/member/wal", copy_folder(host))).await?;
+    let log_end = copied_log.ok_or_else(|| TaskError::unobserved(host))?.end;
+    // etcd applies only committed entries, so the script appends a record that commits them all.
+    let commit_record = BASE64.encode(&log_end.commit_record());
+    let replay = script(files, &format!("replay {} {commit_record}", log_end.length));
+    let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
+    let database_size = parse_number(&answer).unwrap_or_default();
+    receive_database(fleet, workspace, files, "send", database_size).await
 }

@@ -3,9 +3,9 @@
 use super::pick::Category;
 use super::recent::{Change, Kind};
 use crate::keys::Selection;
-use crate::live::LiveKeys;
+use crate::live::keys::LiveKeys;
 use crate::rewind::Deletion;
-use crate::session::unreadable;
+use crate::snapshot::unreadable;
 use etcd::snapshot::{KeyFile, Keyspace, SnapshotError};
 use hosts::fleet::TaskError;
 use std::cmp::Reverse;

@@ -1,9 +1,11 @@
 //! Lets keys come back although their lease has ended.
 
+use crate::live::keys::LiveKeys;
 use crate::rewind::is_churn;
-use crate::session::{Backups, unreadable};
+use crate::snapshot::unreadable;
+use crate::workspace::StateFolder;
 use etcd::snapshot::KeyFile;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use model::kubernetes::Registry;
 use std::collections::BTreeSet;
 
@@ -18,7 +20,8 @@ pub fn may_outlive_lease(registry: &Registry, key: &[u8]) -> bool {
 /// # Errors
 /// No member is up to date, or the copy cannot be written.
 pub async fn drop_ended_leases(
-    backups: &Backups<'_>,
+    fleet: &Fleet,
+    folder: &StateFolder,
     values: &KeyFile,
     registry: &Registry,
 ) -> Result<KeyFile, TaskError> {
@@ -31,8 +34,8 @@ pub async fn drop_ended_leases(
         Ok(())
     });
     read.map_err(failed)?;
-    let living = backups.live_keys().await?.living(leases).await?;
-    let mut copy = backups.key_file()?;
+    let living = LiveKeys::connect(fleet).await?.living(leases).await?;
+    let mut copy = folder.create_key_file()?;
     let copied = values.key_values(|mut one, _| {
         if !living.contains(&one.lease) && may_outlive_lease(registry, &one.key) {
             one.lease = 0;

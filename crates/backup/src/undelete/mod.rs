@@ -14,17 +14,21 @@ pub use pick::{Category, Pick};
 pub(crate) use recent::written_since;
 
 use crate::keys::Selection;
-use crate::live::LiveKeys;
-use crate::rewind::{Deletion, Period, Search, Unseen};
-use crate::session::{Backups, unreadable};
+use crate::live::keys::LiveKeys;
+use crate::rewind::{
+    Deletion, LogPlace, Period, Search, Unseen, read_history_in_snapshot, read_past, replay_last_deletion,
+};
+use crate::snapshot::unreadable;
+use crate::take::take_backup;
+use crate::workspace::Workspace;
 use absent::AbsentKeys;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::identity::ClusterId;
 use etcd::snapshot::KeyFile;
-use hosts::fleet::{TaskError, blocking};
+use hosts::fleet::{Fleet, TaskError, blocking};
 use pick::Window;
-use recent::{Recent, marks_of};
+use recent::Recent;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use time::OffsetDateTime;
@@ -60,7 +64,8 @@ pub struct Found {
 
 #[derive(Clone, Copy)]
 struct Finder<'a> {
-    backups: &'a Backups<'a>,
+    fleet: &'a Fleet,
+    workspace: &'a Workspace<'a>,
     live: &'a LiveKeys<'a>,
     selection: &'a Selection,
     search: &'a Search,
@@ -111,7 +116,10 @@ impl Finder<'_> {
         let first_read = async {
             if matches!(self.pick, Pick::Since(_)) { recent.extend().await } else { recent.extend_while_cheap().await }
         };
-        let (mut extended, marks) = tokio::join!(first_read, marks_of(self.backups, self.live));
+        let log = LogPlace::of(self.live.host);
+        let (mut extended, marks) = tokio::join!(first_read, log.read_marks(self.fleet, self.workspace.notifier));
+        // A host that does not give its time marks has none.
+        let marks = marks.unwrap_or_default();
         if matches!(self.pick, Pick::Since(_)) && marks.is_empty() {
             let problem =
                 "`--since` does not work, because the members note times only with `backup: { rewind: true }`";
@@ -120,15 +128,17 @@ impl Finder<'_> {
             return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
         }
         let found = loop {
-            let is_last = !extended.inspect_err(|error| self.backups.warn(line(error))).unwrap_or(false)
+            let is_last = !extended.inspect_err(|error| self.workspace.notifier.warn(line(error))).unwrap_or(false)
                 || !recent.is_cut_short();
-            let window = recent.window(self.backups, &marks, self.search).await?;
+            let window = recent.window(self.fleet, &marks, self.search).await?;
             let (mut found, deleted) = self.judge(&window);
             if let Some(deleted) = deleted
                 && (is_last || found.doubt.is_none())
             {
-                found = found
-                    .with(deleted.in_cluster(&recent.changes, self.live, self.backups.key_file()?).await?, &window);
+                found = found.with(
+                    deleted.in_cluster(&recent.changes, self.live, self.workspace.folder.create_key_file()?).await?,
+                    &window,
+                );
             }
             if is_last || found.doubt.is_none() {
                 let mut absent = AbsentKeys::from_changes(&recent.changes, self.selection);
@@ -145,7 +155,9 @@ impl Finder<'_> {
             return Ok(found);
         }
         drop(recent);
-        let period = self.backups.history_in(&self.backups.take(None).await?, self.selection, self.search).await?;
+        let snapshot = take_backup(self.fleet, self.workspace, None).await?;
+        let period = read_history_in_snapshot(self.workspace.notifier, &snapshot, self.selection, self.search).await?;
+        drop(snapshot);
         Ok(found.or_better(self.in_period(&period).await?))
     }
 
@@ -160,9 +172,10 @@ impl Finder<'_> {
         let (mut found, deleted) = self.judge(&window);
         if let Some(deleted) = deleted {
             let keys = period.keys.clone();
-            let file = self.backups.key_file()?;
+            let file = self.workspace.folder.create_key_file()?;
             let read = blocking(move || deleted.in_database(&keys, file));
-            let values = self.backups.reading("reading the values", &[period.keys.file(); 2], read).await?;
+            let values =
+                self.workspace.notifier.show_reading("reading the values", &[period.keys.file(); 2], read).await?;
             found = found.with(values.map_err(|error| unreadable("the history", &error))?, &window);
         }
         found.remainders = self.find_remainders(period, found.values.as_deref()).await?;
@@ -187,7 +200,8 @@ impl Finder<'_> {
         let keys = period.keys.clone();
         let selection = self.selection.clone();
         let read = blocking(move || AbsentKeys::from_database(&keys, &selection));
-        let absent = self.backups.reading("counting the absent keys", &[period.keys.file()], read).await?;
+        let absent =
+            self.workspace.notifier.show_reading("counting the absent keys", &[period.keys.file()], read).await?;
         let mut absent = absent.map_err(|error| unreadable("the history", &error))?;
         absent.exclude_chosen(chosen)?;
         if !self.reaches_present(period) {
@@ -198,7 +212,7 @@ impl Finder<'_> {
 
     /// The live history, and then the replay of as little as possible.
     async fn cheaply(&self) -> Result<Found, TaskError> {
-        let found = match self.backups.waiting("reading the history", self.in_history()).await {
+        let found = match self.workspace.notifier.show_waiting("reading the history", self.in_history()).await {
             // A compaction came between two requests.
             Err(TaskError::Member { source, .. }) if source.is_compacted_revision() => self.nothing_yet(),
             found => found?,
@@ -212,7 +226,7 @@ impl Finder<'_> {
             Pick::List | Pick::Newest => (i64::MAX, None),
         };
         // The search of all logs meets the same error, and saves the log first.
-        match self.backups.replay_last_deletion(self.selection, self.search, revision, time).await {
+        match replay_last_deletion(self.fleet, self.workspace, self.selection, self.search, revision, time).await {
             Ok(Some(period)) => Ok(found.or_better(self.in_period(&period).await?)),
             Ok(None) | Err(_) => Ok(found),
         }
@@ -224,7 +238,7 @@ impl Finder<'_> {
 
     /// All logs, as `timeline` reads them, and then the backups.
     async fn thoroughly(&self, mut found: Found) -> Result<Found, TaskError> {
-        let past = self.backups.timeline(self.selection, self.search).await;
+        let past = read_past(self.fleet, self.workspace, self.selection, self.search).await;
         let before =
             if let Some(Doubt::MayHaveBegunBy(revision)) = found.doubt { revision } else { self.live.revision };
         let (periods, unseen) = match past {
@@ -262,16 +276,27 @@ impl Finder<'_> {
     }
 }
 
-impl Backups<'_> {
-    /// Finds deletions of the selected keys. If there is none, [`Found::unseen`] says whether all of the past in question was read.
-    ///
-    /// # Errors
-    /// No member is up to date, or this machine has failed to read a time in which the deletion may lie.
-    #[boxed(?Send)]
-    pub async fn find_deleted(&self, selection: &Selection, pick: Pick, search: &Search) -> Result<Found, TaskError> {
-        let (live, search) = (&self.live_keys().await?, &Search { keeps_all_events: true, ..search.clone() });
-        let finder = Finder { backups: self, live, selection, search, pick };
-        let found = if search.cluster_id.is_some() { finder.nothing_yet() } else { Box::pin(finder.cheaply()).await? };
-        if finder.is_answered(&found) { Ok(found) } else { Box::pin(finder.thoroughly(found)).await }
+/// Finds deletions of the selected keys: first in the members' recent history, which is cheap, and only then in all logs and
+/// backups. If there is none, [`Found::unseen`] says whether all of the past in question was read.
+///
+/// # Errors
+/// No member is up to date, or this machine has failed to read a time in which the deletion may lie.
+#[boxed(?Send)]
+pub async fn find_deleted(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    selection: &Selection,
+    pick: Pick,
+    search: &Search,
+) -> Result<Found, TaskError> {
+    let live = LiveKeys::connect(fleet).await?;
+    let search = Search { keeps_all_events: true, ..search.clone() };
+    let finder = Finder { fleet, workspace, live: &live, selection, search: &search, pick };
+    // The members' own history has nothing of the cluster before a restore.
+    let is_before_restore = search.cluster_id.is_some();
+    let first_result = if is_before_restore { finder.nothing_yet() } else { Box::pin(finder.cheaply()).await? };
+    if finder.is_answered(&first_result) {
+        return Ok(first_result);
     }
+    Box::pin(finder.thoroughly(first_result)).await
 }

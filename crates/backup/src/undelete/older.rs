@@ -2,8 +2,12 @@
 
 use super::pick::Pick;
 use super::{Doubt, Finder, Found};
-use crate::catalog::member_folders::{Unreachable, with_member_folders};
-use crate::catalog::store::Store;
+use crate::catalog::Catalog;
+use crate::catalog::listing::BackupFilter;
+use crate::catalog::member_folders::Unreachable;
+use crate::keys::select_keys;
+use crate::restore::explain_foreign_backup;
+use crate::rewind::read_history_in_snapshot;
 use hosts::fleet::TaskError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,22 +19,22 @@ const TRIED: usize = 5;
 impl Finder<'_> {
     /// The deletion in a backup's own history, or else the absent keys of the newest backup that has some.
     pub(super) async fn in_backups(&self) -> Result<Option<Found>, TaskError> {
-        let Self { backups, live, selection, search, .. } = *self;
-        let places =
-            [backups.all_places(&[]), search.places.iter().map(|place| backups.configured(place.clone())).collect()]
-                .concat();
-        let places = with_member_folders(backups, places, Unreachable::Skip).await;
-        let (mut all, mut names) = (backups.list(&places).await.backups, BTreeSet::new());
+        let Self { fleet, workspace, live, selection, search, .. } = *self;
+        let catalog = Catalog::new(fleet, workspace);
+        let places = [catalog.places.searched_with_snapshots(), catalog.places.complete_all(&search.places)].concat();
+        let places = catalog.add_member_folders(places, Unreachable::Skip).await;
+        let mut all = catalog.list(&places, BackupFilter::Ordinary).await.backups;
+        let mut names = BTreeSet::new();
         all.retain(|backup| backup.entry().is_usable() && names.insert(backup.file.clone()));
         for backup in all.iter_mut().take(TRIED) {
-            let opened = backups.open_copy(&Store::new(backups, &backup.place), backup).await?;
-            if backups.why_foreign(&opened).await?.is_some() {
+            let opened = catalog.open_copy(backup).await?;
+            if explain_foreign_backup(fleet, &opened).await?.is_some() {
                 continue;
             }
             let doubt = Some(Doubt::Older { backup: opened.name.clone(), taken: backup.taken() });
             if self.pick == Pick::Newest {
-                let (own, mut file) = (selection.clone(), backups.key_file()?);
-                let mut keys = backups.select(&opened, move |key| own.has(key)).await?;
+                let (own, mut file) = (selection.clone(), workspace.folder.create_key_file()?);
+                let mut keys = select_keys(workspace.notifier, &opened, move |key| own.has(key)).await?;
                 // A key with a lease may just have expired.
                 let mut has_loss = false;
                 while let batch @ [_, ..] = &keys.next_batch().await?[..] {
@@ -51,7 +55,9 @@ impl Finder<'_> {
                     return Ok(Some(Found { values: Some(Arc::new(file)), doubt, ..Found::default() }));
                 }
             }
-            let found = self.in_period(&backups.history_in(&opened, selection, search).await?).await?;
+            let found = self
+                .in_period(&read_history_in_snapshot(workspace.notifier, &opened, selection, search).await?)
+                .await?;
             if !found.deletions.is_empty() {
                 return Ok(Some(Found { doubt: found.doubt.or(Some(Doubt::MayNotBeNewest)), ..found }));
             }

@@ -3,7 +3,7 @@
 use super::pick::Pick;
 use super::recent::{Change, Kind};
 use crate::keys::Selection;
-use crate::live::LiveKeys;
+use crate::live::keys::LiveKeys;
 use crate::rewind::{Deletion, is_mark};
 use etcd::snapshot::{KeyFile, KeyValue, Keyspace, Location, SnapshotError};
 use hosts::fleet::TaskError;

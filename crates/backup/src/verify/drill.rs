@@ -1,14 +1,17 @@
 //! Proves that a backup can be restored, with a private etcd on the controller.
 
-use crate::programs::{UNPACK, folder_for_programs};
-use crate::session::{Backups, Opened};
+use crate::catalog::Catalog;
+use crate::choose::open_to_restore;
+use crate::programs::{UNPACK, folder_for_programs, require_local_arch};
+use crate::snapshot::{Opened, check_version};
+use crate::workspace::{StateFolder, Workspace};
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
-use hosts::fleet::{TaskError, admin_access};
+use hosts::fleet::{Controller, Fleet, TaskError, admin_access};
 use model::host::with_parameters;
+use model::inventory::Inventory;
 use pki::{Member, Pki, Settings};
-use release::Arch;
 use rpc::MemberClient;
 use std::net::TcpListener;
 use std::path::{Path, absolute};
@@ -24,68 +27,93 @@ const LOOPBACK: &str = "127.0.0.1";
 const LIMIT: Duration = Duration::from_secs(1800);
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 
-impl Backups<'_> {
-    /// Restores a backup with the inventory's release, and compares what etcd serves with the file. Returns the number of keys.
-    ///
-    /// # Errors
-    /// etcd cannot run here, does not start with the data, or serves other data.
-    pub async fn drill(&self, opened: &Opened) -> Result<u64, TaskError> {
-        let Some(arch) = Arch::from_uname(std::env::consts::ARCH).filter(|_| cfg!(target_os = "linux")) else {
-            return Err(TaskError::problem(
-                ExitStatus::Failed,
-                "etcd's release does not run here",
-                "run the drill on Linux",
-            ));
-        };
-        crate::check_version(&opened.name, opened.keys.version.as_ref(), &self.fleet.inventory.version)?;
-        let archive = if self.fleet.inventory.is_unversioned() {
-            self.fleet.controller.archive_for_data_of(&self.fleet.inventory.version, arch).await?
-        } else {
-            self.fleet.controller.archive(arch).await?
-        };
-        let revision = opened.contents.newest;
-        self.step(format!("restoring it into a private etcd {}", archive.version));
-        let expected = (self.hash(opened, opened.keys.compacted).await?, opened.keys.count());
-        // This creates the folder for temporary files.
-        self.temporary()?;
-        // A CA of its own keeps all others out. Nothing writes its folder.
-        let dir = self.scratch().join(format!("{:016x}.pki", rand::random::<u64>()));
-        let settings = Settings {
-            dir,
-            external_ca: None,
-            key_is_optional: false,
-            encrypt_ca_key: false,
-            ..self.fleet.inventory.pki.clone()
-        };
-        let member = Member { name: "drill".to_owned(), names: Vec::new() };
-        let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;
-        let (mut etcd, port) =
-            start(&self.scratch(), &folder_for_programs(&self.scratch())?, &pki, &archive.path, &opened.path)
-                .await
-                .map_err(StorageError::Io)?;
-        let input = etcd.stdin.take();
-        let asked = self.waiting("waiting for the private etcd", ask(&pki, port, revision));
-        let served = tokio::select! {
-            served = tokio::time::timeout(LIMIT + 4 * disk_time(opened.contents.size), asked) => served.ok(),
-            _ = etcd.wait() => None,
-        };
-        drop(input);
-        let output = etcd.wait_with_output().await.map_err(StorageError::Io)?;
-        let Some(served) = served.transpose()? else {
-            let last = etcd::journal::summary(String::from_utf8_lossy(&output.stdout).trim());
-            let hint = format!(
-                "the drill needs space in `{}`, and a release that runs on this machine",
-                self.scratch().display()
-            );
-            return Err(TaskError::problem(
-                ExitStatus::Failed,
-                format!("the private etcd did not start: {last}"),
-                hint,
-            ));
-        };
+/// Runs a drill: a trial restore of a backup on this machine, with the cluster's version of etcd. Returns the number of keys.
+/// The backup is opened by `name`, unless the caller has `opened` it already.
+///
+/// # Errors
+/// The backup cannot be opened, or etcd cannot run here, does not start with the data, or serves other data.
+pub async fn run_drill(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    name: &str,
+    opened: Option<Opened>,
+) -> Result<u64, TaskError> {
+    // An inventory without a version gets the one that the members run.
+    let versioned_fleet = fleet.with_kept_version().await?;
+    let fleet = versioned_fleet.as_ref().unwrap_or(fleet);
+    let backup = match opened {
+        Some(opened) => opened,
+        None => open_to_restore(fleet, &Catalog::new(fleet, workspace), name).await?,
+    };
+    restore_and_compare(&fleet.inventory, &fleet.controller, workspace, &backup).await
+}
+
+/// Restores a backup into a temporary etcd on this machine, and checks that it serves the file's data. Returns the number of keys.
+async fn restore_and_compare(
+    inventory: &Inventory,
+    controller: &Controller,
+    workspace: &Workspace<'_>,
+    backup: &Opened,
+) -> Result<u64, TaskError> {
+    let arch = require_local_arch("run the drill on Linux")?;
+    check_version(&backup.name, backup.keys.version.as_ref(), &inventory.version)?;
+    let archive = if inventory.is_unversioned() {
+        controller.archive_for_data_of(&inventory.version, arch).await?
+    } else {
+        controller.archive(arch).await?
+    };
+    workspace.notifier.step(format!("restoring it into a private etcd {}", archive.version));
+    let expected = (backup.hash_keys(workspace.notifier).await?, backup.keys.count());
+    let pki = issue_throwaway_pki(&workspace.folder, &inventory.pki)?;
+    let served = serve_backup(workspace, &pki, &archive.path, backup).await?;
+    if served != expected {
         let reason = format!("after a restore, etcd has hash and number of keys {served:?} instead of {expected:?}");
-        if served == expected { Ok(served.1) } else { Err(TaskError::BadBackup { name: opened.name.clone(), reason }) }
+        return Err(TaskError::BadBackup { name: backup.name.clone(), reason });
     }
+    Ok(backup.keys.count())
+}
+
+/// Issues certificates for the temporary etcd of a trial restore. A CA of its own keeps all other clients out.
+fn issue_throwaway_pki(folder: &StateFolder, cluster_settings: &Settings) -> Result<Pki, TaskError> {
+    // This creates the folder for temporary files.
+    folder.create_temporary()?;
+    // Nothing writes this folder: the certificates stay in memory.
+    let dir = folder.scratch().join(format!("{:016x}.pki", rand::random::<u64>()));
+    let settings =
+        Settings { dir, external_ca: None, key_is_optional: false, encrypt_ca_key: false, ..cluster_settings.clone() };
+    let member = Member { name: "drill".to_owned(), names: Vec::new() };
+    Ok(Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?)
+}
+
+/// Starts the etcd in `archive` with the data of a backup, and stops it again. Returns the hash and the number of the keys it served.
+async fn serve_backup(
+    workspace: &Workspace<'_>,
+    pki: &Pki,
+    archive: &Path,
+    backup: &Opened,
+) -> Result<(u32, u64), TaskError> {
+    /// The time limit allows for reading or writing the database so often.
+    const DISK_PASSES: u32 = 4;
+    let scratch = workspace.folder.scratch();
+    let programs = folder_for_programs(&scratch)?;
+    let (mut etcd, port) = start(&scratch, &programs, pki, archive, &backup.path).await.map_err(StorageError::Io)?;
+    let input = etcd.stdin.take();
+    let asking =
+        workspace.notifier.show_waiting("waiting for the private etcd", ask(pki, port, backup.contents.newest));
+    let time_limit = LIMIT + DISK_PASSES * disk_time(backup.contents.size);
+    let answer = tokio::select! {
+        answer = tokio::time::timeout(time_limit, asking) => answer.ok(),
+        _exit = etcd.wait() => None,
+    };
+    // The script stops etcd and cleans up when its input closes.
+    drop(input);
+    let output = etcd.wait_with_output().await.map_err(StorageError::Io)?;
+    if let Some(answer) = answer {
+        return answer;
+    }
+    let cause = etcd::journal::summary(String::from_utf8_lossy(&output.stdout).trim());
+    let hint = format!("the drill needs space in `{}`, and a release that runs on this machine", scratch.display());
+    Err(TaskError::problem(ExitStatus::Failed, format!("the private etcd did not start: {cause}"), hint))
 }
 
 /// Starts the script, which makes its own folder below `parent`. Returns it with etcd's client port.

@@ -1,11 +1,13 @@
 //! Compares a snapshot with living members, by the hash of all keys.
 
-use crate::manifest::{DIFFERS, DamageKind, Proof};
-use crate::session::{Backups, Opened};
-use crate::verify::VerifyError;
+use crate::catalog::open::VerifyError;
+use crate::live::source::reported_status;
+use crate::snapshot::Opened;
+use crate::workspace::Notifier;
 use etcd::api::KeyHash;
+use etcd::snapshot::manifest::{DIFFERS, DamageKind, Proof};
 use futures::future::join_all;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use model::inventory::Host;
 use std::collections::BTreeMap;
 
@@ -44,130 +46,202 @@ fn is_undecided(is_stored: bool, confirming: usize, differing: usize) -> bool {
     is_stored && (confirming, differing) == (0, 1)
 }
 
-impl Backups<'_> {
-    pub(crate) async fn revisions(&self, source: &str, cluster_id: &str) -> Revisions {
-        let ask = async |host: &Host| {
-            Some((host.name.clone(), self.fleet.member(host).await.ok()?.acknowledged_revision().await.ok()?))
-        };
-        join_all(self.witnesses(source, cluster_id).await.into_iter().map(ask)).await.into_iter().flatten().collect()
+/// What a member says about the data of a snapshot.
+enum Vote {
+    Confirms,
+    Differs,
+    /// It cannot be reached, or does not have the snapshot's revision any more.
+    Abstains,
+}
+
+/// Hashes a snapshot that no member can be asked about. Returns a proof without any confirmation.
+pub(crate) async fn prove_without_members(notifier: Notifier<'_>, snapshot: &Opened) -> Result<Proof, TaskError> {
+    Ok(make_proof(snapshot, snapshot.hash_keys(notifier).await?, Vec::new()))
+}
+
+/// Records that a snapshot is intact, that its keys have this hash, and which members have the same data.
+pub(crate) fn make_proof(snapshot: &Opened, hash: u32, confirmed_by: Vec<String>) -> Proof {
+    Proof::Verified {
+        revision: snapshot.contents.newest,
+        compacted: snapshot.keys.compacted,
+        hash,
+        keys: snapshot.keys.count(),
+        confirmed_by,
+    }
+}
+
+/// The comparison of one member's snapshot with the other members, its witnesses.
+pub(crate) struct MemberCheck<'a> {
+    pub fleet: &'a Fleet,
+    pub notifier: Notifier<'a>,
+    /// The host that the snapshot comes from.
+    pub source: &'a str,
+    /// Only members of this cluster are asked. Empty if the cluster is unknown.
+    pub cluster_id: &'a str,
+}
+
+impl MemberCheck<'_> {
+    /// Asks the other members for their revisions, just before a snapshot is taken. A snapshot below one of them lacks writes.
+    /// Members that do not answer are left out.
+    pub async fn read_revisions(&self) -> Revisions {
+        let witnesses = self.find_witnesses().await;
+        let requests = witnesses.into_iter().map(async |host| {
+            let member = self.fleet.member(host).await.ok()?;
+            let revision = member.acknowledged_revision().await.ok()?;
+            Some((host.name.clone(), revision))
+        });
+        join_all(requests).await.into_iter().flatten().collect()
     }
 
-    /// Asks for the hashes once `source` has begun to send its snapshot.
+    /// Saves time by asking other members for their hashes while `source` still sends its snapshot. Errors are ignored, since
+    /// the comparison asks again for what is missing.
     ///
-    /// A hash delays the member's writes, so the members compute one after the other, and not for a guessed revision. The snapshot's
-    /// revision is known only if nothing was written since `before`. [`Backups::prove_new`] asks for what is missing, and reports errors.
-    pub(crate) async fn early_hashes(&self, source: &Host, cluster_id: &str, before: &Revisions) -> EarlyHashes {
-        let now = async { self.fleet.member(source).await.ok()?.revision().await.ok() }.await;
-        let Some(revision) = now.filter(|now| before.values().all(|before| before == now)) else {
+    /// A hash delays the member's writes, so the members compute one after the other, and not for a guessed revision.
+    pub async fn read_early_hashes(&self, source: &Host, revisions_before: &Revisions) -> EarlyHashes {
+        let Ok(source_member) = self.fleet.member(source).await else { return EarlyHashes::default() };
+        let Ok(revision) = source_member.revision().await else { return EarlyHashes::default() };
+        // The snapshot's revision is known only if nothing was written since just before it began.
+        if revisions_before.values().any(|before| *before != revision) {
             return EarlyHashes::default();
-        };
-        let (witnesses, mut by_host) = (self.witnesses(&source.name, cluster_id).await, BTreeMap::new());
-        for host in witnesses.into_iter().filter(|host| before.contains_key(&host.name)).take(WITNESSES) {
-            let hash = async { self.fleet.member(host).await.ok()?.hash_kv(revision).await.ok() };
-            let Some(hash) = hash.await else { break };
+        }
+        let mut witnesses = self.find_witnesses().await;
+        witnesses.retain(|host| revisions_before.contains_key(&host.name));
+        let mut by_host = BTreeMap::new();
+        for host in witnesses.into_iter().take(WITNESSES) {
+            let Ok(member) = self.fleet.member(host).await else { break };
+            let Ok(hash) = member.hash_kv(revision).await else { break };
             by_host.insert(host.name.clone(), hash);
         }
         EarlyHashes { revision, by_host }
     }
 
-    /// Compares a snapshot that was taken from `source` with the other members, if they still belong to the cluster with this ID.
-    ///
-    /// # Errors
-    /// More of them have other data than the same.
-    pub(crate) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, VerifyError> {
-        let hash = self.hash(opened, opened.keys.compacted).await?;
-        self.prove_new(opened, hash, source, cluster_id, &Revisions::new(), &EarlyHashes::default()).await
+    /// Compares an older snapshot with the members. Their revisions prove nothing then: it is the members that may have lost data.
+    pub async fn prove_stored(&self, snapshot: &Opened) -> Result<Proof, VerifyError> {
+        let hash = snapshot.hash_keys(self.notifier).await?;
+        self.prove(snapshot, hash, &Revisions::new(), &EarlyHashes::default()).await
     }
 
-    /// The same for a snapshot that was just taken. For a stored one, revisions prove nothing: it is the members that may have lost data.
-    pub(crate) async fn prove_new(
+    /// Compares a snapshot, whose keys have this hash, with one member after the other, until enough confirm it.
+    /// `revisions_before` and `early_hashes` were read while the snapshot was taken, and are empty for a stored one.
+    ///
+    /// # Errors
+    /// More members contradict the snapshot than confirm it.
+    pub async fn prove(
         &self,
-        opened: &Opened,
+        snapshot: &Opened,
         hash: u32,
-        source: &str,
-        cluster_id: &str,
-        before: &Revisions,
-        early: &EarlyHashes,
+        revisions_before: &Revisions,
+        early_hashes: &EarlyHashes,
     ) -> Result<Proof, VerifyError> {
-        let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
-        let (mut confirmed_by, mut differing) = (Vec::new(), Vec::new());
-        for host in self.witnesses(source, cluster_id).await {
-            match self.agrees(host, opened, hash, before.get(&host.name).copied(), early).await {
-                Ok(Some(true)) => confirmed_by.push(host.name.clone()),
-                Ok(Some(false)) => differing.push(host.name.clone()),
-                Ok(None) => {}
+        let mut confirming = Vec::new();
+        let mut differing = Vec::new();
+        for host in self.find_witnesses().await {
+            let revision_before = revisions_before.get(&host.name).copied();
+            match self.compare_with_member(host, snapshot, hash, revision_before, early_hashes).await {
+                Ok(Vote::Confirms) => confirming.push(host.name.clone()),
+                Ok(Vote::Differs) => differing.push(host.name.clone()),
+                Ok(Vote::Abstains) => {}
                 Err(TaskError::Member { source, .. }) => {
-                    self.warn(format!("the backup was not compared with {}: {source}", host.name))
+                    self.notifier.warn(format!("the backup was not compared with {}: {source}", host.name))
                 }
                 Err(error) => return Err(error.into()),
             }
-            if confirmed_by.len() == WITNESSES && differing.is_empty() {
+            if confirming.len() == WITNESSES && differing.is_empty() {
                 break;
             }
         }
         if !differing.is_empty() {
-            let others = differing.join(" and ");
-            let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {others}");
-            self.warn(if is_undecided(before.is_empty(), confirmed_by.len(), differing.len()) {
-                format!("{reason}, and no other member can say which is right")
-            } else if is_outvoted(confirmed_by.len(), differing.len()) {
-                return Err(VerifyError::Damaged { name: opened.name.clone(), reason, kind: DamageKind::Contradicted });
+            let source = self.source;
+            let revision = snapshot.contents.newest;
+            let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {}", differing.join(" and "));
+            let is_stored = revisions_before.is_empty();
+            if is_undecided(is_stored, confirming.len(), differing.len()) {
+                self.notifier.warn(format!("{reason}, and no other member can say which is right"));
+            } else if is_outvoted(confirming.len(), differing.len()) {
+                return Err(VerifyError::Damaged {
+                    name: snapshot.name.clone(),
+                    reason,
+                    kind: DamageKind::Contradicted,
+                });
             } else {
-                format!("{reason}, which is stale or damaged: {} confirms {source}", confirmed_by.join(" and "))
-            });
+                self.notifier.warn(format!(
+                    "{reason}, which is stale or damaged: {} confirms {source}",
+                    confirming.join(" and ")
+                ));
+            }
         }
-        Ok(Proof::Verified { revision, compacted, hash, keys: opened.keys.count(), confirmed_by })
+        Ok(make_proof(snapshot, hash, confirming))
     }
 
-    /// The members to compare with. The leader comes last, since computing a hash delays a member's writes.
-    async fn witnesses(&self, source: &str, cluster_id: &str) -> Vec<&Host> {
-        // Without a manifest, the cluster is unknown.
-        if cluster_id.is_empty() || self.fleet.inventory.hosts.is_empty() {
+    /// Finds the members to compare a snapshot with: the voters of its cluster that have a leader. The snapshot's own source counts
+    /// only in a cluster of one. The leader comes last, since computing a hash delays a member's writes.
+    async fn find_witnesses(&self) -> Vec<&Host> {
+        let hosts = &self.fleet.inventory.hosts;
+        if self.cluster_id.is_empty() || hosts.is_empty() {
             return Vec::new();
         }
         let Ok(members) = self.fleet.standing_cluster(None).await else { return Vec::new() };
-        let status = |host: &Host| Some(&members.member(&host.name)?.probe.report.as_ref().ok()?.status);
-        let all = &self.fleet.inventory.hosts;
-        let mut hosts: Vec<&Host> = all.iter().filter(|host| host.name != source || all.len() == 1).collect();
-        hosts.retain(|host| {
-            status(host).is_some_and(|status| {
-                !status.learner && status.leader.is_some() && status.cluster.to_string() == cluster_id
-            })
-        });
-        hosts.sort_by_key(|host| status(host).map(|status| status.leader == Some(status.member)));
-        hosts
+        let mut followers = Vec::new();
+        let mut leaders = Vec::new();
+        for host in hosts {
+            if host.name == self.source && hosts.len() > 1 {
+                continue;
+            }
+            let Some(status) = reported_status(&members, host) else { continue };
+            if status.learner || status.leader.is_none() || status.cluster.to_string() != self.cluster_id {
+                continue;
+            }
+            if status.leader == Some(status.member) {
+                leaders.push(host);
+            } else {
+                followers.push(host);
+            }
+        }
+        [followers, leaders].concat()
     }
 
-    /// Whether a member has the data of a snapshot with this hash. `None` if it does not have that revision any more.
-    async fn agrees(
+    /// Finds out whether the member on `host` has the snapshot's data at the snapshot's revision, by the hash of all keys.
+    /// For a new snapshot, `revision_before` is the member's revision just before it, and `early_hashes` may have its hash already.
+    async fn compare_with_member(
         &self,
         host: &Host,
-        opened: &Opened,
-        hash: u32,
-        before: Option<i64>,
-        early: &EarlyHashes,
-    ) -> Result<Option<bool>, TaskError> {
-        let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
-        let failed = |source| TaskError::Member { member: host.name.clone(), source };
-        let Ok(member) = self.fleet.member(host).await else { return Ok(None) };
-        // After a linearizable read, it has caught up.
-        let after = member.acknowledged_revision().await.map_err(failed)?;
-        if before.is_some_and(|before| is_apart(before, revision, after)) {
-            return Ok(Some(false));
+        snapshot: &Opened,
+        snapshot_hash: u32,
+        revision_before: Option<i64>,
+        early_hashes: &EarlyHashes,
+    ) -> Result<Vote, TaskError> {
+        let revision = snapshot.contents.newest;
+        let compacted = snapshot.keys.compacted;
+        let call_error = |source| TaskError::Member { member: host.name.clone(), source };
+        let Ok(member) = self.fleet.member(host).await else { return Ok(Vote::Abstains) };
+        // After this linearizable read, the member has caught up. A new snapshot must lie between its two revisions.
+        let revision_after = member.acknowledged_revision().await.map_err(call_error)?;
+        if revision_before.is_some_and(|before| is_apart(before, revision, revision_after)) {
+            return Ok(Vote::Differs);
         }
-        let what = format!("waiting for the hash of {}", host.name);
-        let theirs = match early.comparable(&host.name, revision, compacted) {
-            None => self.waiting(&what, member.comparable_hash(revision, compacted)).await.map_err(failed)?,
-            known => known,
+
+        let mut answer = early_hashes.comparable(&host.name, revision, compacted);
+        if answer.is_none() {
+            let label = format!("waiting for the hash of {}", host.name);
+            answer = self
+                .notifier
+                .show_waiting(&label, member.comparable_hash(revision, compacted))
+                .await
+                .map_err(call_error)?;
+        }
+        let Some(answer) = answer else { return Ok(Vote::Abstains) };
+        // A compaction since the snapshot changes the member's hash.
+        let expected_hash = if answer.compacted == compacted {
+            snapshot_hash
+        } else {
+            snapshot.hash_after_compaction(self.notifier, answer.compacted).await?
         };
-        let Some(theirs) = theirs else { return Ok(None) };
-        // The member may have compacted since then.
-        let ours = if theirs.compacted == compacted { hash } else { self.hash(opened, theirs.compacted).await? };
+        if answer.hash == expected_hash {
+            return Ok(Vote::Confirms);
+        }
         // Without keys, etcd's hash also covers what a running compaction has not deleted yet.
-        Ok(Some(
-            ours == theirs.hash
-                || (opened.keys.count() == 0 && member.count_keys(revision).await.map_err(failed)? == 0),
-        ))
+        let are_both_empty = snapshot.keys.count() == 0 && member.count_keys(revision).await.map_err(call_error)? == 0;
+        Ok(if are_both_empty { Vote::Confirms } else { Vote::Differs })
     }
 }
 

@@ -1,32 +1,31 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
-use backup::member_folders::{Unreachable, with_member_folders};
-use backup::{Backups, Stored};
+use backup::choose::find_backup_with_data;
+use backup::member_folders::Unreachable;
+use backup::{Catalog, Stored, Workspace};
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
 use hosts::fleet::Fleet;
-use report::{cluster_folder, one_line, state_folder};
+use report::one_line;
 use std::time::Duration;
 use time::OffsetDateTime;
 
 /// How long the hosts may take to name their folders with backups.
 const FOLDERS_LIMIT: Duration = Duration::from_secs(4);
 
-fn backups_of(fleet: &Fleet) -> Option<Backups<'_>> {
-    let state = cluster_folder(&state_folder(|name| std::env::var_os(name))?, &fleet.inventory.cluster);
-    Some(Backups { fleet, state, tell: &drop })
-}
-
 /// The best backup at any place, or why there may be one although none was found.
 async fn search(fleet: &Fleet) -> Option<Result<Stored, String>> {
-    let backups = backups_of(fleet)?;
-    let usual = backups.all_places(&[]);
-    let all =
-        tokio::time::timeout(FOLDERS_LIMIT, with_member_folders(&backups, usual.clone(), Unreachable::Skip)).await;
-    let found = backups.existing(all.as_ref().unwrap_or(&usual), OffsetDateTime::now_utc()).await.transpose();
+    let workspace = Workspace::from_environment(&fleet.inventory.cluster, &drop)?;
+    let catalog = Catalog::new(fleet, &workspace);
+    let usual = catalog.places.searched_with_snapshots();
+    let all = tokio::time::timeout(FOLDERS_LIMIT, catalog.add_member_folders(usual.clone(), Unreachable::Skip)).await;
+    let found =
+        find_backup_with_data(&catalog, &fleet.inventory, all.as_ref().unwrap_or(&usual), OffsetDateTime::now_utc())
+            .await
+            .transpose();
     if found.is_none() && all.is_err() {
         return Some(Err("the hosts could not be searched for backups of this cluster".to_owned()));
     }
@@ -49,8 +48,10 @@ fn restore(backup: &Stored) -> Command {
 /// The warning of a run that creates a cluster.
 pub(crate) async fn warning(fleet: &Fleet) -> Option<String> {
     // Each first deploy comes here, so the hosts are not asked for earlier folders.
-    let backups = backups_of(fleet)?;
-    Some(match backups.existing(&backups.all_places(&[]), fleet.started).await.transpose()? {
+    let workspace = Workspace::from_environment(&fleet.inventory.cluster, &drop)?;
+    let catalog = Catalog::new(fleet, &workspace);
+    let places = catalog.places.searched_with_snapshots();
+    Some(match find_backup_with_data(&catalog, &fleet.inventory, &places, fleet.started).await.transpose()? {
         Ok(backup) => format!(
             "a new cluster starts empty, but backups exist, such as {}; `{}` restores it, and `{}` shows all",
             backup.summary(),

@@ -12,7 +12,7 @@ use crate::engine::{Failure, Plan, unless_stopped};
 use crate::planner::evidence::{Evidence, Need};
 use crate::planner::pass::{Pass, Scope, Step};
 use crate::request::{Intent, Request};
-use backup::{Backups, Notice, Opened};
+use backup::{Catalog, Notice, Opened, Workspace};
 use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
@@ -108,8 +108,10 @@ impl<'a> Remote<'a> {
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
                 let has_job =
                     fleet.inventory.backup.schedule.is_some() && run.changes > 0 && run.exit() == ExitStatus::Done;
-                let unreadable = match self.backups(&fleet) {
-                    Ok(backups) if has_job && !dry => Backups { tell: &drop, ..backups }.unreadable_targets().await,
+                let unreadable = match Workspace::from_environment(&fleet.inventory.cluster, &drop) {
+                    Some(workspace) if has_job && !dry => {
+                        Catalog::new(&fleet, &workspace).check_targets_are_readable().await
+                    }
                     _ => Vec::new(),
                 };
                 for message in backups.into_iter().chain(unreadable) {

@@ -1,12 +1,12 @@
 //! Backups in a folder of another host.
 
+use crate::scripts::{DeleteBackupScript, ListBackupsScript, StoreBackupScript};
 use common::error::ExitStatus;
 use common::shell::quote;
 use common::units::disk_time;
 use etcd::snapshot::ENCRYPTED;
 use hosts::fleet::TaskError;
-use hosts::host::{Connection, Script, Stream, VISIBLE};
-use model::host::{RECEIVE, with_parameters};
+use hosts::host::{Connection, Script, Stream};
 use ssh::{Progress, Said};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,10 +17,8 @@ use tokio::io::AsyncWriteExt as _;
 const AT_ONCE: usize = 500;
 
 pub(super) async fn list(connection: &Connection, folder: &str) -> Result<BTreeMap<String, u64>, TaskError> {
-    let find = "[ ! -e \"$FOLDER\" ] || { cd \"$FOLDER\"; find . -maxdepth 1 -type f -exec stat -c '%s %n' {} +; }\n";
-    let text = [VISIBLE, "require_visible \"$FOLDER\"\n", find].concat();
-    let answer =
-        connection.run(Script::read_only("list backups", &with_parameters(&[("FOLDER", &folder)], &text))).await?;
+    let text = ListBackupsScript { folder: &folder }.text();
+    let answer = connection.run(Script::read_only("list backups", &text)).await?;
     let file = |line: &str| {
         let (size, name) = line.split_once(" ./").filter(|(_, name)| !name.contains('/'))?;
         Some((name.to_owned(), size.parse().ok()?))
@@ -54,8 +52,7 @@ pub(super) async fn put(
     from: &Path,
     progress: Progress,
 ) -> Result<(), TaskError> {
-    let text =
-        with_parameters(&[("FOLDER", &folder), ("NAME", &name), ("SHA256", &sha256), ("REPLACE", &"yes")], RECEIVE);
+    let text = StoreBackupScript { folder: &folder, name: &name, sha256: &sha256, replace: &"yes" }.text();
     let checking = disk_time(from.metadata().map_or(0, |file| file.len()));
     connection.run(Script::new("store a backup", &text).with_file(from, progress).extend_limit(2 * checking)).await?;
     Ok(())
@@ -63,8 +60,7 @@ pub(super) async fn put(
 
 /// Deletes a file, and the marks that the members' job keeps beside it.
 pub(super) async fn delete(connection: &Connection, folder: &str, name: &str) -> Result<(), TaskError> {
-    let text =
-        with_parameters(&[("FOLDER", &folder), ("NAME", &name)], "rm -f \"$FOLDER/$NAME\" \"$FOLDER/.$NAME\".*\n");
+    let text = DeleteBackupScript { folder: &folder, name: &name }.text();
     connection.run(Script::new("delete a backup", &text)).await?;
     Ok(())
 }

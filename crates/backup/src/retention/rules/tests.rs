@@ -1,5 +1,6 @@
 use super::*;
-use crate::choose::doubt::{Doubt, Live, doubt};
+use crate::choose::doubt::{Doubt, doubt};
+use crate::live::identity::Live;
 use crate::testing::{backup, history, minute};
 use etcd::snapshot::history::{Point, breaks};
 use proptest::prelude::*;

@@ -4,14 +4,20 @@ use super::Remote;
 use crate::engine::unless_stopped;
 use crate::planner::evidence::{Evidence, Need, Origin, Snapshot};
 use crate::run::existing;
-use backup::{Backups, Opened};
+use backup::choose::open_to_restore;
+use backup::put_back::plan_put_back;
+use backup::restore::{
+    OwnWritesCheck, collect_manifests_since, delete_working_copies, describe_newer_backup, explain_foreign_backup,
+    read_live_auth, refuse_damaged_backup, salvage_data_before_restore, salvage_survivor,
+};
+use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
-use report::{ReportError, cluster_folder, state_folder};
+use report::ReportError;
 use std::sync::Arc;
 
 impl Remote<'_> {
@@ -56,25 +62,32 @@ impl Remote<'_> {
                 self.opened = Some(opened);
             }
             Need::Proof => {
-                self.unless_stopped(self.backups(fleet)?.check_data(opened()?)).await?;
+                let workspace = self.workspace(self.tell)?;
+                self.unless_stopped(refuse_damaged_backup(fleet, workspace.notifier, opened()?)).await?;
                 let is_latest = matches!(&evidence.snapshot, Some((Origin::Backup(name), _)) if name == backup::LATEST);
-                evidence.stakes = Some(self.backups(fleet)?.stakes(opened()?, is_latest).await);
+                let mut stakes = Stakes::assess(fleet, opened()?).await;
+                if is_latest {
+                    stakes.add_searched_places(&Catalog::new(fleet, &workspace)).await;
+                }
+                evidence.stakes = Some(stakes);
                 evidence.proven = true;
             }
             Need::Hash(bumped) => {
-                evidence.hashes.insert(bumped, self.backups(fleet)?.restored_hash(opened()?, bumped).await?);
+                let workspace = self.workspace(self.tell)?;
+                evidence.hashes.insert(bumped, opened()?.hash_after_restore(workspace.notifier, bumped).await?);
             }
             Need::FailedDeploys => {
                 evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
             }
             Need::Quorum => evidence.in_quorum = Some(fleet.hosts_in_quorum().await),
             Need::Auth => {
-                let backups = self.backups(fleet)?;
-                evidence.auth = Some(self.unless_stopped(async { Ok(backups.live_auth().await) }).await?);
+                let workspace = self.workspace(self.tell)?;
+                evidence.auth = Some(self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?);
             }
             Need::PutBack { wanted, dry } => {
-                let backups = self.backups(fleet)?;
-                let planned = self.unless_stopped(backups.plan_put_back(&wanted, dry, self.stop.clone())).await?;
+                let workspace = self.workspace(self.tell)?;
+                let planned =
+                    self.unless_stopped(plan_put_back(fleet, &workspace, &wanted, dry, self.stop.clone())).await?;
                 evidence.put_back = Some(planned.map(Arc::new));
             }
             Need::V2Keys => {
@@ -111,8 +124,11 @@ impl Remote<'_> {
             // Only a run has a user to ask.
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::NewerBackup(host, revision) => {
-                let backups = self.backups(fleet)?;
-                let newer = self.unless_stopped(async { Ok(backups.newer_than(&host, revision).await) }).await?;
+                let workspace = self.workspace(self.tell)?;
+                let catalog = Catalog::new(fleet, &workspace);
+                let newer = self
+                    .unless_stopped(async { Ok(describe_newer_backup(fleet, &catalog, &host, revision).await) })
+                    .await?;
                 evidence.newer_backups.insert(revision, newer);
             }
         }
@@ -125,10 +141,9 @@ impl Remote<'_> {
         Fleet::new(Arc::new(inventory), self.fleet.reporter.clone(), self.fleet.options.clone())
     }
 
-    pub(super) fn backups<'f>(&'f self, fleet: &'f Fleet) -> Result<Backups<'f>, TaskError> {
-        let state = state_folder(|name| std::env::var_os(name));
-        let state = state.ok_or_else(|| TaskError::explained(&ReportError::NoStateFolder))?;
-        Ok(Backups { fleet, state: cluster_folder(&state, &fleet.inventory.cluster), tell: self.tell })
+    pub(super) fn workspace<'t>(&self, tell: &'t dyn Fn(Notice)) -> Result<Workspace<'t>, TaskError> {
+        let workspace = Workspace::from_environment(&self.fleet.inventory.cluster, tell);
+        workspace.ok_or_else(|| TaskError::explained(&ReportError::NoStateFolder))
     }
 
     /// Does work that Ctrl-C ends at once.
@@ -141,25 +156,32 @@ impl Remote<'_> {
 
     /// Opens a backup, or makes a snapshot of a copy on a host. The copy is deleted, however that ends.
     async fn open(&self, origin: &Origin) -> Result<Opened, TaskError> {
-        let backups = self.backups(&self.fleet)?;
+        let workspace = self.workspace(self.tell)?;
         let opened = match origin {
-            Origin::Backup(name) => return self.unless_stopped(backups.open(name)).await,
-            Origin::Survivor(host) => self.unless_stopped(backups.salvage(host)).await,
+            Origin::Backup(name) => {
+                return self
+                    .unless_stopped(open_to_restore(&self.fleet, &Catalog::new(&self.fleet, &workspace), name))
+                    .await;
+            }
+            Origin::Survivor(host) => self.unless_stopped(salvage_survivor(&self.fleet, &workspace, host)).await,
             Origin::Before(record, holders) => {
                 let hint = "`etcd-ha restore FILE` restores the snapshot from before instead, which `etcd-ha backup list` shows";
                 let with_other_way = |error: TaskError| TaskError::problem(error.exit(), line(&error), hint);
-                self.unless_stopped(async { backups.salvage_old(record, holders).await.map_err(with_other_way) }).await
+                self.unless_stopped(async {
+                    salvage_data_before_restore(&self.fleet, &workspace, record, holders).await.map_err(with_other_way)
+                })
+                .await
             }
         };
         if !matches!(opened, Err(TaskError::Interrupted)) {
-            let discarded = backups.discard_copies().await;
+            let discarded = delete_working_copies(&self.fleet).await;
             return opened.and_then(|opened| discarded.map(|()| opened));
         }
         // Taking the lock again ends the steps that still run. If that fails, the next run deletes the copy.
         self.fleet.close().await;
         let again = self.apart(self.fleet.inventory.hosts.clone());
         if again.connections.lock().await.is_ok() {
-            let _ = self.backups(&again)?.discard_copies().await;
+            let _ = delete_working_copies(&again).await;
         }
         again.close().await;
         opened
@@ -167,13 +189,15 @@ impl Remote<'_> {
 
     async fn describe(&self, opened: &Opened) -> Result<Snapshot, TaskError> {
         let (contents, keys) = (&opened.contents, &opened.keys);
-        let (manifest, foreign) = (opened.manifest.as_ref(), self.backups(&self.fleet)?.why_foreign(opened).await?);
+        let workspace = self.workspace(self.tell)?;
+        let manifest = opened.manifest.as_ref();
+        let foreign = explain_foreign_backup(&self.fleet, opened).await?;
         // The hosts that knew of its revocations may be gone.
         let mut has_later_ca = false;
         if foreign.is_none()
             && let Some(manifest) = manifest
         {
-            for later in self.backups(&self.fleet)?.manifests_since(manifest).await {
+            for later in collect_manifests_since(&self.fleet, &Catalog::new(&self.fleet, &workspace), manifest).await {
                 self.fleet.controller.see_list(None, &later.revocation_list()).await;
                 has_later_ca |= self.fleet.is_older_than(&later).await;
             }
@@ -202,12 +226,13 @@ impl Remote<'_> {
     async fn own_writes(&self, suspect: &Suspect, effort: Effort) -> Result<OwnWrites, TaskError> {
         let is_outside = self.fleet.inventory.host(&suspect.host.name).is_none();
         let outside = is_outside.then(|| self.apart(vec![suspect.host.clone()]));
-        let here = match self.backups(&self.fleet) {
-            Ok(backups) => backups,
+        let workspace = match self.workspace(self.tell) {
+            Ok(workspace) => workspace,
             Err(error) => return Ok(OwnWrites::Unknown(line(&error))),
         };
-        let there = self.backups(outside.as_ref().unwrap_or(&self.fleet))?;
-        let found = self.unless_stopped(async { Ok(here.own_writes(&there, suspect, effort).await) }).await;
+        let suspect_fleet = outside.as_ref().unwrap_or(&self.fleet);
+        let check = OwnWritesCheck { fleet: &self.fleet, suspect_fleet, workspace: &workspace, suspect, effort };
+        let found = self.unless_stopped(async { Ok(check.find_own_writes().await) }).await;
         if let Some(fleet) = &outside {
             fleet.close().await;
         }

@@ -2,7 +2,8 @@
 
 use super::Remote;
 use crate::planner::pass::{Pass, Step};
-use backup::{Backups, Notice};
+use backup::rewind::{save_log_before_upgrade, take_new_base};
+use backup::{Notice, Workspace};
 use common::error::line;
 use hosts::fleet::TaskError;
 use model::cluster::SnapshotPlace;
@@ -24,8 +25,8 @@ impl Remote<'_> {
         self.needs_base = true;
         // An upgrade may be the cure for an outage.
         if self.fleet.standing_cluster(None).await.is_ok_and(|members| members.has_quorum()) {
-            self.quietly("the log from before the upgrade is not saved", async |backups| {
-                backups.keep_log(&running).await
+            self.quietly("the log from before the upgrade is not saved", async |workspace| {
+                save_log_before_upgrade(&self.fleet, workspace, &running).await
             })
             .await;
         }
@@ -33,8 +34,8 @@ impl Remote<'_> {
 
     pub(super) async fn leave_base(&self) {
         if self.needs_base {
-            self.quietly("run `etcd-ha backup`, since later rewinds have no base yet", async |backups| {
-                backups.take_base().await
+            self.quietly("run `etcd-ha backup`, since later rewinds have no base yet", async |workspace| {
+                take_new_base(&self.fleet, workspace).await
             })
             .await;
         }
@@ -53,13 +54,13 @@ impl Remote<'_> {
     }
 
     /// Shows only the progress of the work, and `consequence` if it fails.
-    async fn quietly(&self, consequence: &str, work: impl AsyncFnOnce(&Backups<'_>) -> Result<(), TaskError>) {
+    async fn quietly(&self, consequence: &str, work: impl AsyncFnOnce(&Workspace<'_>) -> Result<(), TaskError>) {
         let tell = |notice| {
             if !matches!(notice, Notice::Step(_)) {
                 (self.tell)(notice);
             }
         };
-        let done = self.unless_stopped(async { work(&Backups { tell: &tell, ..self.backups(&self.fleet)? }).await });
+        let done = self.unless_stopped(async { work(&self.workspace(&tell)?).await });
         if let Err(error) = done.await {
             self.fleet.warn("controller", format!("{consequence}: {}", line(&error)));
         }

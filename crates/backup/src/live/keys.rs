@@ -1,13 +1,12 @@
 //! Reads the running cluster with ordinary requests.
 
-use crate::put_back::limits;
-use crate::session::Backups;
-use crate::take::source;
+use super::limits::limits;
+use super::source::{choose_source, require_access};
 use common::error::ExitStatus;
 use etcd::api::CallError;
-use etcd::snapshot::{KeyFile, KeyValue};
+use etcd::snapshot::KeyValue;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use model::inventory::Host;
 use rpc::MemberClient;
 use std::collections::BTreeSet;
@@ -37,35 +36,23 @@ pub(crate) fn after_folder(folder: &[u8]) -> Vec<u8> {
     [&folder[..folder.len() - 1], b"0"].concat()
 }
 
-impl<'a> Backups<'a> {
-    pub(crate) async fn live_keys(&self) -> Result<LiveKeys<'a>, TaskError> {
-        let members = self.fleet.members_of_one_cluster().await?;
-        if let Some(denial) = members.denial() {
-            return Err(TaskError::problem(ExitStatus::Unhealthy, denial.to_string(), denial.remedy()));
-        }
-        let unhealthy = || {
-            TaskError::problem(
-                ExitStatus::Unhealthy,
-                "no member is known to be up to date",
-                "`etcd-ha explain` says what to repair",
-            )
+impl<'a> LiveKeys<'a> {
+    /// Connects to a member that is up to date, and notes its revision, so that all later reads see one state.
+    pub async fn connect(fleet: &'a Fleet) -> Result<Self, TaskError> {
+        let members = fleet.members_of_one_cluster().await?;
+        require_access(&members)?;
+        let member = choose_source(&members, None, &[]).ok();
+        let Some(host) = member.and_then(|member| fleet.inventory.host(&member.probe.host)) else {
+            let hint = "`etcd-ha explain` says what to repair";
+            return Err(TaskError::problem(ExitStatus::Unhealthy, "no member is known to be up to date", hint));
         };
-        let member = source(&members, None, &[]).map_err(|_| unhealthy())?;
-        let host = self.fleet.inventory.host(&member.probe.host).ok_or_else(unhealthy)?;
-        let client = self.fleet.member(host).await?;
-        let revision = client
-            .acknowledged_revision()
-            .await
-            .map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
-        Ok(LiveKeys { host, client, revision, max_operations: limits(&self.fleet.inventory).keys.max(1) })
+        let client = fleet.member(host).await?;
+        let revision = client.acknowledged_revision().await;
+        let revision = revision.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
+        let max_operations = limits(&fleet.inventory).keys.max(1);
+        Ok(Self { host, client, revision, max_operations })
     }
 
-    pub(crate) fn key_file(&self) -> Result<KeyFile, TaskError> {
-        Ok(KeyFile::new(self.temporary()?.path()).map_err(StorageError::Io)?)
-    }
-}
-
-impl LiveKeys<'_> {
     pub fn failed(&self, source: CallError) -> TaskError {
         TaskError::Member { member: self.host.name.clone(), source }
     }

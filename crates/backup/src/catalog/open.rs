@@ -1,0 +1,178 @@
+//! Fetches a stored backup, decrypts it, and checks it against its manifest.
+
+use super::Catalog;
+use super::store::{Store, on_thread};
+use super::stored::Stored;
+use crate::snapshot::unpack::open_without_manifest;
+use crate::snapshot::{LocalFile, Opened, open_snapshot};
+use crate::workspace::{Notifier, Workspace, during};
+use common::boxed;
+use common::error::{ExitStatus, line};
+use etcd::snapshot::manifest::{DamageKind, ITS_MANIFEST};
+use etcd::snapshot::{Reader, measure};
+use hosts::fleet::{TaskError, blocking};
+use model::inventory::Place;
+use report::human_bytes;
+use std::path::{Path, PathBuf};
+use storage::encryption::decrypt;
+use storage::{SecretSource, StorageError};
+
+impl Catalog<'_> {
+    /// Reads and checks one copy of a backup, and completes its manifest in memory.
+    pub(crate) async fn open_copy(&self, copy: &mut Stored) -> Result<Opened, TaskError> {
+        Ok(self.store_at(&copy.place).open_backup(copy).await?)
+    }
+}
+
+impl Store<'_> {
+    /// Fetches, decrypts and checks a backup at this place. Its manifest gets the revision and the number of keys, in memory only.
+    #[boxed(?Send)]
+    pub(crate) async fn open_backup(&self, backup: &mut Stored) -> Result<Opened, VerifyError> {
+        let workspace = self.catalog.workspace;
+        backup.require_known_format()?;
+        if self.lacks_key_for(backup) {
+            let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
+            return Err(TaskError::problem(ExitStatus::Usage, format!("`{backup}` is encrypted"), hint).into());
+        }
+        let mut file = self.fetch_backup(backup).await?;
+        if backup.is_encrypted()
+            && let Some(private_key) = &self.catalog.inventory.backup.identity
+        {
+            check_digest(workspace.notifier, backup, &file.path).await?;
+            file = decrypt_backup(workspace, backup, file.path.clone(), private_key.clone()).await?;
+        }
+        let mut opened = match &backup.manifest {
+            None => open_without_manifest(workspace, backup.to_string(), file).await?,
+            Some(_) if backup.is_encrypted() => open_snapshot(workspace.notifier, backup.to_string(), file).await?,
+            Some(manifest) => open_and_check_digest(workspace.notifier, backup, file, &manifest.sha256).await?,
+        };
+        if let Some(manifest) = &mut backup.manifest {
+            manifest.set_content(opened.contents.newest, opened.keys.count());
+        }
+        opened.manifest.clone_from(&backup.manifest);
+        Ok(opened)
+    }
+
+    /// Whether a backup is encrypted, and the user has named no private key.
+    pub(crate) fn lacks_key_for(&self, backup: &Stored) -> bool {
+        backup.is_encrypted() && self.catalog.inventory.backup.identity.is_none()
+    }
+
+    /// Fetches a backup as it is, without decrypting it, and checks that it has the SHA-256 in its manifest.
+    pub(crate) async fn fetch_unchanged(&self, backup: &Stored) -> Result<LocalFile, VerifyError> {
+        let file = self.fetch_backup(backup).await?;
+        check_digest(self.catalog.workspace.notifier, backup, &file.path).await?;
+        Ok(file)
+    }
+
+    /// Downloads a backup, unless it is in a local folder. Fails at once if its size is not the one in its manifest.
+    async fn fetch_backup(&self, backup: &Stored) -> Result<LocalFile, VerifyError> {
+        if let Some(reason) = backup.wrong_size() {
+            return Err(VerifyError::Damaged { name: backup.to_string(), reason, kind: DamageKind::Mismatch });
+        }
+        let workspace = self.catalog.workspace;
+        workspace.notifier.step(format!("reading {backup} ({})", human_bytes(backup.size)));
+        if let Place::Folder(folder) = &backup.place {
+            return Ok(LocalFile::permanent(folder.join(&backup.file)));
+        }
+        let file = workspace.folder.create_temporary()?;
+        let downloading = self.get(&backup.file, backup.size, file.path());
+        workspace.notifier.show_writing("downloading", file.path(), backup.size, downloading).await?;
+        Ok(LocalFile::temporary(file))
+    }
+}
+
+/// Decrypts the local copy of a backup into a temporary file. The backup's manifest notes, in memory, whether the key fits.
+async fn decrypt_backup(
+    workspace: &Workspace<'_>,
+    backup: &mut Stored,
+    encrypted_path: PathBuf,
+    private_key: SecretSource,
+) -> Result<LocalFile, TaskError> {
+    let plain = workspace.folder.create_temporary()?;
+    let plain_path = plain.path().to_owned();
+    let decrypting = on_thread(move || decrypt(&private_key, &encrypted_path, &plain_path));
+    let result = workspace.notifier.show_writing("decrypting", plain.path(), backup.size, decrypting).await;
+    if let Some(manifest) = &mut backup.manifest {
+        match &result {
+            Ok(()) => manifest.wrong_key = false,
+            Err(TaskError::Storage(StorageError::WrongKey)) => manifest.wrong_key = true,
+            // Other failures say nothing about the key.
+            Err(_) => {}
+        }
+    }
+    match result {
+        Ok(()) => Ok(LocalFile::temporary(plain)),
+        Err(error @ TaskError::Storage(StorageError::Damaged(_))) => {
+            Err(TaskError::BadBackup { name: backup.to_string(), reason: line(&error) })
+        }
+        Err(error) => Err(during(backup, &error)),
+    }
+}
+
+/// Opens the local copy of an unencrypted backup, which must have the SHA-256 `expected_digest`.
+/// Opening a file hashes it. Only one that fails is hashed again, so that the error says whether the file was changed.
+async fn open_and_check_digest(
+    notifier: Notifier<'_>,
+    backup: &Stored,
+    file: LocalFile,
+    expected_digest: &str,
+) -> Result<Opened, VerifyError> {
+    // A temporary file has to outlive a failure, so the snapshot owns it only at the end.
+    let borrowed_file = LocalFile::permanent(file.path.clone());
+    let opened = open_snapshot(notifier, backup.to_string(), borrowed_file).await;
+    let is_unchanged = opened.as_ref().is_ok_and(|opened| opened.contents.sha256 == expected_digest);
+    if !is_unchanged {
+        check_digest(notifier, backup, &file.path).await?;
+    }
+    Ok(opened?.in_file(file.temporary))
+}
+
+/// Fails unless the file at `path` has the SHA-256 in the backup's manifest. A backup without a manifest passes.
+async fn check_digest(notifier: Notifier<'_>, backup: &Stored, path: &Path) -> Result<(), VerifyError> {
+    let Some(manifest) = &backup.manifest else { return Ok(()) };
+    if compute_sha256(notifier, path).await? == manifest.sha256 {
+        return Ok(());
+    }
+    let reason = format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}");
+    Err(VerifyError::Damaged { name: backup.to_string(), reason, kind: DamageKind::Mismatch })
+}
+
+/// Computes the SHA-256 of a file on another thread, with a progress bar.
+async fn compute_sha256(notifier: Notifier<'_>, path: &Path) -> Result<String, TaskError> {
+    let read_error = |source| TaskError::Local { path: path.display().to_string(), source };
+    let reader = Reader::open(path).map_err(read_error)?;
+    let thread_reader = reader.clone();
+    let hashing = blocking(move || measure(thread_reader));
+    let (_size, digest) = notifier.show_reading("checking the file", &[&reader], hashing).await?.map_err(read_error)?;
+    Ok(digest)
+}
+
+#[derive(Debug)]
+pub(crate) enum VerifyError {
+    Damaged {
+        name: String,
+        reason: String,
+        kind: DamageKind,
+    },
+    /// The verification did not finish, which says nothing about the backup.
+    Unfinished(TaskError),
+}
+
+impl From<TaskError> for VerifyError {
+    fn from(error: TaskError) -> Self {
+        match error {
+            TaskError::BadBackup { name, reason } => Self::Damaged { name, reason, kind: DamageKind::Other },
+            error => Self::Unfinished(error),
+        }
+    }
+}
+
+impl From<VerifyError> for TaskError {
+    fn from(error: VerifyError) -> Self {
+        match error {
+            VerifyError::Damaged { name, reason, .. } => Self::BadBackup { name, reason },
+            VerifyError::Unfinished(error) => error,
+        }
+    }
+}

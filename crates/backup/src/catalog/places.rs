@@ -1,0 +1,130 @@
+//! Where backups are written and looked for, as far as that is known without a host.
+
+use crate::workspace::StateFolder;
+use hosts::fleet::TaskError;
+use model::inventory::{Inventory, Place};
+
+/// The places that follow from the inventory.
+#[derive(Clone, Copy)]
+pub struct BackupPlaces<'a> {
+    pub(super) inventory: &'a Inventory,
+    pub(super) folder: &'a StateFolder,
+}
+
+impl BackupPlaces<'_> {
+    /// Where the controller stores a backup: at the inventory's targets or, without any, in the current folder.
+    #[must_use]
+    pub fn targets(&self) -> Vec<Place> {
+        let targets = &self.inventory.backup.targets;
+        if targets.is_empty() {
+            return vec![Place::Folder(".".into())];
+        }
+        targets.iter().map(|target| target.place.clone()).collect()
+    }
+
+    /// Where the controller stores a backup: at the places that the user names or, without any, at the targets.
+    #[must_use]
+    pub fn named_or_targets(&self, named: &[Place]) -> Vec<Place> {
+        if named.is_empty() { self.targets() } else { self.complete_all(named) }
+    }
+
+    /// Where new backups appear: at the targets and, if backups are scheduled, in a folder on each member's host.
+    pub(crate) fn written(&self) -> Vec<Place> {
+        let mut places = self.targets();
+        if self.inventory.backup.schedule.is_some() {
+            for host in &self.inventory.hosts {
+                places.push(Place::Member {
+                    host: host.name.clone(),
+                    folder: self.inventory.backup.member_folder.clone(),
+                });
+            }
+        }
+        places
+    }
+
+    /// Where backups are looked for. Without targets, an earlier command may have run in the inventory's folder.
+    #[must_use]
+    pub fn searched(&self) -> Vec<Place> {
+        let mut places = self.written();
+        places.extend(self.inventory_folder());
+        places
+    }
+
+    /// Where backups are looked for, and the controller's folders with the snapshots of other commands.
+    #[must_use]
+    pub fn searched_with_snapshots(&self) -> Vec<Place> {
+        let mut places = self.searched();
+        places.extend(self.folder.snapshot_places());
+        places
+    }
+
+    /// Where a rewind may have stored its result.
+    pub(super) fn of_rewound_backups(&self) -> Vec<Place> {
+        let mut places = self.targets();
+        places.extend(self.inventory_folder());
+        places.push(self.folder.spare_place());
+        places
+    }
+
+    /// The folder of the inventory file, as a further place to search. `None` if the inventory has targets for its backups, or the
+    /// folder is unreadable, or is the current one, which is searched anyway.
+    fn inventory_folder(&self) -> Option<Place> {
+        if !self.inventory.backup.targets.is_empty() {
+            return None;
+        }
+        let folder = self.inventory.path.parent()?;
+        let is_current = folder.canonicalize().ok()? == std::env::current_dir().ok()?;
+        if is_current || folder.read_dir().is_err() {
+            return None;
+        }
+        Some(Place::Folder(folder.into()))
+    }
+
+    /// Parses the folder in the path or URL of a backup. `HOST:FOLDER` with a host of the inventory is that member's folder.
+    pub(crate) fn parse_folder(&self, text: &str) -> Result<Place, TaskError> {
+        if let Some((host, folder)) = text.split_once(':')
+            && self.inventory.host(host).is_some()
+        {
+            return Ok(Place::Member { host: host.into(), folder: folder.into() });
+        }
+        let place = Place::parse(&format!("{text}/"))?;
+        Ok(self.complete_settings(place))
+    }
+
+    /// Adds the connection settings to the places of a command line.
+    #[must_use]
+    pub fn complete_all(&self, named: &[Place]) -> Vec<Place> {
+        named.iter().map(|place| self.complete_settings(place.clone())).collect()
+    }
+
+    /// Adds the connection settings that a URL on the command line lacks. They come from the inventory's entry for that place.
+    /// Without one, a bucket uses the environment, and an SSH server the settings of the first host.
+    fn complete_settings(&self, mut place: Place) -> Place {
+        if let Some(configured) = self.searched().into_iter().find(|known| known.to_string() == place.to_string()) {
+            return configured;
+        }
+        if let Place::S3(bucket) = &mut place {
+            bucket.endpoint = read_variable("AWS_ENDPOINT_URL_S3").or_else(|| read_variable("AWS_ENDPOINT_URL"));
+            bucket.ca = read_variable("AWS_CA_BUNDLE").map(Into::into);
+        }
+        if let Place::Ssh { target, .. } = &mut place
+            && let Some(first_host) = self.inventory.hosts.first()
+        {
+            target.identity = first_host.ssh.identity.clone();
+            target.known_hosts = first_host.ssh.known_hosts.clone();
+            target.config = first_host.ssh.config.clone();
+        }
+        place
+    }
+}
+
+/// The value of an environment variable, unless it is empty.
+fn read_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Lists places for a message, each in backticks.
+pub(crate) fn quote_places(places: &[Place]) -> String {
+    let quoted: Vec<String> = places.iter().map(|place| format!("`{place}`")).collect();
+    quoted.join(", ")
+}

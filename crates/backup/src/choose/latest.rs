@@ -1,0 +1,223 @@
+//! Finds the backup that `latest` means, and refuses it if a restore of it may be a mistake.
+
+use super::doubt::{Doubt, doubt};
+use super::{LAST_REWOUND, LATEST, Purpose, require_answer};
+use crate::catalog::listing::BackupFilter;
+use crate::catalog::member_folders::Unreachable;
+use crate::catalog::{Catalog, Listing, Stored};
+use crate::live::identity::{Live, identify_live_cluster};
+use crate::workspace::{Notifier, Workspace};
+use common::error::{ExitStatus, line};
+use diagnosis::refusal::{BackupObstacle, NAME_THE_BACKUP};
+use etcd::snapshot::history::breaks;
+use hosts::fleet::{Fleet, TaskError};
+use model::cluster::bootstrap::split::Split;
+use model::inventory::{Inventory, Place};
+use report::count;
+use std::collections::BTreeSet;
+
+/// How many backups a restore reads because their manifests do not say what they contain, and after how many bytes it stops.
+const MIN_BACKUPS_READ: usize = 2;
+const MAX_BACKUPS_READ: usize = 50;
+const MAX_BYTES_READ: u64 = 2 << 30;
+
+/// Finds all copies of the newest backup. Empty if there is no backup.
+///
+/// The newest backup may have been taken after the accident, or from another cluster. Such doubts refuse a restore, and are
+/// mostly warnings for a reader.
+pub(super) async fn find_latest(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    purpose: Purpose,
+) -> Result<Vec<Stored>, TaskError> {
+    let notifier = catalog.workspace.notifier;
+    let is_restore = purpose == Purpose::Restore;
+    let places = catalog.add_member_folders(catalog.places.searched(), Unreachable::Report).await;
+    let listing = catalog.list(&places, BackupFilter::Sample).await;
+    check_unread_places(notifier, &fleet.inventory, &listing)?;
+
+    let mut backups = distinct(&listing.backups);
+    if is_restore || backups.is_empty() {
+        warn_of_newer_rewound_backup(catalog, backups.first()).await;
+    }
+    let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
+    newest.require_known_format()?;
+    if is_restore {
+        read_backups_of_unknown_content(catalog, &mut backups).await;
+        mention_newer_snapshot(catalog, &newest).await;
+    }
+
+    // Reading the controller's own backups of a single cluster needs no member.
+    let needs_members =
+        is_restore || do_members_take_backups(&fleet.inventory, &listing) || has_several_clusters(&backups);
+    if !needs_members {
+        check_newest(notifier, &backups, None, purpose)?;
+    } else if let Some(split) = fleet.split().await {
+        // The hosts form several clusters, each with a newest backup of its own.
+        let candidates = with_newest_of_each_side(&split, &backups);
+        if is_restore {
+            return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
+        }
+        notifier.warn(format!("{candidates}\n    `latest` takes {newest}"));
+    } else {
+        check_newest(notifier, &backups, identify_live_cluster(fleet).await, purpose)?;
+    }
+    Ok(listing.backups.into_iter().filter(|copy| copy.file == newest.file).collect())
+}
+
+/// Whether the members have a schedule for backups, or backups from an earlier one.
+fn do_members_take_backups(inventory: &Inventory, listing: &Listing) -> bool {
+    inventory.backup.schedule.is_some() || listing.backups.iter().any(|copy| matches!(copy.place, Place::Member { .. }))
+}
+
+/// Fails if the newest backup is unknown because a place could not be listed. As long as any backup was found, a folder on a
+/// member's host is at most a warning: hosts are often down when a backup is needed.
+fn check_unread_places(notifier: Notifier<'_>, inventory: &Inventory, listing: &Listing) -> Result<(), TaskError> {
+    for (place, error) in &listing.failures {
+        if !matches!(place, Place::Member { .. }) {
+            let problem = format!("it is not known which backup is the latest: {}", line(error));
+            let problem = with_candidates(&problem, &distinct(&listing.backups), None);
+            return Err(TaskError::problem(ExitStatus::Failed, problem, NAME_THE_BACKUP));
+        }
+        if do_members_take_backups(inventory, listing) || listing.backups.is_empty() {
+            notifier.warn(format!("{}; a newer backup may be there", line(error)));
+        }
+    }
+    require_answer(LATEST, listing.backups.len(), &listing.failures)
+}
+
+/// Refuses the newest backup, or tells the user, if something speaks against it. `backups` has the newest first, and `live` is
+/// the cluster that runs now, if that is known.
+fn check_newest(
+    notifier: Notifier<'_>,
+    backups: &[Stored],
+    live: Option<Live>,
+    purpose: Purpose,
+) -> Result<(), TaskError> {
+    let Some((objection, alternative)) = doubt(backups, live) else { return Ok(()) };
+    let problem = format!("the newest backup {}; the candidates are:", describe_doubt(objection));
+    let candidates = with_candidates(&problem, backups, alternative);
+    // An earlier loss of data is settled if a restore has caused it, or the data is back.
+    let is_settled = matches!(objection, Doubt::Settled(_));
+    let is_of_wrong_cluster = objection == Doubt::Abandoned;
+    if is_of_wrong_cluster || (purpose == Purpose::Restore && !is_settled) {
+        return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
+    }
+    let message = format!("{candidates}\n    `latest` takes the first one");
+    if is_settled && purpose == Purpose::Read {
+        notifier.step(message);
+    } else {
+        notifier.warn(message);
+    }
+    Ok(())
+}
+
+/// Completes the sentence "the newest backup ...".
+fn describe_doubt(doubt: Doubt) -> String {
+    match doubt {
+        Doubt::Abandoned => "is from a stray member, or from a cluster that was replaced".to_owned(),
+        Doubt::Damaged => "is marked as damaged".to_owned(),
+        Doubt::Undescribed => "has no readable manifest".to_owned(),
+        Doubt::Empty => "has no keys".to_owned(),
+        Doubt::Lost(event) | Doubt::Settled(event) => format!("was taken after {event}"),
+    }
+}
+
+/// Warns if `backup rewind` has made a backup after the `newest` ordinary one. The user may expect `latest` to mean that result.
+async fn warn_of_newer_rewound_backup(catalog: &Catalog<'_>, newest: Option<&Stored>) {
+    let rewound_backups = catalog.list_rewound().await.backups;
+    let Some(rewound) = rewound_backups.into_iter().max_by_key(Stored::taken) else { return };
+    if rewound.taken() > newest.and_then(Stored::taken) {
+        catalog.workspace.notifier.warn(format!(
+            "`latest` leaves out a newer, rewound backup, which the name `{LAST_REWOUND}` selects: {}",
+            rewound.summary()
+        ));
+    }
+}
+
+/// Tells the user if another command, such as an upgrade, has taken a snapshot after the `newest` backup.
+async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: &Stored) {
+    let Workspace { folder, notifier } = catalog.workspace;
+    let mut snapshots = catalog.list(&folder.snapshot_places(), BackupFilter::Ordinary).await.backups;
+    // The snapshots in that folder are kept only for replays of the log.
+    snapshots.retain(|snapshot| snapshot.place != folder.base_place());
+    if let Some(newest_snapshot) = snapshots.first()
+        && newest_snapshot.taken() > newest.taken()
+    {
+        notifier.step(format!("`latest` leaves out a newer snapshot: {}", newest_snapshot.summary()));
+    }
+}
+
+/// Opens the backups whose manifests lack the revision or the number of keys, which fills those in. A loss of data shows only by
+/// comparing these numbers. The effort is limited, and a warning counts the backups that stay unknown.
+async fn read_backups_of_unknown_content(catalog: &Catalog<'_>, backups: &mut [Stored]) {
+    let has_nothing_to_compare = backups.len() <= 1;
+    if has_nothing_to_compare {
+        return;
+    }
+    let unknown_backups = backups.iter_mut().filter(|backup| has_unknown_content(backup));
+    let mut total_bytes = 0u64;
+    for (already_read, backup) in unknown_backups.take(MAX_BACKUPS_READ).enumerate() {
+        total_bytes = total_bytes.saturating_add(backup.size);
+        if already_read >= MIN_BACKUPS_READ && total_bytes > MAX_BYTES_READ {
+            break;
+        }
+        // After an error it stays unknown, which the warning below says.
+        let _ = catalog.open_copy(backup).await;
+    }
+    let still_unknown = backups.iter().filter(|backup| has_unknown_content(backup)).count();
+    if still_unknown > 0 {
+        catalog.workspace.notifier.warn(format!(
+            "`latest` was not compared with {} of unknown content; see `etcd-ha backup list`",
+            count(still_unknown, "backup")
+        ));
+    }
+}
+
+fn has_unknown_content(backup: &Stored) -> bool {
+    backup.entry().is_usable() && !backup.entry().point.is_known()
+}
+
+/// Finds the backup to try if the latest one turns out to be unusable.
+pub(super) async fn find_backup_before_latest(catalog: &Catalog<'_>) -> Option<Stored> {
+    let places = catalog.discover_places().await;
+    let newest_first = distinct(&catalog.list(&places, BackupFilter::Sample).await.backups);
+    newest_first.into_iter().skip(1).find(|backup| backup.entry().is_usable())
+}
+
+/// The most informative copy of each backup, the newest first.
+pub(super) fn distinct(backups: &[Stored]) -> Vec<Stored> {
+    let rank = |copy: &&Stored| {
+        let entry = copy.entry();
+        (!entry.is_usable(), copy.manifest.is_none(), entry.mark.is_none(), !entry.point.is_known())
+    };
+    let mut best: Vec<&Stored> = backups.iter().collect();
+    best.sort_by_key(|copy| (&copy.file, rank(copy)));
+    best.dedup_by_key(|copy| copy.file.clone());
+    best.sort_by_key(|copy| copy.order());
+    best.into_iter().cloned().collect()
+}
+
+/// A problem with `latest`, and a line for each candidate: the newest backup, `other`, and those before the last breaks.
+fn with_candidates(problem: &str, backups: &[Stored], other: Option<usize>) -> String {
+    let breaks = breaks(&backups.iter().map(Stored::entry).collect::<Vec<_>>());
+    let positions: BTreeSet<usize> =
+        (0..backups.len()).filter(|index| breaks[*index].is_some()).take(3).chain(other).chain([0]).collect();
+    let candidates = positions.into_iter().filter_map(|index| backups.get(index));
+    candidates.fold(problem.to_owned(), |text, backup| format!("{text}\n    {}", backup.summary()))
+}
+
+/// Why `latest` has no meaning while the hosts are split, and a line with the newest backup of each side.
+fn with_newest_of_each_side(split: &Split, backups: &[Stored]) -> String {
+    let mut text = split.to_string();
+    for side in &split.sides {
+        if let Some(newest) = backups.iter().find(|backup| backup.entry().point.cluster == Some(side.cluster.0)) {
+            text += &format!("\n    {}", newest.summary());
+        }
+    }
+    text
+}
+
+pub(crate) fn has_several_clusters(backups: &[Stored]) -> bool {
+    backups.windows(2).any(|pair| pair[0].entry().point.cluster != pair[1].entry().point.cluster)
+}

@@ -1,0 +1,94 @@
+//! Chooses the member whose data is read.
+
+use common::error::ExitStatus;
+use diagnosis::refusal::BackupObstacle;
+use hosts::fleet::{TaskError, main_cluster};
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::inventory::Host;
+
+/// Fails if the members deny this machine the access to their data.
+pub(crate) fn require_access(members: &ClusterHealth) -> Result<(), TaskError> {
+    match members.denial() {
+        Some(denial) => Err(TaskError::problem(ExitStatus::Unhealthy, denial.to_string(), denial.remedy())),
+        None => Ok(()),
+    }
+}
+
+/// The status that the member on `host` has reported. `None` if it did not answer.
+pub(crate) fn reported_status<'a>(members: &'a ClusterHealth, host: &Host) -> Option<&'a etcd::api::Status> {
+    let report = members.member(&host.name)?.probe.report.as_ref().ok()?;
+    Some(&report.status)
+}
+
+/// Chooses the member to take a backup from: the one on `named_host`, or else a follower in the cluster of most members.
+/// The leader is the last choice, since all writes pass through it. A member without a leader may lack writes, and is never chosen.
+pub(crate) fn choose_source<'a>(
+    members: &'a ClusterHealth,
+    named_host: Option<&str>,
+    excluded_hosts: &[String],
+) -> Result<&'a MemberHealth, TaskError> {
+    let majority_cluster = main_cluster(members);
+    let has_answers = members.reports().next().is_some();
+    if named_host.is_none() && majority_cluster.is_none() && has_answers {
+        return Err(TaskError::refused(BackupObstacle::SeveralClusters { clusters: describe_clusters(members) }));
+    }
+    let mut candidates: Vec<&MemberHealth> = members.members.iter().collect();
+    candidates.retain(|member| named_host.is_none_or(|name| name == member.probe.host));
+    candidates.retain(|member| !excluded_hosts.contains(&member.probe.host));
+    let mut leader = None;
+    for &member in &candidates {
+        let Ok(report) = &member.probe.report else { continue };
+        let status = &report.status;
+        let is_usable = if Some(status.cluster) == majority_cluster {
+            member.serves()
+        } else {
+            // The user may want to save the data of the other cluster, too.
+            named_host.is_some() && status.leader.is_some() && !status.learner
+        };
+        if !is_usable {
+            continue;
+        }
+        if status.leader != Some(status.member) {
+            return Ok(member);
+        }
+        leader.get_or_insert(member);
+    }
+    leader.ok_or_else(|| {
+        let states = candidates.into_iter().map(MemberHealth::line).collect();
+        TaskError::refused(BackupObstacle::NoSource { states })
+    })
+}
+
+/// Says to which cluster each member belongs: "node01 to ID, node02 to ID".
+pub(crate) fn describe_clusters(members: &ClusterHealth) -> String {
+    let each = members.reports().map(|(probe, report)| format!("{} to {}", probe.host, report.status.cluster));
+    each.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::cluster::testing::State::*;
+    use model::cluster::testing::cluster;
+
+    #[test]
+    fn a_backup_comes_from_a_follower_that_has_a_leader() {
+        for (states, named, want) in [
+            (&[Leads, Follows, Follows][..], None, Some("node02")),
+            (&[Leads, NoLeader, Follows], None, Some("node03")),
+            (&[Leads], None, Some("node01")),
+            (&[Leads, Follows, Follows], Some("node01"), Some("node01")),
+            (&[Leads, NoLeader, Follows], Some("node02"), None),
+            (&[Elsewhere, Leads, Follows], None, Some("node03")),
+            (&[Elsewhere, Leads, Follows], Some("node01"), Some("node01")),
+            (&[Elsewhere, Leads, Down], None, None),
+            (&[Elsewhere, NoLeader, NoLeader], None, None),
+            (&[NoLeader, Down, Down], None, None),
+        ] {
+            assert_eq!(choose_source(&cluster(states), named, &[]).ok().map(|member| member.probe.host.as_str()), want);
+        }
+        let (members, outvoted) = (cluster(&[Leads, Follows, Follows]), ["node02".to_owned()]);
+        assert_eq!(choose_source(&members, None, &outvoted).unwrap().probe.host, "node03");
+        assert!(choose_source(&members, Some("node02"), &outvoted).is_err());
+    }
+}

@@ -1,0 +1,246 @@
+//! Reads both sides of a put-back, plans it, and prepares its transactions.
+
+use super::entries::Entry;
+use super::plan::{Plan, Scene};
+use super::related::read_related;
+use super::sides::{Present, Selected};
+use super::source::Source;
+use super::{PutBack, Values, Wanted, find_prerequisites, refusal, require_readable, warn_of_large_values};
+use crate::catalog::Catalog;
+use crate::choose::open_to_restore;
+use crate::keys::Selection;
+use crate::live::keys::LiveKeys;
+use crate::live::limits::limits;
+use crate::restore::{explain_foreign_backup, refuse_damaged_backup};
+use crate::snapshot::unreadable;
+use crate::undelete::written_since;
+use crate::workspace::{StateFolder, Workspace};
+use common::boxed;
+use diagnosis::refusal::BackupObstacle;
+use etcd::snapshot::KeyFile;
+use hosts::fleet::{Fleet, TaskError, blocking};
+use model::inventory::Inventory;
+use model::kubernetes::Registry;
+use report::count;
+use rpc::Writes;
+use std::fs::File;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The selected keys with their old values.
+struct OldKeys {
+    source: Source,
+    /// `None` if the values come from no backup.
+    backup_revision: Option<i64>,
+}
+
+/// Plans a put-back, which writes selected keys of a backup into the running cluster: compares both sides and, unless it is a
+/// dry run, prepares the transactions. Nothing is written to the cluster yet. `None` if the backup has no selected key.
+///
+/// # Errors
+/// The backup is damaged or of another cluster, no member is up to date, or Kubernetes would delete the keys again.
+#[boxed(?Send)]
+pub async fn plan_put_back(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    wanted: &Wanted,
+    is_dry_run: bool,
+    stop: watch::Receiver<bool>,
+) -> Result<Option<PutBack>, TaskError> {
+    let OldKeys { mut source, backup_revision } = match &wanted.values {
+        Values::Backup(name) => read_keys_of_backup(fleet, workspace, name, wanted).await?,
+        Values::Deleted(values) => read_deleted_keys(values.clone(), wanted.selection.clone()).await?,
+    };
+    if source.selected.places().is_empty() {
+        return Ok(None);
+    }
+    let live = LiveKeys::connect(fleet).await?;
+    // In another cluster, the same lease ID or revision means something else.
+    let is_same_cluster = !wanted.other_cluster;
+    if is_same_cluster {
+        note_living_leases(&mut source, &live).await?;
+    }
+    let source = Arc::new(source);
+    let present = read_present(workspace, &live, Arc::clone(&source), wanted).await?;
+    let mut plan = plan_transactions(&source.selected, &present, wanted, &fleet.inventory)?;
+    if is_same_cluster
+        && !plan.transactions.is_empty()
+        && let Some(revision) = backup_revision
+    {
+        plan.warnings
+            .extend(describe_later_values(&live, &wanted.selection, revision, &source.selected, &present).await);
+    }
+    let mut writes = create_write_queue(&workspace.folder, &source.selected, &plan, stop)?;
+    if is_dry_run {
+        return Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }));
+    }
+    writes.prerequisites = find_prerequisites(&source.selected, &plan);
+    let registry = wanted.selection.registry.clone();
+    let QueuedPlan { plan, writes } =
+        fill_write_queue(workspace, QueuedPlan { plan, writes }, source, present, registry).await?;
+    Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }))
+}
+
+/// Reads the selected keys of the backup with this name. Refuses a damaged backup, and one of another cluster unless the user
+/// has allowed that.
+async fn read_keys_of_backup(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    name: &str,
+    wanted: &Wanted,
+) -> Result<OldKeys, TaskError> {
+    let backup = open_to_restore(fleet, &Catalog::new(fleet, workspace), name).await?;
+    if let Some(why) = explain_foreign_backup(fleet, &backup).await?
+        && !wanted.other_cluster
+    {
+        return Err(TaskError::refused(BackupObstacle::KeysOfOtherCluster { backup: backup.name.clone(), why }));
+    }
+    refuse_damaged_backup(fleet, workspace.notifier, &backup).await?;
+    let full_name = backup.name.clone();
+    let selection = wanted.selection.clone();
+    let reading = backup.read_keys(workspace.notifier, "reading the keys", move |keys| {
+        Source::read(full_name, keys.file(), keys.count() as usize, &selection, |visit| keys.key_values(visit))
+    });
+    Ok(OldKeys { source: reading.await?, backup_revision: Some(backup.contents.newest) })
+}
+
+/// Reads the selected keys from the file in which `undelete` has collected the deleted values.
+async fn read_deleted_keys(values: Arc<KeyFile>, selection: Selection) -> Result<OldKeys, TaskError> {
+    const NAME: &str = "the deleted values";
+    let reading = blocking(move || {
+        Source::read(NAME.to_owned(), values.file(), values.count(), &selection, |visit| values.key_values(visit))
+    });
+    let source = reading.await?.map_err(|error| unreadable(NAME, &error))?;
+    Ok(OldKeys { source, backup_revision: None })
+}
+
+/// Asks the cluster which leases of the old keys still live, and notes the keys that can be attached to theirs again.
+async fn note_living_leases(source: &mut Source, live: &LiveKeys<'_>) -> Result<(), TaskError> {
+    let all_leases = source.leases.iter().map(|(_row, lease)| *lease).collect();
+    let living_leases = live.living(all_leases).await?;
+    let with_living_lease = source.leases.iter().filter(|(_row, lease)| living_leases.contains(lease));
+    source.selected.attached = with_living_lease.map(|(row, _lease)| *row).collect();
+    Ok(())
+}
+
+/// Downloads the cluster's keys that matter for writing `source` back, and notes for each whether it still has its old value.
+async fn read_present(
+    workspace: &Workspace<'_>,
+    live: &LiveKeys<'_>,
+    source: Arc<Source>,
+    wanted: &Wanted,
+) -> Result<Present, TaskError> {
+    let registry = wanted.selection.registry.clone();
+    let mut live_keys = workspace.folder.create_key_file()?;
+    let downloading = read_related(live, &source.selected, &registry, wanted.overwrite, &mut live_keys);
+    workspace.notifier.show_waiting("reading the live keys", downloading).await?;
+
+    let source_name = source.name.clone();
+    let file = live_keys.file().clone();
+    let comparing = blocking(move || {
+        Present::collect(&source.selected, &registry, live_keys.count(), |add_key| {
+            live_keys.key_values(|key_value, _location| {
+                let is_unchanged = source.has(&key_value).map_err(std::io::Error::other)?;
+                add_key(&key_value.key, Entry::of(&key_value, &registry), is_unchanged);
+                Ok(())
+            })
+        })
+    });
+    let present = workspace.notifier.show_reading("comparing the keys", &[&file], comparing).await?;
+    present.map_err(|error| unreadable(&source_name, &error))
+}
+
+/// Decides which keys of the backup are written, groups them into transactions within etcd's limits, and adds the warnings.
+fn plan_transactions(
+    backup: &Selected,
+    present: &Present,
+    wanted: &Wanted,
+    inventory: &Inventory,
+) -> Result<Plan, TaskError> {
+    let registry = &wanted.selection.registry;
+    let mut limits = limits(inventory);
+    // The write of a Kubernetes volume also checks its claim, which takes one more operation.
+    let has_claimed_volume = backup.places().any(|position| backup.claim_key(position, registry).is_some());
+    if has_claimed_volume {
+        limits.keys = limits.keys.saturating_sub(1);
+    }
+    let scene = Scene { backup, now: present, registry, overwrite: wanted.overwrite, limits };
+    let mut plan = scene.plan().map_err(refusal)?;
+    let encryption_warning = require_readable(&scene, &plan, wanted)?;
+    plan.warnings.extend(encryption_warning);
+    plan.warnings.extend(warn_of_large_values(backup, &plan, inventory));
+    let leased_keys = plan.transactions.iter().flatten().filter(|position| backup.has_living_lease(**position)).count();
+    if leased_keys > 0 {
+        plan.warnings.push(format!(
+            "{} with a lease that still lives: a lock among them is held again until that lease ends",
+            count(leased_keys, "key")
+        ));
+    }
+    Ok(plan)
+}
+
+/// Returns a warning if keys that are absent now were written again after the backup: the backup has outdated values for them.
+async fn describe_later_values(
+    live: &LiveKeys<'_>,
+    selection: &Selection,
+    backup_revision: i64,
+    backup: &Selected,
+    present: &Present,
+) -> Option<String> {
+    let is_only_in_backup = |key: &[u8]| backup.keys.place(key).is_some_and(|position| present.at(position).is_none());
+    let outdated_keys = written_since(live, selection, backup_revision, is_only_in_backup).await;
+    if outdated_keys == 0 {
+        return None;
+    }
+    Some(format!(
+        "at least {} had a later value than in this backup; `etcd-ha undelete` brings back the last ones",
+        count(outdated_keys, "absent key")
+    ))
+}
+
+/// Creates the empty queue for a plan's transactions, with their totals. It is a temporary file, since the values may be large.
+fn create_write_queue(
+    folder: &StateFolder,
+    backup: &Selected,
+    plan: &Plan,
+    stop: watch::Receiver<bool>,
+) -> Result<Writes, TaskError> {
+    let mut total_keys = 0;
+    let mut total_bytes = 0;
+    for &position in plan.transactions.iter().flatten() {
+        total_keys += 1;
+        total_bytes += (backup.keys[position].len() + backup.size(position)) as u64;
+    }
+    let file = File::options().read(true).write(true).open(folder.create_temporary()?.path());
+    let file = file.map_err(|source| folder.scratch_error(source))?;
+    Ok(Writes::new(file, total_keys, total_bytes, stop))
+}
+
+struct QueuedPlan {
+    plan: Plan,
+    writes: Writes,
+}
+
+/// Copies the values of each planned transaction from the backup into the queue, on another thread.
+/// They are copied now, since the backup may change while the user thinks about the confirmation.
+async fn fill_write_queue(
+    workspace: &Workspace<'_>,
+    mut queued: QueuedPlan,
+    source: Arc<Source>,
+    present: Present,
+    registry: Registry,
+) -> Result<QueuedPlan, TaskError> {
+    let backup_file = source.file.clone();
+    let scratch_path = workspace.folder.scratch().display().to_string();
+    let copying = blocking(move || {
+        for positions in &queued.plan.transactions {
+            let puts = positions.iter().map(|position| source.put(*position, &present, &registry));
+            let transaction = puts.collect::<Result<_, _>>().map_err(|error| unreadable(&source.name, &error))?;
+            if let Err(error) = queued.writes.push(transaction) {
+                return Err(TaskError::Local { path: scratch_path, source: error });
+            }
+        }
+        Ok(queued)
+    });
+    workspace.notifier.show_reading("reading the values", &[&backup_file], copying).await?
+}

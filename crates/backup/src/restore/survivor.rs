@@ -1,0 +1,145 @@
+//! The data for a restore without a backup: that of a surviving member, or that which an earlier restore has put aside.
+
+use crate::snapshot::Opened;
+use crate::take::salvage::{
+    MemberFiles, apply_current_log, apply_log_to_copy, delete_working_copy, download_database_file, fetch_database,
+    make_unconfirmed_manifest,
+};
+use crate::take::store_backup;
+use crate::workspace::{Notifier, Workspace};
+use common::error::{ExitStatus, line};
+use diagnosis::refusal::RestoreObstacle;
+use etcd::wal::Wal;
+use hosts::fleet::{Fleet, TaskError};
+use model::host::{HostFacts, RestoreRecord, USER};
+use model::inventory::Host;
+use std::collections::BTreeMap;
+
+/// A file that begins with zeros has no damaged record, but no intact one either.
+fn is_intact(log: &Wal) -> bool {
+    !log.is_damaged() && log.end.length > 0
+}
+
+fn has_writes_beyond(log: &Wal, database: &Opened) -> bool {
+    is_intact(log) && log.has_write_after(database.keys.index)
+}
+
+/// Makes a snapshot of everything in a member's write-ahead log, whether the member runs or not, and stores it on the controller.
+///
+/// # Errors
+/// The member's data is damaged, or cannot be copied.
+pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Opened, TaskError> {
+    let facts = fleet.facts(host).await?;
+    let mut snapshot = match apply_current_log(fleet, workspace, host, &facts).await {
+        Ok(snapshot) => snapshot,
+        Err(log_error) => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
+    };
+    snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
+    // A private key that could not decrypt the stored copy must not stop the recovery.
+    if let Err(error) = fleet.check_identity().await {
+        workspace.notifier.warn(line(&error));
+    }
+    for stored in store_backup(fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
+        snapshot.name = stored?.to_string();
+    }
+    Ok(snapshot)
+}
+
+/// Takes a member's database alone, after applying its write-ahead log has failed with `log_error`.
+/// Fails if that is known to lose writes, since only the user may accept the loss.
+async fn fall_back_to_database(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    facts: &HostFacts,
+    log_error: &TaskError,
+) -> Result<Opened, TaskError> {
+    let mut database = fetch_database(fleet, workspace, host).await.map_err(|error| {
+        let problem = format!("{}; its database alone cannot be used either: {}", line(log_error), line(&error));
+        let hint = "remove the cause, and run this again; `--from HOST` takes another survivor. Only if no database is \
+                    intact: `etcd-ha restore latest` loses the writes since the last backup";
+        TaskError::problem(ExitStatus::Failed, problem, hint)
+    })?;
+    let log = fleet.wal(host).await.ok().flatten();
+    // A member that serves has applied all that it knows to be committed.
+    if !facts.unit.ready() && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database)) {
+        let hint = format!(
+            "its log has writes that its database lacks, so remove the cause, and run this again. To do without them, restore \
+             the file from `etcd-ha backup --unconfirmed --from {}`",
+            host.name
+        );
+        return Err(TaskError::problem(ExitStatus::Failed, line(log_error), hint));
+    }
+    note_unapplied_log(workspace.notifier, &mut database, host, log.as_ref(), log_error);
+    Ok(database)
+}
+
+/// Attaches a warning to a database whose write-ahead log could not be applied, unless the log has nothing to add.
+/// After a power cut, the database can even be ahead of the log.
+fn note_unapplied_log(
+    notifier: Notifier<'_>,
+    database: &mut Opened,
+    host: &Host,
+    log: Option<&Wal>,
+    log_error: &TaskError,
+) {
+    let last_applied_entry = database.keys.index;
+    let has_all_writes = log.is_some_and(|log| is_intact(log) && log.ends_by(last_applied_entry));
+    if has_all_writes {
+        notifier.step(format!("the database of {} has all writes of its log, and is used as it is", host.name));
+    } else {
+        database.warning =
+            Some(format!("{}. Its snapshot is used instead, which may lack the last writes", line(log_error)));
+    }
+}
+
+/// Makes a snapshot of the old data that a restore has put aside, on the host whose old log ends last.
+/// `releases_by_host` has the hosts that still keep such data, each with the etcd release that wrote it.
+///
+/// # Errors
+/// The data is damaged, or cannot be copied.
+pub async fn salvage_data_before_restore(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    restore: &RestoreRecord,
+    releases_by_host: &BTreeMap<String, String>,
+) -> Result<Opened, TaskError> {
+    let mut candidates = Vec::new();
+    for host in &fleet.inventory.hosts {
+        let Some(release) = releases_by_host.get(&host.name) else { continue };
+        let files = MemberFiles::before(restore, host, release);
+        if let Some(log) = fleet.wal_in(host, &files.wal).await? {
+            candidates.push((log, files));
+        }
+    }
+    let Some((log, files)) = candidates.iter().max_by_key(|(log, _)| log.end.last()) else {
+        return Err(TaskError::refused(RestoreObstacle::NoEarlierLog));
+    };
+    let log_error = match apply_log_to_copy(fleet, workspace, files).await {
+        Ok(snapshot) => return Ok(snapshot),
+        Err(error) => error,
+    };
+    // The database alone will do, unless it is known to lack writes.
+    let Ok(mut database) = download_database_file(fleet, workspace, files).await else { return Err(log_error) };
+    if has_writes_beyond(log, &database) {
+        return Err(log_error);
+    }
+    note_unapplied_log(workspace.notifier, &mut database, files.host, Some(log), &log_error);
+    Ok(database)
+}
+
+/// Deletes the temporary copies of members' data that recoveries have made on the hosts, also interrupted ones.
+///
+/// # Errors
+/// A host cannot be reached.
+pub async fn delete_working_copies(fleet: &Fleet) -> Result<(), TaskError> {
+    for host in &fleet.inventory.hosts {
+        let facts = fleet.facts(host).await?;
+        // The script runs as the owner of the data. A host that was never set up lacks that account, and has no copy.
+        let owner_exists = facts.system.has_etcd_user || facts.data_user(host) != USER;
+        if owner_exists {
+            delete_working_copy(fleet, &MemberFiles::current(host, &facts)).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,115 @@
+//! Deletes backups under the hosts' lock.
+
+use super::expired::ExpiredBackups;
+use crate::catalog::member_folders::Unreachable;
+use crate::catalog::name::BackupName;
+use crate::catalog::{Catalog, Listing, Stored};
+use crate::choose::{LATEST, find_copies};
+use crate::workspace::{Notifier, during};
+use common::boxed;
+use common::error::{ExitStatus, line};
+use hosts::fleet::{Fleet, TaskError};
+
+/// Deletes the expired backups of a place under the hosts' lock. Returns those that are gone.
+///
+/// # Errors
+/// The search for them has failed, or another run holds the lock.
+#[boxed(?Send)]
+pub async fn delete_expired(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    expired: ExpiredBackups,
+) -> Result<Vec<Stored>, TaskError> {
+    let notifier = catalog.workspace.notifier;
+    let backups = expired.backups?;
+    if backups.is_empty() {
+        return Ok(Vec::new());
+    }
+    if let Err(error) = lock_hosts(fleet, notifier).await {
+        return Err(during(format_args!("old backups stay in `{}`", expired.place), &error));
+    }
+    let store = catalog.store_at(&expired.place);
+    let mut deleted = Vec::new();
+    for backup in backups {
+        match store.delete_backup(&backup).await {
+            Ok(()) => deleted.push(backup),
+            // A bucket's object lock may protect the backup, so this is no error.
+            Err(error) => notifier.warn(line(&error)),
+        }
+    }
+    Ok(deleted)
+}
+
+/// Deletes copies of backups, with their manifests, under the hosts' lock. Returns the result for each.
+///
+/// # Errors
+/// Another run holds the lock.
+pub async fn delete_copies(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    copies: Vec<Stored>,
+) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
+    if !copies.is_empty() {
+        lock_hosts(fleet, catalog.workspace.notifier).await?;
+    }
+    let mut results = Vec::new();
+    for copy in copies {
+        let result = catalog.store_at(&copy.place).delete_backup(&copy).await;
+        results.push(result.map(|()| copy));
+    }
+    Ok(results)
+}
+
+/// Locks the hosts, and records the run on them.
+async fn lock_hosts(fleet: &Fleet, notifier: Notifier<'_>) -> Result<(), TaskError> {
+    if let Some(warning) = fleet.begin_change().await? {
+        notifier.warn(warning);
+    }
+    Ok(())
+}
+
+/// Finds what `backup delete NAME` deletes: all copies for a file name, and one for a path or a URL.
+///
+/// # Errors
+/// The name is not that of a backup of this cluster, or a newer release has written the backup.
+pub async fn find_copies_to_delete(fleet: &Fleet, catalog: &Catalog<'_>, name: &str) -> Result<Listing, TaskError> {
+    let cluster = &fleet.inventory.cluster;
+    let mut listing = if let Some((_folder, file)) = name.rsplit_once('/') {
+        let mut backups = find_copies(fleet, catalog, name).await?;
+        // The path of a data folder leads to the database in it, which must not be deleted.
+        backups.retain(|backup| backup.file == file);
+        Listing { backups, failures: Vec::new() }
+    } else {
+        list_copies_everywhere(catalog, name).await
+    };
+    listing.backups.retain(|backup| belongs_to_cluster(backup, cluster));
+    // The word `latest` is no file name, so no place can have it.
+    let may_be_at_unread_place = !listing.failures.is_empty() && name != LATEST;
+    if listing.backups.is_empty() && !may_be_at_unread_place {
+        let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
+        return Err(TaskError::problem(ExitStatus::Usage, problem, "`etcd-ha backup list` shows the names"));
+    }
+    listing.backups.iter().try_for_each(Stored::require_known_format)?;
+    Ok(listing)
+}
+
+/// Lists the copies of a backup at all places, also in the members' earlier folders. A host that cannot be asked for its folders
+/// is reported as a failure only if no copy was found, since it may have the only one.
+async fn list_copies_everywhere(catalog: &Catalog<'_>, file: &str) -> Listing {
+    let reachable_places =
+        catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Skip).await;
+    let listing = catalog.list_copies(&reachable_places, file).await;
+    if !listing.backups.is_empty() {
+        return listing;
+    }
+    let all_places = catalog.add_member_folders(reachable_places, Unreachable::Report).await;
+    catalog.list_copies(&all_places, file).await
+}
+
+/// Whether the manifest names this cluster or, without a manifest, the file is named like a backup of no other cluster.
+fn belongs_to_cluster(backup: &Stored, cluster: &str) -> bool {
+    if let Some(manifest) = &backup.manifest {
+        return manifest.cluster == cluster;
+    }
+    BackupName::parse(&backup.file).is_some_and(|name| name.cluster.is_none_or(|owner| owner == cluster))
+}

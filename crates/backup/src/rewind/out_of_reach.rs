@@ -1,0 +1,91 @@
+//! Says why a moment cannot be reached, and which ones can.
+
+use super::Moment;
+use super::bases::{Candidate, open_oldest_base};
+use super::history::revisions_in;
+use super::logs::{Chain, Logs};
+use super::marks::shown;
+use crate::catalog::places::quote_places;
+use diagnosis::refusal::BackupObstacle;
+use hosts::fleet::TaskError;
+use std::ops::RangeInclusive;
+
+/// Builds the refusal for a moment that no rewind reaches: the causes, and the values of `--at` and `--before-revision` that
+/// would work. `available` has the revisions that are known to be reachable without a replay.
+pub(super) async fn refuse_moment(
+    moment: Moment,
+    mut available: Vec<RangeInclusive<i64>>,
+    backups: &mut [Candidate],
+    mut logs: Logs<'_>,
+) -> TaskError {
+    let mut problems = vec![match moment {
+        Moment::BeforeRevision(revision) => format!("the moment before revision {revision} cannot be reached"),
+        Moment::At(time) => format!("{} cannot be reached", shown(time.unix_timestamp())),
+    }];
+    problems.extend(explain_missing_replay(&logs));
+    // If the members have contradicted a replay, no other moment of these logs is promised.
+    let trusted_chains = if logs.is_contradicted { Vec::new() } else { logs.chains() };
+    for Chain { log, present, .. } in trusted_chains {
+        let Some(base) = open_oldest_base(backups, &log, &mut logs).await else { continue };
+        let first_revision = base.backup.as_ref().map_or(1, |backup| *revisions_in(backup).start());
+        available.push(first_revision..=present.last_revision());
+        let (_, time_after_base) = logs.marks.around(base.index);
+        if matches!(moment, Moment::At(_))
+            && let Some(since) = time_after_base
+        {
+            problems.push(format!("`--at` can be {} to {}", shown(since), shown(present.time.unix_timestamp())));
+        }
+    }
+    problems.append(&mut logs.problems);
+    problems.extend(logs.other_cluster().await);
+    if !available.is_empty() {
+        problems.push(format!("`--before-revision` can be {}", reachable(available)));
+    }
+    TaskError::refused(BackupObstacle::MomentOutOfReach { problems })
+}
+
+/// Says why no replay of the write-ahead log leads to a moment. `None` if the members have contradicted a replay, which is
+/// reported already.
+fn explain_missing_replay(logs: &Logs<'_>) -> Option<String> {
+    let chains = logs.chains();
+    let Some(newest) = chains.first() else { return Some("there is no intact log up to the present".to_owned()) };
+    if newest.log.upgrade().is_some() {
+        return Some("a replay does not cross a change of etcd's minor version".to_owned());
+    }
+    if logs.is_contradicted {
+        return None;
+    }
+    Some(format!("the log continues no backup from before that moment in {}", quote_searched_places(logs)))
+}
+
+/// Lists the inventory's places with backups, and those that the user has named, for a message.
+pub(super) fn quote_searched_places(logs: &Logs<'_>) -> String {
+    quote_places(&[logs.catalog().places.searched(), logs.search.places.clone()].concat())
+}
+
+/// The values of `--before-revision` that lead to these revisions.
+fn reachable(mut ranges: Vec<RangeInclusive<i64>>) -> String {
+    ranges.sort_by_key(|range| *range.start());
+    ranges.dedup_by(|later, kept| {
+        let touches = *later.start() <= kept.end().saturating_add(1);
+        *kept = *kept.start()..=if touches { *kept.end().max(later.end()) } else { *kept.end() };
+        touches
+    });
+    let text = |range: RangeInclusive<i64>| match range.into_inner() {
+        (first, i64::MAX) => format!("{} to the end of the log", first + 1),
+        (first, last) if first == last => (first + 1).to_string(),
+        (first, last) => format!("{} to {}", first + 1, last + 1),
+    };
+    ranges.into_iter().map(text).collect::<Vec<_>>().join(", and ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reachable_revisions_are_joined_where_they_touch() {
+        assert_eq!(reachable(vec![20..=30, 1..=4, 22..=25, 5..=9, 12..=12]), "2 to 10, and 13, and 21 to 31");
+        assert_eq!(reachable(vec![7..=i64::MAX, 9..=9]), "8 to the end of the log");
+    }
+}

@@ -1,0 +1,207 @@
+//! Reads all of the past that logs, backups and the members still have, and says why the rest cannot be seen.
+
+use super::aside::{find_earlier_clusters, find_restored_revision};
+use super::bases::{Candidate, find_candidates};
+use super::history::{secure_live_history, take_live_history};
+use super::logs::{Logs, Search};
+use super::out_of_reach::quote_searched_places;
+use super::periods::{Period, read_history_in_snapshot, replay_longest_period};
+use crate::keys::Selection;
+use crate::snapshot::Opened;
+use crate::take::store_backup;
+use crate::workspace::Workspace;
+use common::boxed;
+use common::error::line;
+use diagnosis::refusal::BackupObstacle;
+use hosts::fleet::{Fleet, TaskError};
+
+/// Why the time before a revision was not read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unseen {
+    pub before: i64,
+    pub causes: Vec<String>,
+    /// Whether the data exists, and this machine has failed to read it.
+    pub is_fixable: bool,
+}
+
+impl From<Unseen> for TaskError {
+    fn from(Unseen { before, causes, is_fixable }: Unseen) -> Self {
+        Self::refused(BackupObstacle::Unseen { before, causes, is_fixable })
+    }
+}
+
+#[derive(Default)]
+pub struct Past {
+    /// The newest last.
+    pub periods: Vec<Period>,
+    /// The newest gap.
+    pub unseen: Option<Unseen>,
+}
+
+/// Saves the members' write-ahead log, and finds out what happened to the selected keys. Unless the user names a cluster ID,
+/// that includes the time before restores, when the cluster had other IDs.
+///
+/// # Errors
+/// No log can be replayed, and no member answers.
+#[boxed(?Send)]
+pub async fn read_past(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    selection: &Selection,
+    search: &Search,
+) -> Result<Past, TaskError> {
+    let mut past = read_past_of_one_cluster(fleet, workspace, selection, search).await?;
+    if search.cluster_id.is_some() {
+        return Ok(past);
+    }
+    for earlier_id in find_earlier_clusters(fleet).await {
+        let earlier_search = Search { cluster_id: Some(earlier_id), ..search.clone() };
+        let gap = match read_past_of_one_cluster(fleet, workspace, selection, &earlier_search).await {
+            Ok(mut earlier) => {
+                for period in &mut earlier.periods {
+                    period.timeline.earlier_cluster = Some(earlier_id);
+                }
+                past.periods.splice(..0, earlier.periods);
+                earlier.unseen
+            }
+            Err(error) => Some(Unseen {
+                before: past.periods.first().map_or(0, |oldest| oldest.timeline.first),
+                causes: vec![format!("before a restore, {}", line(&error))],
+                is_fixable: false,
+            }),
+        };
+        // Only the newest gap is reported.
+        past.unseen = past.unseen.or(gap);
+    }
+    Ok(past)
+}
+
+/// Reads the history of the selected keys under one cluster ID, as periods without gaps, the oldest first. Each chain (an unbroken
+/// stretch of write-ahead log) is replayed if it reaches further back than the newer ones. If no replay reaches the present, the
+/// revisions that the members have not compacted yet stand in.
+#[boxed(?Send)]
+async fn read_past_of_one_cluster(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    selection: &Selection,
+    search: &Search,
+) -> Result<Past, TaskError> {
+    let mut logs = Logs::save(fleet, workspace, search).await?;
+    read_further_logs(&mut logs).await;
+    let mut backups = find_candidates(&mut logs).await;
+    let mut periods = Vec::new();
+    let mut oldest_replayed_entry = u64::MAX;
+    let mut has_reached_present = false;
+    for chain in logs.chains() {
+        let first_entry = chain.log.earliest_base();
+        if first_entry >= oldest_replayed_entry {
+            continue;
+        }
+        let ends_at_present = chain.present == logs.present;
+        match replay_longest_period(chain, &mut backups, &mut logs, selection).await {
+            Ok(Some(period)) => {
+                oldest_replayed_entry = first_entry;
+                has_reached_present |= ends_at_present;
+                periods.insert(0, period);
+            }
+            Ok(None) => {}
+            Err(error) => logs.note_failure(&error),
+        }
+    }
+    if !has_reached_present && let Some(snapshot) = find_newest_snapshot(&mut backups, &mut logs).await? {
+        periods.push(read_history_in_snapshot(workspace.notifier, &snapshot, selection, search).await?);
+    }
+    let Some(first_revision) = find_start_after_last_gap(&periods) else {
+        let summary = "no past moment can be reached: no log was replayed, and no member gives its history";
+        logs.problems.insert(0, summary.to_owned());
+        return Err(TaskError::refused(BackupObstacle::NoPast { problems: logs.problems }));
+    };
+    Ok(Past { periods, unseen: explain_unseen_time(first_revision, logs).await })
+}
+
+/// Reads the write-ahead logs of further members until one has no gap, and then the logs that earlier runs have saved, until
+/// together they reach back to the cluster's first write, or none is left.
+async fn read_further_logs(logs: &mut Logs<'_>) {
+    if !logs.has_whole {
+        // The members' old revisions may fill the gap, but only until the next compaction.
+        secure_live_history(logs).await;
+    }
+    while !logs.has_whole {
+        if !logs.read_member().await {
+            break;
+        }
+    }
+    loop {
+        let has_all_writes = logs.chains().first().is_some_and(|newest| newest.log.earliest_base() == 0);
+        if has_all_writes || !logs.read_saved().await {
+            break;
+        }
+    }
+}
+
+/// Returns the newest data of the cluster, for the old revisions in it: a snapshot of the members, which is also stored, since
+/// the next compaction drops those revisions. Of a cluster that a restore has replaced, it is the last backup.
+async fn find_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -> Result<Option<Opened>, TaskError> {
+    let workspace = logs.workspace;
+    let Some(mut snapshot) = take_live_history(logs).await else {
+        let is_replaced_cluster = logs.search.cluster_id.is_some();
+        if is_replaced_cluster && let Some(last_backup) = backups.last_mut() {
+            return Ok(last_backup.open(logs).await);
+        }
+        return Ok(None);
+    };
+    if !logs.search.is_dry {
+        for result in store_backup(logs.fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
+            match result {
+                Ok(stored) => snapshot.name = stored.to_string(),
+                Err(error) => workspace.notifier.warn(line(&error)),
+            }
+        }
+    }
+    Ok(Some(snapshot))
+}
+
+/// Returns the revision from which on the periods, the oldest first, cover all revisions without a gap. `None` without periods.
+fn find_start_after_last_gap(periods: &[Period]) -> Option<i64> {
+    let mut start = periods.last()?.timeline.first;
+    for Period { timeline, .. } in periods.iter().rev() {
+        if timeline.last >= start {
+            start = start.min(timeline.first);
+        }
+    }
+    Some(start)
+}
+
+/// Says why the history before `first_revision` could not be read. `None` if nothing is missing: the cluster began there, or was
+/// restored there, and the hosts have the log from before.
+async fn explain_unseen_time(first_revision: i64, logs: Logs<'_>) -> Option<Unseen> {
+    let restored_revision = find_restored_revision(logs.fleet, &logs.present.cluster_id).await;
+    let begins_with_restore = restored_revision.is_some_and(|restored| first_revision <= restored);
+    if first_revision <= 1 || (begins_with_restore && !find_earlier_clusters(logs.fleet).await.is_empty()) {
+        return None;
+    }
+    // These are failures on this machine, such as a missing key or a full disk.
+    if !logs.failures.is_empty() {
+        return Some(Unseen { before: first_revision, causes: logs.failures, is_fixable: true });
+    }
+    let cause = if begins_with_restore {
+        "the cluster was restored then, and no host has the log from before".to_owned()
+    } else {
+        explain_limit_of_replay(&logs)
+    };
+    Some(Unseen { before: first_revision, causes: [vec![cause], logs.problems].concat(), is_fixable: false })
+}
+
+/// Says why a replay of the newest write-ahead log cannot begin earlier.
+fn explain_limit_of_replay(logs: &Logs<'_>) -> String {
+    let chains = logs.chains();
+    let Some(newest) = chains.first() else { return "there is no intact log up to the present".to_owned() };
+    let no_backup = format!("no earlier backup in {} is continued by the log", quote_searched_places(logs));
+    if newest.log.upgrade().is_some() {
+        return format!("a replay does not cross a change of etcd's minor version, and {no_backup}");
+    }
+    if newest.log.first() > 1 {
+        return format!("the members have purged their older log files, and {no_backup}");
+    }
+    no_backup
+}

@@ -1,0 +1,51 @@
+//! Opens the files that other tools have made.
+
+use super::{LocalFile, Opened, open_snapshot};
+use crate::workspace::Workspace;
+use common::error::{Explain as _, line};
+use etcd::snapshot::{UnpackError, needs_unpacking, unpack};
+use hosts::fleet::{TaskError, blocking};
+
+/// Twice the largest database that etcd advises.
+const MAX_UNPACKED_BYTES: u64 = 16 << 30;
+
+/// Opens a file of unknown origin: a snapshot, a copy of a database, or an archive with one of them.
+pub(crate) async fn open_without_manifest(
+    workspace: &Workspace<'_>,
+    name: String,
+    file: LocalFile,
+) -> Result<Opened, TaskError> {
+    let is_packed = needs_unpacking(&file.path).map_err(|source| TaskError::Local { path: name.clone(), source })?;
+    if !is_packed {
+        return open_snapshot(workspace.notifier, name, file).await;
+    }
+    let snapshot = workspace.folder.create_temporary()?;
+    let from = file.path.clone();
+    let to = snapshot.path().to_owned();
+    let unpacked = blocking(move || unpack(&from, &to, MAX_UNPACKED_BYTES)).await?;
+    let unpacked = unpacked.map_err(|error| refusal(&name, &error))?;
+    // This frees the disk space of a downloaded archive.
+    drop(file);
+    let opened = open_snapshot(workspace.notifier, name, LocalFile::temporary(snapshot)).await?;
+    if !unpacked.had_checksum {
+        workspace.notifier.warn(format!(
+            "`{}` has a copy of a database, without a checksum. Its pages are intact up to revision {}, but a changed byte in \
+             a value would not show. It lacks the writes that the member had only in its write-ahead log, or had not received",
+            opened.name, opened.contents.newest
+        ));
+    }
+    Ok(opened)
+}
+
+fn refusal(name: &str, error: &UnpackError) -> TaskError {
+    match error {
+        UnpackError::NoDatabase | UnpackError::Damaged(_) => {
+            TaskError::BadBackup { name: name.to_owned(), reason: line(error) }
+        }
+        _ => TaskError::problem(
+            error.exit(),
+            format!("cannot use `{name}`: {}", line(error)),
+            error.hint().unwrap_or_default(),
+        ),
+    }
+}

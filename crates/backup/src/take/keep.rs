@@ -1,0 +1,57 @@
+//! Turns a snapshot into a stored backup.
+
+use crate::catalog::name::name_manual_backup;
+use crate::catalog::{Catalog, Stored};
+use crate::snapshot::Opened;
+use crate::workspace::Workspace;
+use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
+use hosts::fleet::{Fleet, TaskError};
+use model::inventory::{Host, Place};
+use time::OffsetDateTime;
+
+/// Makes the manifest of a snapshot that was just taken from `host`: the description that is stored beside the backup.
+/// It has the CA's digest and the revoked certificates, since a restore may find no host that knows them.
+pub(crate) async fn make_manifest(
+    fleet: &Fleet,
+    snapshot: &Opened,
+    host: &Host,
+    cluster_id: String,
+    proof: Proof,
+) -> Result<Manifest, TaskError> {
+    let cluster = &fleet.inventory.cluster;
+    let taken = OffsetDateTime::now_utc();
+    let file = name_manual_backup(cluster, taken);
+    Ok(Manifest {
+        ca: Some(fleet.ca_digest().await?),
+        revoked: fleet.revocation_list(host).await,
+        taken,
+        proof,
+        revision: Some(snapshot.contents.newest),
+        keys: Some(snapshot.keys.count()),
+        ..Manifest::new(file, cluster, cluster_id, &host.name, &snapshot.contents)
+    })
+}
+
+/// Stores a new snapshot at each place, encrypted if the inventory says so. Returns the result for each place: a failure at one
+/// does not stop the others. A snapshot without a manifest has no name, and is not stored.
+///
+/// # Errors
+/// The snapshot cannot be encrypted.
+pub async fn store_backup(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    snapshot: &Opened,
+    places: &[Place],
+) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
+    let Some(mut manifest) = snapshot.manifest.clone() else { return Ok(Vec::new()) };
+    let encrypted = workspace.folder.create_temporary()?;
+    let mut file = snapshot.path.as_path();
+    if !fleet.inventory.backup.recipients.is_empty() {
+        let encrypting = fleet.encrypt(file, encrypted.path());
+        (manifest.size, manifest.sha256) =
+            workspace.notifier.show_writing("encrypting", encrypted.path(), manifest.size, encrypting).await?;
+        manifest.file += ENCRYPTED;
+        file = encrypted.path();
+    }
+    Ok(Catalog::new(fleet, workspace).add_backup(file, &manifest, places).await)
+}

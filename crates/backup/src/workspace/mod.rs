@@ -1,0 +1,50 @@
+//! The controller's side of work with backups: a folder for files, and the messages for the user.
+
+mod folder;
+mod notifier;
+
+pub use folder::StateFolder;
+pub(crate) use notifier::ByteProgress;
+pub use notifier::{Notice, Notifier};
+
+use common::error::{Explain as _, line};
+use hosts::fleet::TaskError;
+use std::fmt::Display;
+
+/// What a long step on local files needs. It reaches no host.
+pub struct Workspace<'a> {
+    pub folder: StateFolder,
+    pub notifier: Notifier<'a>,
+}
+
+impl<'a> Workspace<'a> {
+    /// The workspace of the cluster with this name. `None` if the environment names no state folder and no home.
+    pub fn from_environment(cluster: &str, tell: &'a dyn Fn(Notice)) -> Option<Self> {
+        let root = report::state_folder(|name| std::env::var_os(name))?;
+        Some(Self { folder: StateFolder { path: report::cluster_folder(&root, cluster) }, notifier: Notifier { tell } })
+    }
+}
+
+/// Says what was being done when an error happened.
+pub(crate) fn during(what: impl Display, error: &TaskError) -> TaskError {
+    TaskError::Problems { problems: vec![format!("{what}: {}", line(error))], hint: error.hint(), exit: error.exit() }
+}
+
+/// A temporary forwarder for the task `take_raft_snapshots`.
+pub struct Backups<'a> {
+    pub fleet: &'a hosts::fleet::Fleet,
+    pub state: std::path::PathBuf,
+    pub tell: &'a dyn Fn(Notice),
+}
+
+impl Backups<'_> {
+    pub async fn log_from(
+        self,
+        host: &model::inventory::Host,
+        index: u64,
+        max_size: u64,
+    ) -> Result<Option<etcd::wal::Log>, TaskError> {
+        let workspace = Workspace { folder: StateFolder { path: self.state }, notifier: Notifier { tell: self.tell } };
+        crate::rewind::download_log_since(self.fleet, &workspace, host, index, max_size).await
+    }
+}
