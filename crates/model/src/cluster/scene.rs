@@ -30,7 +30,7 @@ use std::time::Duration;
 use time::macros::datetime;
 
 /// The WAL file of a real member, without writes of clients.
-pub const WAL: &[u8] = include_bytes!("../../../etcd/src/identity/3.5.16.wal");
+pub const WAL: &[u8] = include_bytes!("scene.wal");
 /// The cluster of that member.
 pub const CLUSTER: ClusterId = ClusterId(0x0303_1b7d_57c3_3bbb);
 

@@ -5,8 +5,8 @@ macro_rules! embed {
     ($folder:literal: $($name:literal)*) => { &[$(($name, include_str!(concat!($folder, "/", $name, ".yaml")))),*] };
 }
 
-/// Those that a user would copy.
-const TEMPLATES: &[(&str, &str)] = embed!("../../../../playbooks":
+/// The playbooks that a user would copy. The crate links to their folder, so that `cargo package` includes the files.
+const TEMPLATES: &[(&str, &str)] = embed!("../../playbooks":
     "certs" "deploy" "destroy" "drill" "health" "maintain" "reboot"
     "remove" "replace" "restart" "restore" "rollback" "start" "stop"
 );
