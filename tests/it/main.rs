@@ -11,6 +11,7 @@ mod local_programs;
 mod many_hosts;
 mod program;
 mod proxy;
+mod recipients;
 mod runner;
 mod secrets;
 mod servers;

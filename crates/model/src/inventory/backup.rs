@@ -1,6 +1,8 @@
 //! What the inventory says about backups.
 
 use super::rules;
+use bech32::Bech32;
+use bech32::primitives::decode::CheckedHrpstring;
 use common::storage::{BucketSettings, Login, SecretSource};
 use common::words::{ValueProblem, quoted};
 use std::fmt;
@@ -128,11 +130,18 @@ impl fmt::Display for Place {
     }
 }
 
-/// Whether the text is a public key, `age1…`.
+/// Whether the text is a public key of age: an X25519 key in Bech32 encoding, with the prefix `age`.
+///
+/// Post-quantum keys do not count, because the `age` of most distributions cannot use them.
 #[must_use]
-#[expect(deprecated, reason = "the `age` of most distributions has no post-quantum keys yet")]
 pub fn is_recipient(text: &str) -> bool {
-    text.parse::<age::x25519::Recipient>().is_ok()
+    const X25519_KEY_BYTES: usize = 32;
+    let Ok(encoded_key) = CheckedHrpstring::new::<Bech32>(text) else {
+        return false;
+    };
+    let has_age_prefix = encoded_key.hrp().as_str() == "age";
+    let is_padded_with_zeros = encoded_key.validate_segwit_padding().is_ok();
+    has_age_prefix && is_padded_with_zeros && encoded_key.byte_iter().count() == X25519_KEY_BYTES
 }
 
 #[cfg(test)]

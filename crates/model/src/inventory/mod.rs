@@ -19,7 +19,7 @@ mod tls;
 mod values;
 
 pub use crate::yaml::{DocumentError, Problem};
-pub use backup::{BackupSettings, BackupTarget, Place, Retention};
+pub use backup::{BackupSettings, BackupTarget, Place, Retention, is_recipient};
 pub use edit::{with_digests, with_version};
 pub use edit_hosts::{with_address, with_entry, with_host, without_certificates, without_host};
 pub use model::{
