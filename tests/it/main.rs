@@ -11,6 +11,7 @@ mod local_programs;
 mod many_hosts;
 mod program;
 mod proxy;
+mod pure_crates;
 mod recipients;
 mod runner;
 mod secrets;
