@@ -26,7 +26,7 @@ test-build:
 	@# The runner reports what it has to leave out for lack of these.
 	-@tests/lab/install-needs lab build test
 	@# The lab's images are made during the build, which leaves a core idle at times.
-	@[ "$$(id -u)" != 0 ] || { $(IMAGES) >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; } & \
+	@[ "$$(id -u)" != 0 ] || [ "$(ONLY)" = hermetic ] || { $(IMAGES) >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; } & \
 	  trap wait EXIT; $(BUILD_TESTS) --lib --bins --test '*' >/dev/null
 
 test: export PROPTEST_RNG_SEED ?= 1

@@ -1,4 +1,4 @@
-# Runs `.ci/run`, with etcd's newest official releases beside Debian's.
+# Runs the parts of `.ci/run` in parallel, with etcd's newest official releases beside Debian's.
 name: ci
 on:
   push:
@@ -8,11 +8,23 @@ permissions:
   contents: read
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, hermetic, lab]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/lab
         with:
-          command: .ci/run
-          name: ci
+          command: .ci/run ${{ matrix.part }}
+          name: ci-${{ matrix.part }}
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: sudo env "PATH=$PATH" tests/lab/install-needs build
+      - run: cargo package --workspace --locked

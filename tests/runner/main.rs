@@ -2,6 +2,7 @@
 //!
 //! `make test` passes the output of `cargo test --no-run --message-format json` on stdin. `TIER` selects the tests, unless
 //! arguments select them by parts of their names. `PART=2/4` runs the second quarter. `LABS` is the number of labs at once.
+//! `ONLY=hermetic` leaves out the lab tests, and `ONLY=lab` all others.
 //! `RUN=continue` leaves out the tests that have passed with the same code, and `RUN=failed` takes only those that have failed.
 #![allow(
     clippy::unwrap_used,
@@ -95,7 +96,14 @@ fn select(cases: &[Case]) -> Result<(Tier, Vec<&Case>), String> {
     let is_selected = |case: &&Case| {
         if filters.is_empty() { tier.includes(case) } else { filters.iter().any(|filter| case.name.contains(filter)) }
     };
-    Ok((tier, cases.iter().filter(is_selected).skip(part - 1).step_by(parts).collect()))
+    let groups: &[Group] = match variable("ONLY", "all").as_str() {
+        "all" => &[Group::Plain, Group::Simulation, Group::Lab, Group::Quiet],
+        "hermetic" => &[Group::Plain, Group::Simulation],
+        "lab" => &[Group::Lab, Group::Quiet],
+        other => return Err(format!("ONLY is `{other}`, not all, hermetic or lab")),
+    };
+    let cases_in_groups = cases.iter().filter(|case| groups.contains(&case.group));
+    Ok((tier, cases_in_groups.filter(is_selected).skip(part - 1).step_by(parts).collect()))
 }
 
 fn main() -> ExitCode {

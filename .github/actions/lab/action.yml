@@ -14,8 +14,8 @@ runs:
       shell: bash
     - uses: Swatinem/rust-cache@v2
       with:
-        shared-key: tests
-        save-if: ${{ inputs.name == 'ci' }}
+        shared-key: ${{ inputs.name == 'ci-lint' && 'lint' || 'tests' }}
+        save-if: ${{ inputs.name == 'ci-lint' || inputs.name == 'ci-lab' }}
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
