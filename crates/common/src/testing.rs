@@ -34,6 +34,17 @@ pub fn shells<'a>(names: &[&'a str]) -> Vec<&'a str> {
     found
 }
 
+/// Whether a program is in `PATH`. If not, prints that the test is skipped, which the runner counts as a failure in CI.
+#[must_use]
+pub fn installed(program: &str) -> bool {
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    let is_installed = std::env::split_paths(&search_path).any(|folder| folder.join(program).exists());
+    if !is_installed {
+        eprintln!("skipped: {program} is not installed");
+    }
+    is_installed
+}
+
 /// The result of a script.
 #[derive(Debug)]
 pub struct Ran {

@@ -2,6 +2,7 @@
 
 use super::{Desk, UNREACHABLE};
 use crate::servers::http::{Answer, Request, Server};
+use common::testing::installed;
 use common::testing::{SHELLS, run_in, shells};
 use etcd_ha::files::load_inventory;
 use etcd_ha::inventory::Place;
@@ -141,6 +142,9 @@ fn odd_servers_are_understood_or_refused() {
 
 #[test]
 fn a_member_does_not_count_a_file_that_it_could_not_read() {
+    if !installed("curl") {
+        return;
+    }
     let server = Server::start(uploads);
     let desk = desk(&server, KEYS);
     std::fs::create_dir_all(desk.path("file/which-is-a-folder")).unwrap();
@@ -229,6 +233,9 @@ fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), Str
 
 #[test]
 fn an_upload_repeats_only_the_request_that_failed() {
+    if !installed("curl") {
+        return;
+    }
     let bytes: Vec<u8> = (0..(10 << 20) + 7).map(|at: u32| (at % 251) as u8).collect();
     let upload = |shell: Option<&str>| {
         let server = Server::start(with_signed_headers(in_ireland(failing_once(uploads))));
@@ -267,6 +274,9 @@ fn an_upload_repeats_only_the_request_that_failed() {
 
 #[test]
 fn a_refusal_names_its_code_or_the_right_region() {
+    if !installed("curl") {
+        return;
+    }
     let moved = Server::start(in_ireland(uploads));
     let expired = Server::start(|_| error(400, "ExpiredToken"));
     for (server, want, hint) in [
@@ -283,6 +293,9 @@ fn a_refusal_names_its_code_or_the_right_region() {
 
 #[test]
 fn an_instance_role_is_used_only_if_the_inventory_asks_for_it() {
+    if !installed("curl") {
+        return;
+    }
     let metadata = Server::start(|request| {
         match (request.target.rsplit('/').next(), request.header("x-aws-ec2-metadata-token")) {
             (Some("token"), _) if request.method == "PUT" => Answer::whole(b"session"),

@@ -1,6 +1,7 @@
 //! `etcd-ha certs encrypt-ca` and `etcd-ha certs decrypt-ca`.
 
 use super::{Desk, json, said};
+use common::testing::installed;
 use std::process::Command;
 
 const ENCRYPTED: &str = "prod.pki/ca-key.pem: encrypted; older copies, for example in backups, are not\n\
@@ -29,6 +30,9 @@ fn openssl_opens(desk: &Desk, passphrase: &str) -> bool {
 
 #[test]
 fn the_key_is_encrypted_and_decrypted() {
+    if !installed("openssl") {
+        return;
+    }
     let desk = encrypted();
     assert!(desk.read("prod.pki/ca-key.pem").starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----\n"));
     assert!(openssl_opens(&desk, "c0rrect horse") && !openssl_opens(&desk, "battery"));

@@ -1,6 +1,7 @@
 //! `etcd-ha certs` and `etcd-ha connect shell`.
 
 use super::{Desk, Said, json, said};
+use common::testing::installed;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -46,6 +47,9 @@ the PKI folder prod.pki has changed: back it up, and update its other copies
 
 #[test]
 fn openssl_accepts_client_certificates() {
+    if !installed("openssl") {
+        return;
+    }
     let desk = issued();
     assert_eq!(mode(&desk.path("prod.pki/clients")), 0o700);
     assert_eq!(mode(&desk.path("prod.pki/clients/app1-key.pem")), 0o600);
@@ -150,6 +154,9 @@ fn a_lost_ca_is_not_replaced_while_client_certificates_exist() {
 
 #[test]
 fn exports_a_private_pem_file() {
+    if !installed("openssl") {
+        return;
+    }
     let desk = issued();
     let wrote = "wrote app1.pem: certificate, key and CA of `app1`; its key is not encrypted\n";
     assert_eq!(desk.run("certs export -i prod.yaml --name app1"), said(0, "", wrote));
@@ -234,6 +241,7 @@ fn env_works_in_every_shell() {
         ("tcsh", "csh", "eval \"`cat vars`\"; printf '%s' \"$ETCDCTL_KEY:q\"; eval \"`cat gone`\"; printf '|'; printenv ETCDCTL_KEY; true"),
     ]
     .into_iter()
+    .filter(|(shell, ..)| installed(shell))
     .map(|(shell, kind, script)| {
         let state = state.to_str().unwrap();
         let ended = desk.run_with(&format!("connect shell -i prod.yaml --shell {kind}"), &[("XDG_STATE_HOME", state)]);

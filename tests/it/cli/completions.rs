@@ -1,6 +1,7 @@
 //! Completion in real shells: the tests type into a terminal and read the completed line.
 
 use super::Desk;
+use common::testing::installed;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -58,6 +59,9 @@ fn bash_completes() {
 
 #[test]
 fn zsh_completes() {
+    if !installed("zsh") {
+        return;
+    }
     let desk = desk();
     for (line, want) in LINES {
         let start = "PS1='> '; bindkey -e; autoload -Uz compinit; compinit -D -u; source <(etcd-ha completions zsh)";
@@ -67,6 +71,9 @@ fn zsh_completes() {
 
 #[test]
 fn fish_completes() {
+    if !installed("fish") {
+        return;
+    }
     let desk = desk();
     let program = Path::new(env!("CARGO_BIN_EXE_etcd-ha")).parent().unwrap();
     for (line, want) in LINES {

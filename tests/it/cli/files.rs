@@ -1,6 +1,7 @@
 //! Backups in the forms that people have them, without an inventory.
 
 use super::Desk;
+use common::testing::installed;
 use std::process::Command;
 
 const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/crates/etcd/src/snapshot/etcd-3.5.16.db");
@@ -12,6 +13,12 @@ fn desk_after(script: &str) -> Desk {
     let text = format!("cp '{SNAPSHOT}' s.db; {data}; {script}");
     assert!(Command::new("sh").args(["-ec", &text]).current_dir(desk.path("")).status().unwrap().success(), "{script}");
     desk
+}
+
+/// Whether the machine has the optional programs that the script calls.
+fn has_archivers_for(script: &str) -> bool {
+    let words = script.split(' ').map(|word| word.trim_start_matches('-'));
+    words.filter(|word| ["zip", "zstd"].contains(word)).all(installed)
 }
 
 #[test]
@@ -30,6 +37,9 @@ fn each_form_is_recognized_by_its_content() {
         ("tar -czf a.tgz -C data member", "a.tgz", true),
         ("truncate -s 1M data/member/snap/db; tar -S --zstd -cf a data", "a", true),
     ] {
+        if !has_archivers_for(script) {
+            continue;
+        }
         let desk = desk_after(script);
         let said = desk.run(&format!("backup get {name} key2"));
         assert_eq!((said.status, said.stdout.as_str()), (0, "value 2"), "{script}: {said:?}");
@@ -54,6 +64,9 @@ fn what_cannot_be_used_gets_its_cause() {
         ("mkdir x; cp -r data x/a; cp -r data x/b", 2, "is not the data folder of one member"),
         (":", 2, "there is no inventory"),
     ] {
+        if !has_archivers_for(script) {
+            continue;
+        }
         let said = desk_after(script).run("backup get x key2");
         assert!(said.status == status && said.stderr.contains(cause) && said.stdout.is_empty(), "{script}: {said:?}");
     }

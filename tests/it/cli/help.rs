@@ -1,6 +1,7 @@
 //! `help`, `man`, `prometheus`, `--verbose`, `--quiet` and `NO_COLOR`.
 
 use super::{Desk, said, steady};
+use common::testing::installed;
 use std::process::{Command, Stdio};
 
 #[test]
@@ -93,6 +94,9 @@ fn topic_has_every_environment_variable() {
 /// groff renders all pages without warnings.
 #[test]
 fn manual_pages() {
+    if !installed("groff") {
+        return;
+    }
     let desk = Desk::new();
     let ended = desk.run("man --dir pages/man1");
     assert_eq!((ended.status, ended.stderr.as_str()), (0, ""));

@@ -1,6 +1,7 @@
 //! The PKI folders of the releases. Their certificates are signed again for new keys, with all their names and extensions.
 
 use super::{Home, NEWER, RELEASES};
+use common::testing::installed;
 use etcd_ha::files::load_inventory;
 use pki::{Passphrase, Pki};
 use std::fs;
@@ -36,6 +37,9 @@ fn home_of(release: &str) -> Home {
 
 #[test]
 fn nothing_is_issued_again() {
+    if !installed("openssl") {
+        return;
+    }
     for (release, n) in RELEASES.into_iter().zip(1..) {
         let home = home_of(release);
         let now = time::OffsetDateTime::now_utc();
@@ -62,6 +66,9 @@ fn nothing_is_issued_again() {
 
 #[test]
 fn a_newer_folder_is_refused_and_kept() {
+    if !installed("openssl") {
+        return;
+    }
     let home = home_of("first");
     fs::write(home.path("lab.pki/format"), "2\n").unwrap();
     shell(&home, "cp -R . ../before");

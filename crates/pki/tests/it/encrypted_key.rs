@@ -3,6 +3,7 @@
 use super::external::chain;
 use super::{Controller, HOUR, all_leaves, changes, issued};
 use common::error::{Error, ExitStatus, Explain as _};
+use common::testing::installed;
 use pki::{CaKey, CaProblem, Passphrase, Pki, PkiError, show};
 use std::os::unix::fs::PermissionsExt as _;
 use time::Duration;
@@ -32,6 +33,9 @@ impl Controller {
 
 #[test]
 fn a_new_ca_is_encrypted_if_the_inventory_says_so() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.encrypt_ca_key = true;
     let pki = controller.load().unwrap();
@@ -73,6 +77,9 @@ fn a_new_ca_is_encrypted_if_the_inventory_says_so() {
 
 #[test]
 fn issuing_needs_the_passphrase() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.leaf_lifetime = std::time::Duration::from_secs(1000 * HOUR);
     controller.run();
@@ -112,6 +119,9 @@ fn issuing_needs_the_passphrase() {
 
 #[test]
 fn a_run_continues_with_the_key_of_a_killed_one() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.encrypt_ca_key = true;
     controller.run_with("p");
@@ -129,6 +139,9 @@ fn a_run_continues_with_the_key_of_a_killed_one() {
 
 #[test]
 fn the_key_is_encrypted_and_decrypted() {
+    if !installed("openssl") {
+        return;
+    }
     let controller = Controller::new();
     assert!(matches!(controller.encrypt(None, Some("a")), Err(PkiError::NoCertificates(_))));
     controller.run();
@@ -179,6 +192,9 @@ const AUTHORITY: &str = "openssl req -x509 -new -key plain.key -subj '/O=Corp/CN
 
 #[test]
 fn reads_encrypted_keys_of_common_tools() {
+    if !installed("openssl") {
+        return;
+    }
     let ec = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out plain.key";
     let rsa = "openssl genrsa -out plain.key 2048";
     let p8 = "openssl pkcs8 -topk8 -in plain.key -passout pass:x -out ca.key";
@@ -206,6 +222,9 @@ fn reads_encrypted_keys_of_common_tools() {
 
 #[test]
 fn finds_the_issuing_ca_without_its_key() {
+    if !installed("openssl") {
+        return;
+    }
     // The root comes first, so only the existing certificates show which of the two issued them.
     let script = chain("CA:TRUE", "CA:TRUE,pathlen:0")
         + "cat root.crt ca.crt >both; mv both ca.crt; openssl pkcs8 -topk8 -in ca.key -passout pass:x -out k; mv k ca.key";
@@ -218,6 +237,9 @@ fn finds_the_issuing_ca_without_its_key() {
 
 #[test]
 fn rejects_unsupported_encryption() {
+    if !installed("openssl") {
+        return;
+    }
     let ec = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out plain.key";
     let p8 = "openssl pkcs8 -topk8 -in plain.key -passout pass:x -out ca.key";
     let refused = |encrypt: &str| {

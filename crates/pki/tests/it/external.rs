@@ -2,6 +2,7 @@
 
 use super::{Controller, all_leaves, changes, issued};
 use common::error::{Error, ExitStatus, Explain as _};
+use common::testing::installed;
 use pki::{Kind, show};
 use std::fs;
 use time::OffsetDateTime;
@@ -11,6 +12,9 @@ const SELF_SIGNED: &str = "openssl req -x509 -new -key ca.key -subj '/O=Corp/OU=
 
 #[test]
 fn accepts_external_cas_in_all_common_forms() {
+    if !installed("openssl") {
+        return;
+    }
     let ec = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out ca.key";
     let subject = |subject: &str, more: &str| {
         format!("{ec}; openssl req -x509 -new -key ca.key {more} -subj '{subject}' -days 3650 -out ca.crt")
@@ -68,6 +72,9 @@ pub(super) fn chain(root: &str, intermediate: &str) -> String {
 
 #[test]
 fn members_trust_the_issuing_ca_and_none_above_it() {
+    if !installed("openssl") {
+        return;
+    }
     for order in ["ca.crt", "ca.crt root.crt", "root.crt ca.crt"] {
         let script =
             chain("CA:TRUE", "CA:TRUE,pathlen:0") + &format!("cp ca.crt issuing; cat {order} > both; mv both ca.crt");
@@ -90,6 +97,9 @@ fn members_trust_the_issuing_ca_and_none_above_it() {
 
 #[test]
 fn rejects_unsuitable_external_cas() {
+    if !installed("openssl") {
+        return;
+    }
     let key = "openssl ecparam -name prime256v1 -genkey -noout -out ca.key";
     let good = format!("{key}; {SELF_SIGNED}; ");
     let with = |extension: &str| {
@@ -182,6 +192,9 @@ fn rejects_unsuitable_external_cas() {
 
 #[test]
 fn accepts_name_constraints_that_permit_the_names() {
+    if !installed("openssl") {
+        return;
+    }
     let controller = Controller::with_external_ca(
         "openssl ecparam -name prime256v1 -genkey -noout -out ca.key
         openssl req -x509 -new -key ca.key -subj /CN=x -days 3650 -out ca.crt -addext \
@@ -194,6 +207,9 @@ fn accepts_name_constraints_that_permit_the_names() {
 
 #[test]
 fn another_ca_replaces_all_certificates() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.run();
     controller.sh(&format!("openssl ecparam -name prime256v1 -genkey -noout -out ca.key; {SELF_SIGNED}"));
@@ -215,6 +231,9 @@ fn another_ca_replaces_all_certificates() {
 /// During a change of the CA, members trust the old one, too.
 #[test]
 fn a_further_ca_in_the_file_is_trusted_with_a_warning() {
+    if !installed("openssl") {
+        return;
+    }
     let script = "openssl ecparam -name prime256v1 -genkey -noout -out old.key
         openssl req -x509 -new -key old.key -subj /CN=Old -days 3650 -out old.crt
         openssl ecparam -name prime256v1 -genkey -noout -out ca.key

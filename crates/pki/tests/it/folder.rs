@@ -2,6 +2,7 @@
 
 use super::{Controller, all_leaves, changes, issued, peer, server};
 use common::error::{ExitStatus, Explain as _};
+use common::testing::installed;
 use pki::{Kind, show};
 use std::collections::BTreeSet;
 use std::fs;
@@ -60,6 +61,9 @@ fn only_the_owner_can_read_keys_and_folder() {
 
 #[test]
 fn missing_and_damaged_certificates_are_replaced() {
+    if !installed("openssl") {
+        return;
+    }
     type Damage = fn(&Controller);
     let cases: &[(&str, Damage, &[Kind])] = &[
         ("no certificate", |c| fs::remove_file(c.path("node02-peer.pem")).unwrap(), &[peer(2)]),

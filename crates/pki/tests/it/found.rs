@@ -1,6 +1,7 @@
 //! Certificates that others have issued, signed again.
 
 use super::Controller;
+use common::testing::installed;
 use pki::Signers;
 use std::fs;
 use time::OffsetDateTime;
@@ -16,6 +17,9 @@ const FOUND: &str = "for ca in ca other; do
 
 #[test]
 fn an_expired_certificate_keeps_all_but_its_validity() {
+    if !installed("openssl") {
+        return;
+    }
     for algorithm in ["RSA", "EC -pkeyopt ec_paramgen_curve:P-384", "ED25519"] {
         let mut controller = Controller::new();
         controller.settings.key_is_optional = true;

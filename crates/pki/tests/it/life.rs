@@ -2,6 +2,7 @@
 
 use super::Controller;
 use super::external::chain;
+use common::testing::installed;
 use pki::{
     ClientRequest, PkiError, Stage, Trusted, begin_rotation, end_rotation, enter_stage, issue_client, renew_ca, revoke,
 };
@@ -46,6 +47,9 @@ impl Controller {
 
 #[test]
 fn a_renewed_ca_keeps_its_certificates_also_if_others_have_made_it() {
+    if !installed("openssl") {
+        return;
+    }
     for key in ["rsa:2048 -sha512", "ec -pkeyopt ec_paramgen_curve:P-256", "ed25519"] {
         let mut controller = Controller::new();
         controller.sh(&format!(
@@ -70,6 +74,9 @@ fn a_renewed_ca_keeps_its_certificates_also_if_others_have_made_it() {
 
 #[test]
 fn a_ca_is_only_renewed_if_it_is_ours_and_the_members() {
+    if !installed("openssl") {
+        return;
+    }
     let (own, other) = (Controller::new(), Controller::with_external_ca(&chain("CA:TRUE", "CA:TRUE")));
     own.run();
     other.run();
@@ -85,6 +92,9 @@ fn a_ca_is_only_renewed_if_it_is_ours_and_the_members() {
 
 #[test]
 fn a_rotation_keeps_what_the_clients_are_and_when_they_end() {
+    if !installed("openssl") {
+        return;
+    }
     let controller = Controller::new();
     controller.run();
     controller.client("nameless", "", None);
@@ -114,6 +124,9 @@ fn a_rotation_keeps_what_the_clients_are_and_when_they_end() {
 
 #[test]
 fn an_abort_brings_the_old_files_back_but_no_revoked_client() {
+    if !installed("openssl") {
+        return;
+    }
     let controller = Controller::new();
     controller.run();
     for name in ["kept", "thief"] {

@@ -11,6 +11,7 @@ mod found;
 mod life;
 
 use common::error::{ExitStatus, Explain as _};
+use common::testing::installed;
 use pki::{
     Change, ClientRequest, KeyAlgorithm, Kind, Member, Pki, PkiError, Settings, Subject, expiring_clients,
     issue_client, show,
@@ -178,6 +179,9 @@ fn all_leaves() -> Vec<Kind> {
 
 #[test]
 fn issues_what_openssl_accepts() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.subject = Subject {
         country: Some("DE".to_owned()),
@@ -249,6 +253,9 @@ fn issues_what_openssl_accepts() {
 
 #[test]
 fn serials_are_positive_and_all_different() {
+    if !installed("openssl") {
+        return;
+    }
     let controller = Controller::new();
     controller.run();
     let serials: BTreeSet<_> = controller
@@ -263,6 +270,9 @@ fn serials_are_positive_and_all_different() {
 
 #[test]
 fn changed_names_affect_only_that_member() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.run();
     controller.members[1].names.push("10.19.0.60".to_owned());
@@ -314,6 +324,9 @@ fn expiring_certificates_are_renewed() {
 
 #[test]
 fn certificates_expire_with_their_ca() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.ca_lifetime = StdDuration::from_secs(30 * 365 * DAY);
     controller.settings.leaf_lifetime = StdDuration::from_secs(365 * DAY);
@@ -365,6 +378,9 @@ fn certificates_expire_with_their_ca() {
 
 #[test]
 fn rsa_keys_work() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.key = KeyAlgorithm::Rsa2048;
     controller.members.truncate(1);
@@ -405,6 +421,9 @@ fn debug_shows_no_key() {
 
 #[test]
 fn show_lists_all_certificates() {
+    if !installed("openssl") {
+        return;
+    }
     let mut controller = Controller::new();
     controller.settings.leaf_lifetime = StdDuration::from_secs(100 * DAY);
     assert_eq!(show(&controller.settings, controller.now).unwrap(), []);

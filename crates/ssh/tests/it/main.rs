@@ -21,6 +21,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use common::testing::installed;
 use russh::keys::PrivateKey;
 use russh::keys::ssh_key::LineEnding;
 use ssh::{ConfigFile, Connector, Credentials, Session, SshError, Target};
@@ -92,14 +93,4 @@ impl Fixture {
 fn write_key(path: &Path, key: &PrivateKey) {
     fs::write(path, key.to_openssh(LineEnding::LF).unwrap()).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
-}
-
-/// Whether a program is installed. Prints a message if a test is skipped without it.
-fn installed(program: &str) -> bool {
-    let found = std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join(program).exists()));
-    if !found {
-        eprintln!("skipped: {program} is not installed");
-    }
-    found
 }

@@ -2,6 +2,7 @@
 
 use super::Home;
 use common::error::ExitStatus;
+use common::testing::installed;
 use etcd_ha::report::{Event, JsonLines, Outcome, Sink as _};
 use serde_json::{Value, json};
 use std::fs;
@@ -77,6 +78,9 @@ fn ssh_config_has_the_values_in_the_second_column() {
 
 #[test]
 fn openssl_reads_pkcs12_files() {
+    if !installed("openssl") {
+        return;
+    }
     let home = Home::with_certificates();
     let ran = home.sh(r#"echo 'hunter 2' | "$0" certs export --format pkcs12 --export-pass-fd 0"#);
     assert_eq!((ran.code, ran.stderr.as_str()), (0, "wrote admin.p12: certificate, key and CA of `admin`\n"));
