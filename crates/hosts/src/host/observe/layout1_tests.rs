@@ -57,7 +57,13 @@ impl OldHost {
         let text = self.here(&observer.script("root"));
         let output = command(shell).args(["-euc", &text]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
-        HostFacts::of(&output.stdout)
+        HostFacts::of(self.with_root_as_owner(&String::from_utf8_lossy(&output.stdout)).as_bytes())
+    }
+
+    /// On a host, root runs the scripts and owns what they create. Here, the user of the test has that part.
+    fn with_root_as_owner(&self, facts: &str) -> String {
+        let owner = command("stat -c |%U|%G|").arg(self.folder.path()).output().unwrap();
+        facts.replace(String::from_utf8_lossy(&owner.stdout).trim_end(), "|root|root|")
     }
 
     /// Runs a script on the member, which may move so many files. Returns whether it came to its end.

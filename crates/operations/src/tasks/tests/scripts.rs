@@ -346,6 +346,7 @@ fn the_folders_are_created() {
     Root::in_each_shell(|root| {
         std::fs::remove_dir_all(root.at("etc")).unwrap();
         root.program("id", "exit 0");
+        root.program("getent", "exit 0");
         let scene = root.host_of(Scene::fresh());
         let ran = root.run(&prepare_host::script(&scene.inventory.hosts[0], true), b"");
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
