@@ -96,7 +96,7 @@ impl Sequence<'_> {
             let outcome = etcd_ha::report::Outcome::Failed { error: line(&failure.source), hint: failure.hint() };
             let event = Event::TaskFinished {
                 host: failure.host.clone(),
-                task: failure.task.clone(),
+                task: failure.task.as_str().into(),
                 outcome,
                 title: None,
                 seconds: 0.0,

@@ -75,7 +75,9 @@ mod tests {
             let (host, task) = (host.to_owned(), task.to_owned());
             let event = match begins {
                 true => Event::TaskStarted { host, task },
-                false => Event::TaskFinished { host, task, title: None, outcome: Outcome::Ok, seconds: 0.1 },
+                false => {
+                    Event::TaskFinished { host, task: task.into(), title: None, outcome: Outcome::Ok, seconds: 0.1 }
+                }
             };
             activity.event(at(ms), &event).unwrap();
         }

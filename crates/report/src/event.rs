@@ -1,5 +1,6 @@
 //! The events of a run.
 
+use crate::TaskName;
 use common::error::ExitStatus;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -56,7 +57,7 @@ pub enum Event {
     },
     TaskFinished {
         host: String,
-        task: String,
+        task: TaskName,
         /// The playbook's title, which replaces the task's name on the terminal.
         #[serde(skip)]
         title: Option<String>,

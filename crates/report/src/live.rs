@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(both, "Install etcd: node01 and 1 more: uploading (3 s), 3.00 MiB of 40.00 MiB");
         let failed = Event::TaskFinished {
             host: "node01".to_owned(),
-            task: "stage_release".to_owned(),
+            task: "stage_release".into(),
             title: None,
             outcome: Outcome::Failed { error: "no space".to_owned(), hint: None },
             seconds: 1.0,

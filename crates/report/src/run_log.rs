@@ -116,7 +116,7 @@ impl Sink for RunLog {
                 return Ok(());
             }
             Event::TaskFinished { host, task, .. } => {
-                self.release(|held| subject(held) == Some((host, task)))?;
+                self.release(|held| subject(held) == Some((host, task.as_str())))?;
             }
             Event::RunFinished { .. } => self.release(|_| true)?,
             _ => {}

@@ -2,6 +2,7 @@
 
 use super::chart::bars;
 use super::{Event, Outcome, Style, Symbols, TripPart};
+use crate::TaskName;
 use common::error::ExitStatus;
 use common::text::{count, fold, human_seconds, human_span, one_line, pad, some_of, visible, without_host};
 use indicatif::ProgressStyle;
@@ -90,7 +91,7 @@ impl Story {
         let mut lines = match event {
             Event::PassStarted { .. } | Event::PlayStarted { .. } => self.end_play(at, true),
             // The decision on the next pass follows the play, so its failure must not hide what the play has changed.
-            Event::TaskFinished { task, .. } if task == "next_pass" => self.end_play(at, true),
+            Event::TaskFinished { task: TaskName::Planner, .. } => self.end_play(at, true),
             Event::RunFinished { exit, .. } => self.end_play(at, *exit != ExitStatus::Interrupted),
             _ => Vec::new(),
         };
@@ -113,7 +114,7 @@ impl Story {
             }
             Event::TaskFinished { host, task, title, outcome, seconds } => {
                 if tasks {
-                    let task = one_line(title.as_ref().unwrap_or(task));
+                    let task = one_line(title.as_deref().unwrap_or(task.as_str()));
                     let outcome = match outcome {
                         Outcome::Ok => "ok".to_owned(),
                         Outcome::Changed { changes } => format!("changed: {}", one_line(&changes.join("; "))),

@@ -38,7 +38,7 @@ impl Throttle {
                 self.0.insert(key, Last { sent: now, held: None });
                 Vec::new()
             }
-            Event::TaskFinished { host, task, .. } => self.held(|key| key.0 == *host && key.1 == *task),
+            Event::TaskFinished { host, task, .. } => self.held(|key| key.0 == *host && key.1 == task.as_str()),
             Event::RunFinished { .. } => self.held(|_| true),
             _ => Vec::new(),
         };
@@ -89,7 +89,7 @@ mod tests {
         assert!(pass(20_004, progress("a", "down", 3, None)).is_empty());
         let finished = |host: &str| Event::TaskFinished {
             host: host.to_owned(),
-            task: "stage_release".to_owned(),
+            task: "stage_release".into(),
             title: None,
             outcome: Outcome::Ok,
             seconds: 0.0,

@@ -66,7 +66,7 @@ impl<'a> Record<'a> {
         };
         let seconds = begun.elapsed().as_secs_f64();
         let title = self.titles.borrow_mut().remove(&(host.to_owned(), task.to_owned()));
-        let event = Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), title, outcome, seconds };
+        let event = Event::TaskFinished { host: host.to_owned(), task: task.into(), title, outcome, seconds };
         match result.err().and_then(TaskError::refusal) {
             Some(refusal) if refusal.commands().next().is_some() => {
                 self.withheld.borrow_mut().push((event, refusal.clone()))

@@ -122,7 +122,8 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             Err(Ended::NotStarted(error)) => TaskError::explained(&error),
             Err(Ended::Refused(error)) => error,
         };
-        let (host, task) = ("controller".to_owned(), "next_pass".to_owned());
+        let host = "controller".to_owned();
+        let task = report::TaskName::Planner;
         let failed = report::Outcome::Failed { error: line(&source), hint: source.hint() };
         self.emit(Event::TaskFinished {
             host: host.clone(),
@@ -131,7 +132,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             outcome: failed,
             seconds: 0.0,
         });
-        outcome.run.failures.push(Failure { host, task, raised_by: RaisedBy::Planner, source });
+        outcome.run.failures.push(Failure { host, task: task.into(), raised_by: RaisedBy::Planner, source });
         Ok(outcome)
     }
 

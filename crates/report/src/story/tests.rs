@@ -19,7 +19,7 @@ fn play(name: &str, mode: &str, hosts: &[&str]) -> Event {
 }
 
 fn finished(host: &str, task: &str, outcome: Outcome) -> Event {
-    Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), title: None, outcome, seconds: 0.4 }
+    Event::TaskFinished { host: host.to_owned(), task: task.into(), title: None, outcome, seconds: 0.4 }
 }
 
 fn changed(change: &str) -> Outcome {
@@ -175,7 +175,7 @@ fn an_interrupted_play_gets_no_tick() {
 fn a_title_replaces_the_name_of_its_task() {
     let event = Event::TaskFinished {
         host: "node01".to_owned(),
-        task: "copy".to_owned(),
+        task: "copy".into(),
         title: Some("Set the limits".to_owned()),
         outcome: Outcome::Ok,
         seconds: 0.4,
