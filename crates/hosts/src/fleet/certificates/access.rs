@@ -154,7 +154,7 @@ impl MemberCredentials {
     }
 
     /// Returns the credentials from a member's host that stand in for an unusable PKI folder. The hosts are asked only once.
-    /// `None` if the folder is usable, or no host has given any.
+    /// `None` if this run has needed none, or no host has given any.
     async fn borrow_if_needed(&self) -> Option<Access> {
         let is_folder_unusable = match self.load_from_pki_folder().await {
             Err(TaskError::Pki(error)) => error.is_of_lost_files() || is_admin_expired_or_revoked(&error),

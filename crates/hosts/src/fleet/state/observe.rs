@@ -131,7 +131,7 @@ impl Fleet {
     }
 
     /// Finds etcd's cluster version, below which no member can start: from the members or, if none answers, from their databases.
-    /// That costs round trips, so the result is `None` where only one minor version is involved.
+    /// That costs round trips, so it asks only if several minor versions are involved, or no member of another tool answers.
     async fn find_cluster_version(
         &self,
         cluster: &Cluster<'_>,

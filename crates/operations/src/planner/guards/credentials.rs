@@ -32,7 +32,7 @@ pub(crate) fn ask_for_pki_folder<'c>(cluster: &'c Cluster<'_>, evidence: &Eviden
     Ok(pki_folder)
 }
 
-/// Refuses the intents that restart or add members while a member runs with an expired CA. No new connection would succeed.
+/// Refuses a deploy, replacement, repair or restore while a member runs with an expired CA. No new connection would succeed.
 pub(crate) fn refuse_restarts_with_expired_ca(intent: &Intent, cluster: &Cluster<'_>) -> Result<(), Halt> {
     if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
         cluster.require_valid_ca()?;

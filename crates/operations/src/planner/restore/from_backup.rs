@@ -59,7 +59,7 @@ pub(super) fn plan_restore_of_backup(
 }
 
 /// Returns the interrupted restore that the request goes on with: the user has named no backup, or one with the same data.
-/// `None` if there is no such restore, if it is being undone, or if it cannot be finished.
+/// `None` if there is no such restore, if it is being undone, or if the named backup has to be restored from the start.
 fn find_restore_to_resume(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
