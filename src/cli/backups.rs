@@ -6,7 +6,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::backup::Notice;
 use etcd_ha::inventory::{Inventory, Place};
-use etcd_ha::query::tunnel::BackupCommands;
+use etcd_ha::query::BackupCommands;
 use etcd_ha::report::visible;
 use std::path::PathBuf;
 use storage::SecretSource;

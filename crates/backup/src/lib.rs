@@ -30,4 +30,4 @@ pub use keys::{Difference, Differences, KeyStream, Selection};
 pub use put_back::{Fate, Plan, PutBack, Values, Wanted};
 pub use restore::Stakes;
 pub use snapshot::{Opened, check_version};
-pub use workspace::{Backups, Notice, Notifier, StateFolder, Workspace};
+pub use workspace::{Notice, Notifier, StateFolder, Workspace};

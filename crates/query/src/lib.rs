@@ -21,6 +21,7 @@ pub mod tunnel;
 mod usage;
 pub mod users;
 
+pub use backups::BackupCommands;
 pub use exec::Status;
 pub use handle::Hosts;
 pub use host_keys::{HostKeys, Machine, route};

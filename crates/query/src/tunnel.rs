@@ -1,7 +1,6 @@
 //! Forwards local connections to the members through SSH.
 
 use crate::Hosts;
-pub use crate::backups::BackupCommands;
 use common::error;
 use model::desired::config::LOOPBACK;
 use model::inventory::Host;

@@ -15,7 +15,7 @@ pub use places::BackupPlaces;
 pub use stored::{Listing, Stored};
 
 use crate::workspace::Workspace;
-use hosts::fleet::Fleet;
+use hosts::fleet::{Connections, Fleet};
 use model::inventory::{Inventory, Place};
 use store::Store;
 
@@ -23,8 +23,7 @@ use store::Store;
 #[derive(Clone, Copy)]
 pub struct Catalog<'a> {
     inventory: &'a Inventory,
-    /// Only for its SSH connections.
-    fleet: &'a Fleet,
+    connections: &'a Connections,
     /// Connects to backup servers, which are not among the inventory's hosts.
     connector: &'a ssh::Connector,
     pub(crate) workspace: &'a Workspace<'a>,
@@ -37,7 +36,7 @@ impl<'a> Catalog<'a> {
     pub fn new(fleet: &'a Fleet, workspace: &'a Workspace<'a>) -> Self {
         Self {
             inventory: &fleet.inventory,
-            fleet,
+            connections: &fleet.connections,
             connector: &fleet.options.connector,
             workspace,
             places: BackupPlaces { inventory: &fleet.inventory, folder: &workspace.folder },
@@ -52,6 +51,6 @@ impl<'a> Catalog<'a> {
     /// Whether `place` is a folder on a member's host to which this run has no connection.
     pub(crate) fn is_on_unreachable_host(&self, place: &Place) -> bool {
         let Place::Member { host, .. } = place else { return false };
-        self.inventory.host(host).is_none_or(|host| self.fleet.connections.existing(host).is_none())
+        self.inventory.host(host).is_none_or(|host| self.connections.existing(host).is_none())
     }
 }

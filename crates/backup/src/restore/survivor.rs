@@ -120,7 +120,9 @@ pub async fn salvage_data_before_restore(
         Err(error) => error,
     };
     // The database alone will do, unless it is known to lack writes.
-    let Ok(mut database) = download_database_file(fleet, workspace, files).await else { return Err(log_error) };
+    let Ok(mut database) = download_database_file(&fleet.connections, workspace, files).await else {
+        return Err(log_error);
+    };
     if has_writes_beyond(log, &database) {
         return Err(log_error);
     }
@@ -138,7 +140,7 @@ pub async fn delete_working_copies(fleet: &Fleet) -> Result<(), TaskError> {
         // The script runs as the owner of the data. A host that was never set up lacks that account, and has no copy.
         let owner_exists = facts.system.has_etcd_user || facts.data_user(host) != USER;
         if owner_exists {
-            delete_working_copy(fleet, &MemberFiles::current(host, &facts)).await?;
+            delete_working_copy(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
         }
     }
     Ok(())

@@ -13,7 +13,7 @@ use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::add_checksum;
 use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{Fleet, TaskError, stored_cluster};
+use hosts::fleet::{Connections, Fleet, TaskError, stored_cluster};
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
@@ -100,7 +100,7 @@ pub(crate) async fn copy_member_data(
             Ok(snapshot) => with_log = Some(snapshot),
             Err(error) => notifier.warn(line(&error)),
         }
-        delete_working_copy(fleet, &MemberFiles::current(host, &facts)).await?;
+        delete_working_copy(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
     }
     let mut snapshot = match with_log {
         Some(snapshot) => snapshot,
@@ -135,29 +135,29 @@ pub(crate) async fn fetch_database(fleet: &Fleet, workspace: &Workspace<'_>, hos
         return Ok(snapshot);
     }
     let facts = fleet.facts(host).await?;
-    download_database_file(fleet, workspace, &MemberFiles::current(host, &facts)).await
+    download_database_file(&fleet.connections, workspace, &MemberFiles::current(host, &facts)).await
 }
 
 /// Returns the size of the member's database file in bytes, or 0 if there is none.
 pub(crate) async fn read_database_size(fleet: &Fleet, host: &Host) -> Result<u64, TaskError> {
     let facts = fleet.facts(host).await?;
-    let size = measure_database(fleet, &MemberFiles::current(host, &facts)).await?;
+    let size = measure_database(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
     size.ok_or_else(|| TaskError::unobserved(host))
 }
 
 /// Downloads a member's database file as it is, without the writes that are only in its write-ahead log.
 pub(crate) async fn download_database_file(
-    fleet: &Fleet,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
 ) -> Result<Opened, TaskError> {
-    let size = measure_database(fleet, files).await?.unwrap_or_default();
-    receive_database(fleet, workspace, files, "send_database", size).await
+    let size = measure_database(connections, files).await?.unwrap_or_default();
+    receive_database(connections, workspace, files, "send_database", size).await
 }
 
 /// Asks the host for the size of the database file in bytes. `None` if the answer is no number.
-async fn measure_database(fleet: &Fleet, files: &MemberFiles<'_>) -> Result<Option<u64>, TaskError> {
-    let connection = fleet.connection(files.host).await?;
+async fn measure_database(connections: &Connections, files: &MemberFiles<'_>) -> Result<Option<u64>, TaskError> {
+    let connection = connections.get(files.host).await?;
     let answer = connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?;
     Ok(parse_number(&answer))
 }
@@ -168,13 +168,13 @@ fn parse_number<T: std::str::FromStr>(output: &[u8]) -> Option<T> {
 
 /// Runs a function of `salvage.sh` that prints a database of `size` bytes, and opens that output as a snapshot.
 async fn receive_database(
-    fleet: &Fleet,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     shell_function: &str,
     size: u64,
 ) -> Result<Opened, TaskError> {
-    let connection = fleet.connection(files.host).await?;
+    let connection = connections.get(files.host).await?;
     let sender = script(files, shell_function);
     let file = workspace.folder.create_temporary()?;
     let downloading = download(&connection, &sender, size, file.path());
@@ -200,8 +200,8 @@ pub(crate) async fn read_member_revision(fleet: &Fleet, host: &Host) -> Option<i
 }
 
 /// Deletes the copy of a member's data that [`apply_log_to_copy`] leaves on its host.
-pub(crate) async fn delete_working_copy(fleet: &Fleet, files: &MemberFiles<'_>) -> Result<(), TaskError> {
-    let connection = fleet.connection(files.host).await?;
+pub(crate) async fn delete_working_copy(connections: &Connections, files: &MemberFiles<'_>) -> Result<(), TaskError> {
+    let connection = connections.get(files.host).await?;
     connection.run(Script::new("delete the copy", &script(files, "discard"))).await?;
     Ok(())
 }
@@ -213,20 +213,20 @@ pub(crate) async fn apply_current_log(
     host: &Host,
     facts: &HostFacts,
 ) -> Result<Opened, TaskError> {
-    refuse_upgrade_of_data(fleet, host, facts).await?;
+    refuse_upgrade_of_data(&fleet.connections, host, facts).await?;
     apply_log_to_copy(fleet, workspace, &MemberFiles::current(host, facts)).await
 }
 
 /// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
 /// Running that program would raise the version of the data. Unknown versions pass.
-async fn refuse_upgrade_of_data(fleet: &Fleet, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
+async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
     if !facts.installation().is_foreign() {
         return Ok(());
     }
     let Some(program_version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) else {
         return Ok(());
     };
-    let connection = fleet.connection(host).await?;
+    let connection = connections.get(host).await?;
     let Ok(Some(stored)) = stored_cluster(&connection, &host.paths.data).await else { return Ok(()) };
     let Some(data_version) = stored.version else { return Ok(()) };
     // A cluster has version 3.0 until its members have agreed on one.
@@ -260,5 +260,5 @@ pub(crate) async fn apply_log_to_copy(
     let replay = script(files, &format!("replay {} {commit_record}", log_end.length));
     let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
     let database_size = parse_number(&answer).unwrap_or_default();
-    receive_database(fleet, workspace, files, "send", database_size).await
+    receive_database(&fleet.connections, workspace, files, "send", database_size).await
 }

@@ -29,22 +29,3 @@ impl<'a> Workspace<'a> {
 pub(crate) fn during(what: impl Display, error: &TaskError) -> TaskError {
     TaskError::Problems { problems: vec![format!("{what}: {}", line(error))], hint: error.hint(), exit: error.exit() }
 }
-
-/// A temporary forwarder for the task `take_raft_snapshots`.
-pub struct Backups<'a> {
-    pub fleet: &'a hosts::fleet::Fleet,
-    pub state: std::path::PathBuf,
-    pub tell: &'a dyn Fn(Notice),
-}
-
-impl Backups<'_> {
-    pub async fn log_from(
-        self,
-        host: &model::inventory::Host,
-        index: u64,
-        max_size: u64,
-    ) -> Result<Option<etcd::wal::Log>, TaskError> {
-        let workspace = Workspace { folder: StateFolder { path: self.state }, notifier: Notifier { tell: self.tell } };
-        crate::rewind::download_log_since(self.fleet, &workspace, host, index, max_size).await
-    }
-}

@@ -6,7 +6,8 @@
 //! takes one by itself after a number of entries (`snapshot-count`). No snapshot is needed if the log has no such entry.
 
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
-use backup::Backups;
+use backup::Workspace;
+use backup::rewind::download_log_since;
 use common::error::ExitStatus;
 use etcd::options::environment_name;
 use hosts::fleet::{Fleet, TaskError};
@@ -14,7 +15,6 @@ use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::{Change, Cluster};
 use model::host::HostFacts;
 use model::inventory::Host;
-use report::{cluster_folder, state_folder};
 use semver::Version;
 use serde::Deserialize;
 use std::time::Duration;
@@ -67,8 +67,8 @@ async fn log_suits_next_minor(cluster: &Cluster<'_>, fleet: &Fleet, front: u64) 
         return Some(false);
     }
     fleet.progress("controller", "take_raft_snapshots", format!("reading the write-ahead log of {}", host.name));
-    let state = cluster_folder(&state_folder(|name| std::env::var_os(name))?, &cluster.inventory.cluster);
-    let log = Backups { fleet, state, tell: &drop }.log_from(host, covered + 1, MAX_LOG).await.ok()??;
+    let workspace = Workspace::from_environment(&cluster.inventory.cluster, &drop)?;
+    let log = download_log_since(fleet, &workspace, host, covered + 1, MAX_LOG).await.ok()??;
     tokio::task::spawn_blocking(move || log.suits_next_minor(minor, covered, front)).await.ok()
 }
 
