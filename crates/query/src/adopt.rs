@@ -26,7 +26,7 @@ use diagnosis::explain::Explanation;
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError, blocking, stored_cluster};
+use hosts::fleet::{Fleet, TaskError, blocking, find_v2_keys, stored_cluster};
 use hosts::host::{Connection, HostError};
 use initial::initial_cluster_id;
 use inventory_text::{Given, for_ssh, inventory_text};
@@ -208,9 +208,9 @@ impl Hosts {
         let mut unread_v2_keys = None;
         let with_data = hosts.iter().zip(&facts).filter(|(_, facts)| facts.has_data());
         let v2_keys = match with_data.min_by_key(|(_, facts)| !facts.unit.ready()) {
-            Some((host, facts)) if facts.unit.ready() => fleet.v2_keys(host).await?,
+            Some((host, facts)) if facts.unit.ready() => find_v2_keys(&fleet.connections, host).await?,
             // Its files may be the reason why it is down.
-            Some((host, _)) => match fleet.v2_keys(host).await {
+            Some((host, _)) => match find_v2_keys(&fleet.connections, host).await {
                 Err(error) if error.is_output_logged() => return Err(error.into()),
                 Err(error) => {
                     unread_v2_keys =

@@ -9,7 +9,7 @@ use backup::verify::{self, ManifestUpdates, Verification};
 use backup::{Catalog, Listing, Notice, Opened, Selection, Stored, Workspace, choose};
 use common::error::{Error, ExitStatus};
 use etcd::snapshot::KeyFile;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, check_backup_identity};
 use model::inventory::Place;
 use model::kubernetes::Registry;
 use report::ReportError;
@@ -40,7 +40,7 @@ impl Hosts {
         work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<ExitStatus, Error>,
     ) -> Result<ExitStatus, Error> {
         let result = self.with_backups(tell, stop, work).await;
-        self.fleet.end_change(result.as_ref().copied()).await;
+        self.fleet.recorder.end_standalone_change(result.as_ref().copied()).await;
         result
     }
 }
@@ -55,7 +55,7 @@ pub struct BackupCommands<'a> {
 
 impl BackupCommands<'_> {
     pub async fn check_identity(&self) -> Result<(), TaskError> {
-        self.fleet.check_identity().await
+        check_backup_identity(&self.fleet.inventory.backup).await
     }
 
     pub async fn find_copies(&self, name: &str) -> Result<Vec<Stored>, TaskError> {

@@ -61,8 +61,8 @@ impl Hosts {
         let chosen = choose(fleet, on, &others).await;
         let mut access = match (access, &chosen) {
             (Some(access), _) => access,
-            (None, Ok((host, _))) => fleet.access_on(host).await?,
-            (None, Err(_)) => fleet.own_access().await?,
+            (None, Ok((host, _))) => fleet.credentials.get_for_program_on(host).await?,
+            (None, Err(_)) => fleet.credentials.load_from_pki_folder().await?,
         };
         let (host, etcdctl) = chosen?;
         access.login.take_if(|_| has_user(arguments));
@@ -78,7 +78,7 @@ impl Hosts {
             }
             host
         };
-        let running = fleet.as_served(host).await;
+        let running = fleet.facts_cache.with_observed_endpoints(host).await;
         if advertised_url(&running) != advertised_url(host)
             || fleet.last_facts(host).await.is_some_and(|facts| has_moved(host, &facts))
         {
@@ -91,7 +91,7 @@ impl Hosts {
             if clusters.is_known(name) { !others.contains(&name) } else { includes_unknown || name == host.name }
         };
         let endpoints = fleet.inventory.hosts.iter().filter(|host| is_endpoint(&host.name));
-        let all = join_all(endpoints.map(|host| fleet.as_served(host))).await;
+        let all = join_all(endpoints.map(|host| fleet.facts_cache.with_observed_endpoints(host))).await;
         let mut setup = Setup {
             endpoints: all.iter().map(|host| advertised_url(&called(host))).collect(),
             own: own_address(&called(&running)).url(),

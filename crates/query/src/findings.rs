@@ -30,7 +30,7 @@ impl Hosts {
     pub async fn health(&self, limit: Duration) -> Result<(Arc<ClusterHealth>, Option<Quorum>), TaskError> {
         let fleet = &self.fleet;
         // `--direct` needs no SSH, unless the PKI folder is lost.
-        fleet.standing_access().await?;
+        fleet.credentials.get_valid().await?;
         if !fleet.options.direct {
             let (cluster, details) = survey(fleet, Depth::Quick, limit).await;
             let observation = Observation::new(&cluster, &details);

@@ -44,7 +44,7 @@ impl Hosts {
 
     /// The warning if the inventory, or a member that has answered, has a minor version that etcd-ha does not know.
     pub async fn version_warning(&self) -> Option<String> {
-        etcd::version::unknown_warning(&self.fleet.latest_version().await)
+        etcd::version::unknown_warning(&self.fleet.health_cache.highest_known_version().await)
     }
 
     /// Runs an operation, and closes the connections. With `activity`, a client writes while members change.

@@ -34,8 +34,8 @@ fn serves_apart(own: &Report, members: &ClusterHealth) -> bool {
 
 impl HostClusters {
     pub async fn observe(fleet: &Fleet) -> Self {
-        let members = fleet.members_without_strays().await.ok();
-        Self::of(&fleet.look_for_second_cluster().await, members.as_deref())
+        let members = fleet.health_cache.get_without_strays().await.ok();
+        Self::of(&fleet.health_cache.look_for_second_cluster().await, members.as_deref())
     }
 
     fn of(found: &[Found], members: Option<&ClusterHealth>) -> Self {

@@ -5,7 +5,7 @@ use common::error::line;
 use diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;
 use futures::future::join_all;
-use hosts::fleet::{Depth, Fleet};
+use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
 use hosts::probe::narrow_paths;
 use model::cluster::Cluster;
 use model::host::{HostAccess, OtherHost};
@@ -16,10 +16,15 @@ use tokio::time::timeout;
 
 /// Observes all hosts and asks all members at once. `limit` is the time limit for a host's answer after the login.
 pub async fn survey(fleet: &Fleet, depth: Depth, limit: Duration) -> (Cluster<'_>, Details) {
-    let (cluster, error) = fleet.survey(depth, limit).await;
+    let SurveyedCluster { cluster, members_error: error } = fleet.survey_cluster(depth, limit).await;
     let relayed = ask_through_other_hosts(fleet, &cluster);
-    let in_quorum =
-        async { if may_hide_quorum(&cluster) { timeout(limit, fleet.hosts_in_quorum()).await.ok() } else { None } };
+    let in_quorum = async {
+        if may_hide_quorum(&cluster) {
+            timeout(limit, find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache)).await.ok()
+        } else {
+            None
+        }
+    };
     let (relayed, in_quorum) = tokio::join!(relayed, in_quorum);
     (cluster, Details { relayed, in_quorum, not_asked: error.map(|error| line(&error)), ..Details::default() })
 }
@@ -30,7 +35,7 @@ async fn ask_through_other_hosts(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<(O
         let is_silent =
             cluster.facts.errors.get(host.name.as_str()).is_some_and(|failure| failure.access == HostAccess::Silent);
         let limit = if is_silent { fleet.options.call_limit / 2 } else { Duration::MAX };
-        timeout(limit, fleet.answering(&[host])).await.ok()?.pop()
+        timeout(limit, fleet.clients.find_answering_members(&[host])).await.ok()?.pop()
     };
     join_all(hosts_to_relay(cluster).into_iter().map(ask)).await.into_iter().flatten().collect()
 }
@@ -38,12 +43,14 @@ async fn ask_through_other_hosts(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<(O
 /// A survey with the journals, the ports and the paths between the hosts.
 pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     // Look for another run first, since the other answers may already show its changes.
-    let holder = async |host| fleet.within(host, limit, fleet.connections.lock_holder(host)).await.ok()?;
+    let holder =
+        async |host| fleet.facts_cache.wait_or_give_up(host, limit, fleet.connections.lock_holder(host)).await.ok()?;
     let running = join_all(fleet.inventory.hosts.iter().map(holder)).await.into_iter().flatten().next();
     let (cluster, mut details) = survey(fleet, Depth::Hashes, limit).await;
     details.running = running;
-    let close_up =
-        async |host: &Host| Some((host.name.clone(), timeout(limit, fleet.close_up(host)).await.ok()?.ok()?));
+    let close_up = async |host: &Host| {
+        Some((host.name.clone(), timeout(limit, read_close_up(&fleet.connections, host)).await.ok()?.ok()?))
+    };
     details.close_ups =
         join_all(cluster.observed().map(|(host, _)| close_up(host))).await.into_iter().flatten().collect();
     // With a PKI folder that does not fit, the ports would seem wrong, and the members would log this machine's certificate as that
@@ -59,7 +66,7 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
 pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
     let mut warning = old_folder_warning(cluster);
     if warning.is_none() && cluster.local.rotation.is_none() {
-        warning = fleet.lost_pki_warning().await;
+        warning = fleet.credentials.describe_lost_pki().await;
     }
     let pki = if warning.is_none() { fleet.controller.pki().await.ok() } else { None };
     let mut pki_warnings = Vec::from_iter(warning);

@@ -7,7 +7,7 @@ use common::error::NewerFormat;
 use diagnosis::certificates::PortReport;
 use diagnosis::check::Report;
 use futures::future::join_all;
-use hosts::fleet::{Note, TaskError};
+use hosts::fleet::{Note, PkiRecordScope, TaskError, merge_pki_records, read_host_log, update_pki_records};
 use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;
 use model::host::{LockHolder, RunName};
@@ -49,14 +49,23 @@ impl Hosts {
     /// Whether the hosts have recorded a client certificate with this name.
     pub async fn know_client(&self, name: &pki::ClientName) -> bool {
         self.observe_briefly().await;
-        !self.fleet.pki_record().await.serials_of(name).is_empty()
+        !merge_pki_records(&self.fleet.inventory, &self.fleet.facts_cache).await.serials_of(name).is_empty()
     }
 
     /// Has the hosts record the folder's client certificates. Returns a warning if none does, or if the folder is an old copy.
     pub async fn record_clients(&self) -> Option<String> {
         self.observe_briefly().await;
         let cluster = self.fleet.known(Needs::default()).await.ok();
-        let is_recorded = matches!(self.fleet.record_pki(false).await, Ok(1..));
+        let is_recorded = matches!(
+            update_pki_records(
+                &self.fleet.inventory,
+                &self.fleet.connections,
+                &self.fleet.facts_cache,
+                PkiRecordScope::Clients
+            )
+            .await,
+            Ok(1..)
+        );
         if let Some(pki) = cluster.as_ref().and_then(|cluster| cluster.unfit_folder()) {
             return Some(format!(
                 "the certificate may not work, or not for long, since the PKI folder is an old copy{}",
@@ -75,7 +84,10 @@ impl Hosts {
     /// The records of runs, and why some are missing if a newer program wrote them.
     pub async fn history(&self) -> PerHost<(Vec<Note>, Option<NewerFormat>)> {
         let hosts = self.inventory().hosts.iter();
-        join_all(hosts.map(|host| async { (host.name.clone(), self.fleet.log(host).await) })).await
+        join_all(hosts.map(|host| async {
+            (host.name.clone(), read_host_log(&self.fleet.connections, &self.fleet.inventory.cluster, host).await)
+        }))
+        .await
     }
 
     pub async fn lock_holders(&self) -> PerHost<Option<LockHolder>> {

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 /// # Errors
 /// There are no certificates to connect with, or the PKI folder cannot be read.
 pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport>, TaskError> {
-    let access = fleet.standing_access().await?;
+    let access = fleet.credentials.get_valid().await?;
     let inspector = Inspector::new(&fleet.inventory.pki, now)?;
     let is_of_member = pki::details(&access.certificate, now).is_some_and(|details| !details.names.is_empty());
     let (access, inspector) = (&access, &inspector);
@@ -30,7 +30,7 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
         let access = Some(access).filter(|_| role == Role::Client || !is_of_member);
         let (mut port, mut tried) = (port, handshakes(fleet, host, port, access).await);
         if matches!(tried, Err(CallError::Tcp(_))) {
-            let running = fleet.observe_as_served(host).await;
+            let running = fleet.clients.observe_endpoints(host).await;
             if running != *host {
                 port = if role == Role::Client { running.client_port } else { running.peer_port };
                 tried = handshakes(fleet, &running, port, access).await;

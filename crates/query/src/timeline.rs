@@ -8,7 +8,7 @@ use diagnosis::slow::counters::{Counter, Sample};
 use diagnosis::slow::evidence::{Evidence, HostEvidence, Run, Span};
 use etcd::metrics::Metrics;
 use futures::future::join_all;
-use hosts::fleet::{Excerpt, Fleet, Note};
+use hosts::fleet::{Excerpt, Fleet, Note, read_log_excerpts, read_past_runs};
 use hosts::host::Script;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::wal_head;
@@ -95,7 +95,10 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     sleep(INTERVAL).await;
     evidence.samples = [first, sample(fleet, host, facts, answers).await];
     read_log(fleet, host, facts, period, &mut evidence).await;
-    let notes = timeout(LIMIT, fleet.notes(host)).await.ok().and_then(Result::ok);
+    let notes = timeout(LIMIT, read_past_runs(&fleet.connections, &fleet.inventory.cluster, host))
+        .await
+        .ok()
+        .and_then(Result::ok);
     if notes.is_none() {
         evidence.problems.push("its record of the runs of etcd-ha was not read".to_owned());
     }
@@ -134,7 +137,9 @@ async fn read_log(fleet: &Fleet, host: &Host, facts: &HostFacts, period: Period,
         Excerpt::Event(time, event) if span.has(time - skew) => bursts.add(time - skew, event),
         Excerpt::Event(..) => {}
     };
-    let read = timeout(limit, fleet.excerpt(host, facts, span.0 + skew..span.1 + skew, &mut take)).await;
+    let read =
+        timeout(limit, read_log_excerpts(&fleet.connections, host, facts, span.0 + skew..span.1 + skew, &mut take))
+            .await;
     evidence.problems.extend(match read {
         Ok(Ok(())) => evidence
             .log_begins

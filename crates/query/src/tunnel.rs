@@ -52,7 +52,7 @@ impl Forward {
     /// Connects to the member now, and returns why that failed.
     pub async fn check(&self, hosts: &Hosts) -> Option<String> {
         if self.tunnel().await.is_none() && self.session.lock().await.is_some() {
-            let _ = self.running.set(hosts.fleet.observe_as_served(&self.host).await);
+            let _ = self.running.set(hosts.fleet.clients.observe_endpoints(&self.host).await);
             drop(self.tunnel().await);
         }
         self.problem.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone()

@@ -54,9 +54,9 @@ impl Hosts {
     }
 
     async fn space_of_member(&self, workspace: &Workspace<'_>) -> Result<Space, TaskError> {
-        let members = self.fleet.members_without_strays().await?;
+        let members = self.fleet.health_cache.get_without_strays().await?;
         let (name, report) = source(&members)?;
-        if let Some(split) = self.fleet.split().await {
+        if let Some(split) = self.fleet.health_cache.find_split().await {
             workspace.notifier.warn(format!("{split}\n    only the database of {name} is measured"));
         }
         let host = self.inventory().hosts.iter().find(|host| host.name == name);

@@ -83,7 +83,7 @@ pub async fn create(
 ) -> Result<Vec<String>, Error> {
     hosts.fleet.connections.lock_where_possible().await?;
     let users = create_by(&hosts.fleet, user, was_connected, review, warn).await;
-    hosts.fleet.end_change(users.as_ref().map(|_| ExitStatus::Done)).await;
+    hosts.fleet.recorder.end_standalone_change(users.as_ref().map(|_| ExitStatus::Done)).await;
     users
 }
 
@@ -103,7 +103,7 @@ async fn plan_role(member: &MemberClient, user: &User, was_connected: bool) -> R
 }
 
 async fn answering_host(fleet: &Fleet) -> Result<&Host, Error> {
-    let health = fleet.members_of_one_cluster().await?;
+    let health = fleet.health_cache.get_unless_split().await?;
     if let Some(denial) = health.denial() {
         return Err(denial.into());
     }
@@ -146,7 +146,7 @@ async fn create_by(
         pki::create_clients_folder(&fleet.inventory.pki)?;
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
     }
-    fleet.begin_change().await?.as_deref().into_iter().for_each(warn);
+    fleet.recorder.begin_standalone_change().await?.as_deref().into_iter().for_each(warn);
     // First, since a user who was created without a password can never get one.
     if let Some(own) = fleet.controller.login().await?.filter(|own| !users.contains(&own.user)) {
         member.add_user(&own.user, Some(&own.password), &Rights::All).await.map_err(failed)?;

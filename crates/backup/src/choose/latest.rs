@@ -52,7 +52,7 @@ pub(super) async fn find_latest(
         is_restore || do_members_take_backups(&fleet.inventory, &listing) || has_several_clusters(&backups);
     if !needs_members {
         check_newest(notifier, &backups, None, purpose)?;
-    } else if let Some(split) = fleet.split().await {
+    } else if let Some(split) = fleet.health_cache.find_split().await {
         // The hosts form several clusters, each with a newest backup of its own.
         let candidates = with_newest_of_each_side(&split, &backups);
         if is_restore {

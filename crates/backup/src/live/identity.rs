@@ -32,7 +32,7 @@ pub(crate) async fn identify_live_cluster(fleet: &Fleet) -> Option<Live> {
             return Some(Live { cluster: restore.record.cluster_id, restored: Some(restore.record.begun) });
         }
     }
-    let data_on_hosts = fleet.look_for_second_cluster().await;
+    let data_on_hosts = fleet.health_cache.look_for_second_cluster().await;
     let has_second_cluster = Split::among(&data_on_hosts).is_some() || !strays(&data_on_hosts).is_empty();
     let ClusterId(cluster) =
         if has_second_cluster { live_cluster(&data_on_hosts)? } else { main_cluster(members.as_ref()?)? };

@@ -39,7 +39,7 @@ pub(crate) fn after_folder(folder: &[u8]) -> Vec<u8> {
 impl<'a> LiveKeys<'a> {
     /// Connects to a member that is up to date, and notes its revision, so that all later reads see one state.
     pub async fn connect(fleet: &'a Fleet) -> Result<Self, TaskError> {
-        let members = fleet.members_of_one_cluster().await?;
+        let members = fleet.health_cache.get_unless_split().await?;
         require_access(&members)?;
         let member = choose_source(&members, None, &[]).ok();
         let Some(host) = member.and_then(|member| fleet.inventory.host(&member.probe.host)) else {

@@ -10,7 +10,7 @@ use crate::workspace::{Notifier, Workspace};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::snapshot::manifest::{Manifest, Proof};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, has_certificates_on_hosts};
 use model::cluster::bootstrap::Found;
 use model::cluster::health::MemberHealth;
 use model::desired::config::{has_place_of, peer_url};
@@ -34,7 +34,7 @@ fn foreign(
 
 /// Says why a backup is not one of the inventory's cluster. `None` if it is.
 pub async fn explain_foreign_backup(fleet: &Fleet, backup: &Opened) -> Result<Option<String>, TaskError> {
-    let own_cas = fleet.ca_digests().await?;
+    let own_cas = fleet.credentials.all_ca_digests().await?;
     Ok(foreign(backup.manifest.as_ref(), backup.peer_urls(), &fleet.inventory, &own_cas))
 }
 
@@ -42,7 +42,7 @@ pub async fn explain_foreign_backup(fleet: &Fleet, backup: &Opened) -> Result<Op
 /// They are then the only record of later revocations, and of a new CA.
 pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, first: &Manifest) -> Vec<Manifest> {
     let mut manifests = vec![first.clone()];
-    if !fleet.inventory.serves_https() || fleet.has_certificates_on_hosts().await {
+    if !fleet.inventory.serves_https() || has_certificates_on_hosts(&fleet.inventory, &fleet.facts_cache).await {
         return manifests;
     }
     let places = catalog.discover_places().await;

@@ -12,7 +12,7 @@ use common::boxed;
 use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
 use etcd::wal::{LogRelation, Wal};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, read_member_wal};
 use model::cluster::bootstrap::wal_head;
 use model::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
 use model::inventory::Host;
@@ -121,11 +121,14 @@ impl OwnWritesCheck<'_> {
             return Ok(None);
         }
         // The other member is always read second, so that it has the writes that arrive meanwhile.
-        let suspect_log = self.suspect_fleet.wal(host).await.ok().flatten();
+        let suspect_log = read_member_wal(&self.suspect_fleet.connections, &self.suspect_fleet.facts_cache, host)
+            .await
+            .ok()
+            .flatten();
         let relation = if is_other_cluster {
             LogRelation::Conflict
         } else if let Some(suspect_log) = &suspect_log
-            && let Ok(Some(other_log)) = self.fleet.wal(other).await
+            && let Ok(Some(other_log)) = read_member_wal(&self.fleet.connections, &self.fleet.facts_cache, other).await
         {
             suspect_log.relation_to(&other_log)
         } else {

@@ -10,7 +10,7 @@ use crate::workspace::{Notifier, Workspace};
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::wal::Wal;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, check_backup_identity, read_member_wal, read_wal_in_folder};
 use model::host::{HostFacts, RestoreRecord, USER};
 use model::inventory::Host;
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &H
     };
     snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
     // A private key that could not decrypt the stored copy must not stop the recovery.
-    if let Err(error) = fleet.check_identity().await {
+    if let Err(error) = check_backup_identity(&fleet.inventory.backup).await {
         workspace.notifier.warn(line(&error));
     }
     for stored in store_backup(fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
@@ -60,7 +60,7 @@ async fn fall_back_to_database(
                     intact: `etcd-ha restore latest` loses the writes since the last backup";
         TaskError::problem(ExitStatus::Failed, problem, hint)
     })?;
-    let log = fleet.wal(host).await.ok().flatten();
+    let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten();
     // A member that serves has applied all that it knows to be committed.
     if !facts.unit.ready() && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database)) {
         let hint = format!(
@@ -108,7 +108,7 @@ pub async fn salvage_data_before_restore(
     for host in &fleet.inventory.hosts {
         let Some(release) = releases_by_host.get(&host.name) else { continue };
         let files = MemberFiles::before(restore, host, release);
-        if let Some(log) = fleet.wal_in(host, &files.wal).await? {
+        if let Some(log) = read_wal_in_folder(&fleet.connections, host, &files.wal).await? {
             candidates.push((log, files));
         }
     }

@@ -62,7 +62,7 @@ pub async fn delete_copies(
 
 /// Locks the hosts, and records the run on them.
 async fn lock_hosts(fleet: &Fleet, notifier: Notifier<'_>) -> Result<(), TaskError> {
-    if let Some(warning) = fleet.begin_change().await? {
+    if let Some(warning) = fleet.recorder.begin_standalone_change().await? {
         notifier.warn(warning);
     }
     Ok(())

@@ -76,7 +76,7 @@ impl PlaceReview<'_> {
         let mut backups = self.store.list_backups(BackupFilter::Ordinary).await?;
         // Which backups may go depends on all of them, so one from a newer release stops the work.
         backups.iter().try_for_each(Stored::require_known_format)?;
-        let own_cas = self.fleet.ca_digests().await?;
+        let own_cas = self.fleet.credentials.all_ca_digests().await?;
         backups.retain(|backup| {
             let ca = backup.manifest.as_ref().and_then(|manifest| manifest.ca.as_ref());
             ca.is_some_and(|ca| own_cas.contains(ca))

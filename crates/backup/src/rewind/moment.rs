@@ -15,7 +15,7 @@ use common::boxed;
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Rewound};
 use etcd::wal::{Effect, LogEntry};
-use hosts::fleet::{Controller, Fleet, TaskError};
+use hosts::fleet::{Controller, Fleet, TaskError, find_longest_revocation_list};
 use model::desired::config::peer_url;
 use report::count;
 use std::collections::BTreeSet;
@@ -339,7 +339,7 @@ async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, presen
     let member = member_with_log.as_deref().or(member_of_base).unwrap_or_default();
     let revision = snapshot.contents.newest;
     let file = name_rewound_backup(&inventory.cluster, present.time, revision);
-    let ca = fleet.ca_digest().await.ok();
+    let ca = fleet.credentials.current_ca_digest().await.ok();
 
     let mut manifest = Manifest::new(file, &inventory.cluster, present.cluster_id.clone(), member, &snapshot.contents);
     manifest.ca = ca;
@@ -352,7 +352,8 @@ async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, presen
     });
     manifest.set_content(revision, snapshot.keys.count());
     if let Some(host) = inventory.host(member).or(inventory.hosts.first()) {
-        manifest.revoked = fleet.revocation_list(host).await;
+        manifest.revoked =
+            find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await;
     }
     manifest
 }

@@ -123,7 +123,7 @@ async fn choose_cluster_to_read(fleet: &Fleet, notifier: Notifier<'_>) -> Option
     if let Some(live) = identify_live_cluster(fleet).await {
         return Some(ClusterId(live.cluster));
     }
-    let split = fleet.split().await?;
+    let split = fleet.health_cache.find_split().await?;
     let members = fleet.standing_cluster(None).await.ok();
     let side = members.and_then(|members| split.default_side(&members)).or(split.sides.first())?;
     notifier.warn(format!("{split}\n    only the log of {side} is read"));

@@ -8,7 +8,7 @@ use common::error::ExitStatus;
 use etcd::snapshot::manifest::ENCRYPTED;
 use etcd::snapshot::{SnapshotStore, timestamp};
 use etcd::wal::{FileEnd, Log, Scanner};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, encrypt_backup_file};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::fs::File;
@@ -172,7 +172,13 @@ pub(super) async fn save_log(
     let encrypted = workspace.folder.create_temporary()?;
     let mut log_path = download.file.path().to_owned();
     if !fleet.inventory.backup.recipients.is_empty() {
-        workspace.notifier.show_waiting("encrypting the log", fleet.encrypt(&log_path, encrypted.path())).await?;
+        workspace
+            .notifier
+            .show_waiting(
+                "encrypting the log",
+                encrypt_backup_file(&fleet.inventory.backup, &log_path, encrypted.path()),
+            )
+            .await?;
         log_path = encrypted.path().to_owned();
         saved.file += ENCRYPTED;
     }

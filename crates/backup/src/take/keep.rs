@@ -5,7 +5,7 @@ use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use crate::workspace::Workspace;
 use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, encrypt_backup_file, find_longest_revocation_list};
 use model::inventory::{Host, Place};
 use time::OffsetDateTime;
 
@@ -22,8 +22,8 @@ pub(crate) async fn make_manifest(
     let taken = OffsetDateTime::now_utc();
     let file = name_manual_backup(cluster, taken);
     Ok(Manifest {
-        ca: Some(fleet.ca_digest().await?),
-        revoked: fleet.revocation_list(host).await,
+        ca: Some(fleet.credentials.current_ca_digest().await?),
+        revoked: find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await,
         taken,
         proof,
         revision: Some(snapshot.contents.newest),
@@ -47,7 +47,7 @@ pub async fn store_backup(
     let encrypted = workspace.folder.create_temporary()?;
     let mut file = snapshot.path.as_path();
     if !fleet.inventory.backup.recipients.is_empty() {
-        let encrypting = fleet.encrypt(file, encrypted.path());
+        let encrypting = encrypt_backup_file(&fleet.inventory.backup, file, encrypted.path());
         (manifest.size, manifest.sha256) =
             workspace.notifier.show_writing("encrypting", encrypted.path(), manifest.size, encrypting).await?;
         manifest.file += ENCRYPTED;

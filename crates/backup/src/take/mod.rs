@@ -17,7 +17,7 @@ use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
 use etcd::snapshot::manifest::Proof;
 use futures::future::{Either, select};
-use hosts::fleet::{Fleet, Taken, TaskError};
+use hosts::fleet::{Fleet, Taken, TaskError, find_v2_keys};
 use keep::make_manifest;
 use model::cluster::health::MemberHealth;
 use model::inventory::Host;
@@ -138,7 +138,7 @@ async fn download_and_signal(
         first_bytes.notify_one();
     };
     let folder = workspace.folder.scratch();
-    let downloading = Box::pin(fleet.take_snapshot(host, &folder, &note_progress));
+    let downloading = Box::pin(hosts::fleet::download_snapshot(fleet, host, &folder, &note_progress));
     let Taken { draft, contents, .. } = notifier.show_progress("downloading", || progress.get(), downloading).await?;
     open_checked_snapshot(notifier, format!("snapshot of {}", host.name), LocalFile::temporary(draft), contents).await
 }
@@ -164,7 +164,7 @@ async fn warn_of_v2_keys(fleet: &Fleet, notifier: Notifier<'_>, host: &Host) {
     if host.adopted.is_none() && !host.settings.contains_key("enable-v2") {
         return;
     }
-    match fleet.v2_keys(host).await {
+    match find_v2_keys(&fleet.connections, host).await {
         Ok(None) => {}
         Ok(Some(keys)) => notifier.warn(format!("the backup lacks {keys}: no snapshot of etcd has its v2 store")),
         Err(error) => notifier.warn(format!("the backup may lack v2 keys: {}", line(&error))),

@@ -7,7 +7,7 @@ use crate::snapshot::Opened;
 use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
-use hosts::fleet::{Fleet, TaskError, survivors};
+use hosts::fleet::{Fleet, MemberWals, TaskError, read_all_wals, survivors};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::strays;
@@ -115,7 +115,7 @@ async fn rank_hosts_to_copy(
 ) -> Vec<Host> {
     let data_on_hosts: Vec<_> = cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect();
     let stray_hosts = strays(&data_on_hosts);
-    let (wals, refusal) = fleet.wals_and_refusal().await;
+    let MemberWals { by_host: wals, refusal } = read_all_wals(&fleet.connections, &fleet.facts_cache).await;
     if let Some(refusal) = refusal {
         notifier.warn(format!("the member with the newest data is unknown: {}", line(&refusal)));
     }

@@ -13,7 +13,7 @@ use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::add_checksum;
 use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{Connections, Fleet, TaskError, stored_cluster};
+use hosts::fleet::{Connections, Fleet, TaskError, read_wal_in_folder, stored_cluster};
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
@@ -253,7 +253,7 @@ pub(crate) async fn apply_log_to_copy(
     let connection = fleet.connection(host).await?;
     connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(time_limit)).await?;
 
-    let copied_log = fleet.wal_in(host, &format!("{}/member/wal", copy_folder(host))).await?;
+    let copied_log = read_wal_in_folder(&fleet.connections, host, &format!("{}/member/wal", copy_folder(host))).await?;
     let log_end = copied_log.ok_or_else(|| TaskError::unobserved(host))?.end;
     // etcd applies only committed entries, so the script appends a record that commits them all.
     let commit_record = BASE64.encode(&log_end.commit_record());

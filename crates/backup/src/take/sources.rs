@@ -34,16 +34,16 @@ impl<'a> BackupSources<'a> {
             result => result?,
         };
         require_access(&members)?;
-        for warning in members.refusal_lines().into_iter().chain(fleet.lost_pki_warning().await) {
+        for warning in members.refusal_lines().into_iter().chain(fleet.credentials.describe_lost_pki().await) {
             notifier.warn(warning);
         }
         if named_host.is_none() {
-            members = fleet.members_without_strays().await?;
+            members = fleet.health_cache.get_without_strays().await?;
             for member in members.with_wrong_data() {
                 notifier.warn(member.line());
             }
         }
-        Ok(Self { members, split: fleet.split().await, named_host })
+        Ok(Self { members, split: fleet.health_cache.find_split().await, named_host })
     }
 
     /// Chooses the best member that is on none of these hosts.

@@ -10,7 +10,6 @@ mod data;
 mod error;
 mod events;
 mod facts;
-mod forwarders;
 mod health;
 mod journals;
 mod members;

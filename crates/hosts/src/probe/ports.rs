@@ -68,7 +68,7 @@ pub async fn probe_and_measure(
         (PortProbe { from: to, to, port, state }, listener)
     });
     let listeners = join_all(listeners).await;
-    let access = fleet.access_to_peer_ports().await;
+    let access = fleet.credentials.get_for_peer_ports().await;
     let access = access.as_ref();
     let attempts =
         listeners.iter().filter(|(probe, _)| probe.state == PortState::Open).flat_map(|(probe, listener)| {

@@ -111,7 +111,7 @@ async fn keep_open(fleet: Arc<Fleet>, place: usize, open: watch::Sender<Open>) {
     let mut changes = open.subscribe();
     let mut pause = PAUSES.0;
     loop {
-        match fleet.separate_client(host, LIMIT).await {
+        match fleet.clients.connect_separately(host, LIMIT).await {
             Some(client) => {
                 open.send_modify(|open| open[place] = Some(client.clone()));
                 pause = PAUSES.0;

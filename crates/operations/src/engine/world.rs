@@ -6,7 +6,7 @@
 use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
 use diagnosis::why::Why;
 use futures::future::OptionFuture;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, find_cause_in_journals, make_observer, test_endpoint, test_handshakes};
 use hosts::host::{Observer, Script};
 use model::cluster::handshakes::Handshakes;
 use model::cluster::offer::Endpoint;
@@ -125,12 +125,13 @@ async fn change(
     work: impl AsyncFnOnce(&TaskContext<'_>) -> Result<(), TaskError>,
 ) -> Result<Applied, TaskError> {
     let connection = &fleet.connection(host).await?;
-    fleet.note_begin(host, connection).await?;
-    let observer = Observer { earlier, ..fleet.observer(host) };
+    fleet.recorder.record_start(host, connection).await?;
+    let observer = Observer { earlier, ..make_observer(&fleet.inventory, host) };
     let (facts, look_now, sample) = Default::default();
     let context = TaskContext { connection, host: &host.name, task, fleet, observer, facts, look_now, sample };
     work(&context).await?;
-    let facts = OptionFuture::from(context.facts.take().map(|facts| fleet.completed(host, facts))).await;
+    let facts =
+        OptionFuture::from(context.facts.take().map(|facts| fleet.facts_cache.complete_facts(host, facts))).await;
     Ok(Applied { facts, look_now: context.look_now.get(), sample: context.sample.get() })
 }
 
@@ -196,15 +197,15 @@ impl World for Fleet {
     }
 
     async fn handshakes(&self, host: &Host) -> Handshakes {
-        Self::handshakes(self, host, None).await
+        test_handshakes(self, host, None).await
     }
 
     async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, limit: Duration) -> Option<Result<(), String>> {
-        Self::call_endpoint(self, from, endpoint, limit).await
+        test_endpoint(&self.connections, &self.credentials, from, endpoint, limit).await
     }
 
     async fn why(&self, host: &Host) -> Option<Why> {
-        Self::why(self, host).await
+        find_cause_in_journals(&self.connections, &self.facts_cache, &self.health_cache, host).await
     }
 
     async fn ending_clients(&self) -> Vec<String> {

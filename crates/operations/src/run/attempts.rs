@@ -4,7 +4,7 @@
 //! does anything else, and deletes that file when it succeeds. The file is empty, and its name is the time in milliseconds.
 
 use futures::future::join_all;
-use hosts::fleet::{Fleet, Note};
+use hosts::fleet::{Fleet, Note, read_host_log};
 use model::cluster::last_deploy::unix_millis;
 use model::desired::sha256;
 use report::{cluster_folder, state_folder};
@@ -83,7 +83,9 @@ fn find_failures_in_history(notes: &[Note]) -> BTreeSet<i64> {
 /// When the deploys began that did not succeed, by the records of the hosts and of this machine.
 pub(crate) async fn find_failed_deploys(fleet: &Fleet) -> BTreeSet<i64> {
     let inventory = &fleet.inventory;
-    let logs = join_all(inventory.hosts.iter().map(|host| fleet.log(host))).await;
+    let logs =
+        join_all(inventory.hosts.iter().map(|host| read_host_log(&fleet.connections, &fleet.inventory.cluster, host)))
+            .await;
     let notes: Vec<Note> = logs.into_iter().flatten().flat_map(|(notes, _)| notes).collect();
     let mut failures = find_failures_in_history(&notes);
     for subject in [Subject::Cluster(&inventory.cluster), Subject::Path(&inventory.path), Subject::Path(Path::new("."))]

@@ -16,7 +16,10 @@ use backup::{Catalog, Notice, Opened, Workspace};
 use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
-use hosts::fleet::{Fleet, FleetOptions, TaskError};
+use hosts::fleet::{
+    Fleet, FleetOptions, PkiRecordScope, TaskError, reboot_controller_if_requested, store_first_specs,
+    update_pki_records,
+};
 use model::cluster::health::{ClusterHealth, Verdict};
 use model::inventory::Inventory;
 use release::Arch;
@@ -88,12 +91,12 @@ impl<'a> Remote<'a> {
         let mut finished = Finished::default();
         if let Some(Outcome { run, dry, .. }) = outcome {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
-                finished.health = fleet.closing_verdict().await.ok();
+                finished.health = fleet.health_cache.get_for_end_of_run().await.ok();
             }
             if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
-                self.record_pki(false).await;
+                self.record_pki(PkiRecordScope::Clients).await;
                 if matches!(&request.intent, Intent::Deploy { playbook, .. } if playbook.stages_config())
-                    && let Err(error) = Box::pin(fleet.store_first_specs(&request.limit, run.changes > 0)).await
+                    && let Err(error) = Box::pin(store_first_specs(&fleet, &request.limit, run.changes > 0)).await
                 {
                     fleet.warn("controller", format!("not all hosts have stored their spec: {}", line(&error)));
                 }
@@ -103,7 +106,7 @@ impl<'a> Remote<'a> {
             }
             if matches!(request.intent, Intent::Deploy { .. }) {
                 if self.is_locked && run.exit() != ExitStatus::Done {
-                    Box::pin(fleet.note_failed_attempt(run.exit())).await;
+                    Box::pin(fleet.recorder.record_failed_attempt(&fleet.facts_cache, run.exit())).await;
                 }
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
                 let has_job =
@@ -120,7 +123,7 @@ impl<'a> Remote<'a> {
             }
         }
         let is_healthy = finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
-        fleet.reboot_controller(is_healthy).await;
+        reboot_controller_if_requested(&fleet.controller, &fleet.connections, &fleet.reporter, is_healthy).await;
         self.end_probe().await;
         if finished.health.is_some() {
             Box::pin(self.leave_base()).await;
@@ -130,7 +133,7 @@ impl<'a> Remote<'a> {
             let describe =
                 |failure: &Failure| (failure.exit(), format!("`{}`: {}", failure.task, line(&failure.source)));
             let exit = outcome.map_or(ExitStatus::Failed, |outcome| outcome.run.exit());
-            fleet.note_end(exit, |host| failures().find(|failure| failure.host == host).map(describe)).await;
+            fleet.recorder.record_end(exit, |host| failures().find(|failure| failure.host == host).map(describe)).await;
         }
         for fleet in &fleets {
             fleet.close().await;
@@ -174,8 +177,10 @@ impl<'a> Remote<'a> {
     }
 
     /// A later run adds what this one could not record.
-    async fn record_pki(&self, rotation: bool) {
-        if let Err(error) = self.fleet.record_pki(rotation).await {
+    async fn record_pki(&self, scope: PkiRecordScope) {
+        if let Err(error) =
+            update_pki_records(&self.fleet.inventory, &self.fleet.connections, &self.fleet.facts_cache, scope).await
+        {
             self.fleet.warn("controller", format!("not all hosts have recorded the certificates: {}", line(&error)));
         }
     }
@@ -234,7 +239,7 @@ impl Site for Remote<'_> {
         if !matches!(request.intent, Intent::Deploy { .. }) {
             return None;
         }
-        self.fleets().first()?.would_undo(&plan.hosts()).await
+        self.fleets().first()?.recorder.check_plan_for_revert(&plan.hosts()).await
     }
 
     /// The client would also write to a member that leaves, or is not there yet.
@@ -243,7 +248,7 @@ impl Site for Remote<'_> {
             Box::pin(self.keep_past(pass)).await;
         }
         if pass.step == Step::Certificates {
-            self.record_pki(true).await;
+            self.record_pki(PkiRecordScope::ClientsAndRotation).await;
         }
         match pass.step {
             Step::Leave(_) | Step::Prepare(_) => self.end_probe().await,

@@ -13,7 +13,10 @@ use backup::restore::{
 use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{
+    Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_v2_keys, is_pki_older_than_backup, list_connected_clients,
+    read_all_wals,
+};
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
@@ -45,17 +48,17 @@ impl Remote<'_> {
             }
             Need::Answers(mut hosts) => {
                 hosts.retain(|host| !evidence.answers.contains_key(host));
-                let answering = fleet.answering(&hosts).await;
+                let answering = fleet.clients.find_answering_members(&hosts).await;
                 let refusing = answering.iter().filter(|(_, report)| report.is_none());
                 evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));
                 evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
             }
             Need::Logs => {
-                let (logs, refusal) = fleet.wals_and_refusal().await;
+                let MemberWals { by_host: logs, refusal } = read_all_wals(&fleet.connections, &fleet.facts_cache).await;
                 evidence.logs = Some(logs);
                 evidence.withheld_log = refusal.map(Arc::new);
             }
-            Need::Revision => evidence.revision = Some(fleet.highest_revision().await),
+            Need::Revision => evidence.revision = Some(fleet.clients.ask_highest_revision().await),
             Need::Snapshot(origin) => {
                 let opened = self.open(&origin).await?;
                 evidence.set_snapshot(origin, self.describe(&opened).await?);
@@ -79,7 +82,9 @@ impl Remote<'_> {
             Need::FailedDeploys => {
                 evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
             }
-            Need::Quorum => evidence.in_quorum = Some(fleet.hosts_in_quorum().await),
+            Need::Quorum => {
+                evidence.in_quorum = Some(find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache).await)
+            }
             Need::Auth => {
                 let workspace = self.workspace(self.tell)?;
                 evidence.auth = Some(self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?);
@@ -91,21 +96,26 @@ impl Remote<'_> {
                 evidence.put_back = Some(planned.map(Arc::new));
             }
             Need::V2Keys => {
-                let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
+                let keys =
+                    join_all(fleet.inventory.hosts.iter().map(|host| find_v2_keys(&fleet.connections, host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
             }
             Need::Release(candidates) => {
-                let choice = fleet.controller.choose_release(&candidates, fleet.architectures().await);
+                let choice =
+                    fleet.controller.choose_release(&candidates, fleet.facts_cache.observe_architectures().await);
                 let chosen = self.unless_stopped(choice).await?;
                 evidence.releases.insert(candidates, chosen);
             }
             Need::Clients => evidence.clients = Some(pki::Connected::all(&fleet.inventory.pki)?),
             Need::Connections(mut leaving) => {
                 leaving.retain(|host| !fleet.inventory.hosts.contains(host));
-                let mut connections = fleet.client_addresses().await;
+                let mut connections =
+                    list_connected_clients(&fleet.connections, &fleet.facts_cache, &fleet.options).await;
                 if !leaving.is_empty() {
                     let others = self.apart(leaving);
-                    connections.extend(others.client_addresses().await);
+                    connections.extend(
+                        list_connected_clients(&others.connections, &others.facts_cache, &others.options).await,
+                    );
                     others.close().await;
                 }
                 evidence.connections = Some(connections);
@@ -199,7 +209,13 @@ impl Remote<'_> {
         {
             for later in collect_manifests_since(&self.fleet, &Catalog::new(&self.fleet, &workspace), manifest).await {
                 self.fleet.controller.see_list(None, &later.revocation_list()).await;
-                has_later_ca |= self.fleet.is_older_than(&later).await;
+                has_later_ca |= is_pki_older_than_backup(
+                    &self.fleet.inventory,
+                    &self.fleet.controller,
+                    &self.fleet.credentials,
+                    &later,
+                )
+                .await;
             }
         }
         Ok(Snapshot {

@@ -8,7 +8,7 @@ use backup::member_folders;
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
 use common::script::ScriptSection;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, check_backup_identity};
 use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, Reason};
 use model::desired::next_record::{Occasion, next_record};
@@ -199,7 +199,7 @@ impl HostTask for ScheduleBackups {
             }
             if installed.is_none() {
                 if !self.optional && !self.files(node).is_empty() {
-                    context.fleet.check_identity().await?;
+                    check_backup_identity(&context.fleet.inventory.backup).await?;
                 }
                 self.install(node, context).await?;
             }

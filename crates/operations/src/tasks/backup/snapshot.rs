@@ -8,7 +8,10 @@ use diagnosis::refusal::BackupObstacle;
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
-use hosts::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
+use hosts::fleet::{
+    Fleet, Taken, TaskError, check_backup_identity, download_snapshot, encrypt_backup_file,
+    find_longest_revocation_list, main_cluster, on_disk,
+};
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::restore::Action;
 use model::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
@@ -271,7 +274,7 @@ impl ControllerTask for Snapshot {
         let host = cluster.inventory.hosts.iter().find(|host| host.name == plan.from.probe.host);
         let (Some(host), Ok(report)) = (host, &plan.from.probe.report) else { return Ok(()) };
         let member = fleet.member(host).await?;
-        let key_fits = match fleet.check_identity().await {
+        let key_fits = match check_backup_identity(&fleet.inventory.backup).await {
             // The backup to restore may need an earlier key.
             Err(error) if self.before == Some(Occasion::Restore) => {
                 fleet.reporter.emit(Event::Warning { host: None, message: line(&error) });
@@ -283,7 +286,7 @@ impl ControllerTask for Snapshot {
             let message = format!("taking a snapshot of {}", host.name);
             fleet.reporter.emit(Event::progress("controller", "snapshot", &message, Some(done), Some(total)));
         };
-        let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder, &progress).await?;
+        let Taken { mut draft, contents, applied } = download_snapshot(fleet, host, plan.folder, &progress).await?;
         let plain = draft.path().to_owned();
         let cluster_id = report.status.cluster.to_string();
         let index = draft.take_index();
@@ -301,14 +304,15 @@ impl ControllerTask for Snapshot {
                 on_disk(host, move || Ok(index.map_or_else(|| Keyspace::open(&plain), Ok)?.count())).await?,
             ),
             hash: Some(format!("{:08x}", contents.hash)),
-            revoked: fleet.revocation_list(host).await,
+            revoked: find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await,
             etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
             ..Manifest::new(plan.file, &cluster.inventory.cluster, cluster_id, &host.name, &contents)
         };
         if manifest.file.ends_with(ENCRYPTED) {
             let store = SnapshotStore::new(plan.folder.to_owned());
             let encrypted = on_disk(host, move || store.create()).await?;
-            (manifest.size, manifest.sha256) = fleet.encrypt(draft.path(), encrypted.path()).await?;
+            (manifest.size, manifest.sha256) =
+                encrypt_backup_file(&fleet.inventory.backup, draft.path(), encrypted.path()).await?;
             draft = encrypted;
         }
         let path =

@@ -127,7 +127,7 @@ impl ControllerTask for WriteKeys {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         for (host, _) in cluster.observed() {
-            fleet.note_begin(host, &fleet.connection(host).await?).await?;
+            fleet.recorder.record_start(host, &fleet.connection(host).await?).await?;
         }
         // Beside a member with 3.3, one with 3.2 may be down.
         let may_nest = !cluster.answering().any(|runs| etcd::version::is_old(&runs));

@@ -20,7 +20,7 @@ impl ControllerTask for CheckPeers {
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         // Without a certificate, the members would start, and nobody could ask them.
         if fleet.inventory.orders_certificates() {
-            fleet.standing_access().await?;
+            fleet.credentials.get_valid().await?;
         }
         let mut reach = probe_peers(fleet).await;
         if !reach.failures.is_empty() && Firewall::set_again(cluster, fleet).await? {

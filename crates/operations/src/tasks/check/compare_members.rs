@@ -4,7 +4,7 @@ use crate::tasks::upgrade::version_change::{pending, unanswered};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::ChangeObstacle;
-use hosts::fleet::{Depth, Fleet, TaskError};
+use hosts::fleet::{Depth, Fleet, TaskError, find_v2_keys, wait_for_starting_members};
 use model::cluster::compare::unsound;
 use model::cluster::gate::FirstStep;
 use model::cluster::health::{ClusterHealth, MemberHealth};
@@ -61,7 +61,9 @@ impl ControllerTask for CompareMembers {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         require_no_v2_keys(cluster, fleet).await?;
-        for MemberHealth { probe, .. } in &fleet.starting_members().await?.members {
+        for MemberHealth { probe, .. } in
+            &wait_for_starting_members(&fleet.facts_cache, &fleet.health_cache, &fleet.reporter).await?.members
+        {
             if let Err(error) = probe.report.as_ref().and_then(|report| report.read.as_ref()) {
                 fleet.warn("controller", format!("member `{}` could not be compared: {error}", probe.host));
             }
@@ -75,7 +77,7 @@ async fn require_no_v2_keys(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), 
     let mut behind =
         cluster.before_next_minor().filter(|(host, runs)| runs.version.minor == 5 && cluster.node(host).is_observed());
     let Some((host, _)) = behind.next() else { return Ok(()) };
-    let Some(keys) = fleet.v2_keys(host).await? else { return Ok(()) };
+    let Some(keys) = find_v2_keys(&fleet.connections, host).await? else { return Ok(()) };
     if host.settings.get("v2-deprecation").is_some_and(|value| value.starts_with("write-only-") || value == "gone") {
         fleet.warn("controller", format!("etcd 3.6 deletes {keys}, and no backup has them"));
         return Ok(());

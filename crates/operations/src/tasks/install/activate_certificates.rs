@@ -4,7 +4,7 @@
 
 use super::activate::{Activate, differs_only_in_leaves};
 use crate::tasks::{Decision, HostTask, TaskContext};
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, test_handshakes};
 use model::cluster::handshakes::{Handshakes, Refusals};
 use model::cluster::{Change, HostNode, Needs};
 use serde::Deserialize;
@@ -54,9 +54,9 @@ impl HostTask for ActivateCertificates {
         // No rollback follows this change, so the peers get to see the certificate first.
         if node.facts.unit.ready() {
             let (fleet, staged) = (context.fleet, node.desired()?.generation_on(node.host, node.facts));
-            let mut next = fleet.handshakes(node.host, Some(&staged)).await;
+            let mut next = test_handshakes(fleet, node.host, Some(&staged)).await;
             next.retain(|call, result| result.is_err() && call.from.as_ref() == Some(&node.host.name));
-            let now = if next.is_empty() { Handshakes::new() } else { fleet.handshakes(node.host, None).await };
+            let now = if next.is_empty() { Handshakes::new() } else { test_handshakes(fleet, node.host, None).await };
             let refused = Refusals::of(&now, &next).new;
             if !refused.is_empty() {
                 return Err(TaskError::Handshakes(refused));

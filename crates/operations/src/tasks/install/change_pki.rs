@@ -5,7 +5,7 @@ use crate::files::is_client_of_etcd_ha;
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
-use hosts::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
+use hosts::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify, renew_adopted_certificates};
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
@@ -116,7 +116,7 @@ impl ControllerTask for ChangePki {
             blocking(move || pki.persist()).await??;
         }
         if *self == Self::RenewFound {
-            fleet.renew_found_certificates().await?;
+            renew_adopted_certificates(fleet).await?;
         }
         let (change, inventory, members) = (self.clone(), fleet.inventory.clone(), cluster.trusted());
         let claims = fleet.controller.claims.lock().await.clone();

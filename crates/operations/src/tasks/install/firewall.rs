@@ -285,7 +285,7 @@ async fn inspect(fleet: &Fleet, host: &Host, facts: &HostFacts) -> Result<(Strin
 async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules, frozen: Rules) -> Result<(), TaskError> {
     let text = script(host, facts, rules, &frozen, SetFirewallScript.section());
     let connection = fleet.connection(host).await?;
-    fleet.note_begin(host, &connection).await?;
+    fleet.recorder.record_start(host, &connection).await?;
     fleet.count_write();
     connection.run(Script::new("change the firewall", &text)).await?;
     fleet.forget(host).await;

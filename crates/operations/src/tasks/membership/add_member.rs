@@ -6,7 +6,7 @@ use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use etcd::api::{MemberUrl, NoMemberUrl};
 use etcd::identity::MemberId;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, change_member_list, remove_from_member_list, write_left_out_hosts};
 use model::cluster::{Change, HostNode, MemberState};
 use model::desired::config::peer_url;
 use model::inventory::Host;
@@ -37,7 +37,7 @@ async fn pass_on_left_out(node: &HostNode<'_>, context: &TaskContext<'_>) -> Res
     for (host, facts) in node.cluster.observed() {
         let own = &facts.restores.left_out;
         if *own != list && (host.name == node.host.name || !own.is_empty()) {
-            context.fleet.write_left_out(host, &list).await?;
+            write_left_out_hosts(context.fleet, host, &list).await?;
         }
     }
     Ok(())
@@ -61,8 +61,8 @@ impl HostTask for AddMember {
         let url = peer_address(node.host)?;
         pass_on_left_out(node, context).await?;
         if let Some(id) = lost_learner(node) {
-            context.fleet.remove_member(&node.host.name, id).await?;
+            remove_from_member_list(context.fleet, &node.host.name, id).await?;
         }
-        context.fleet.change_list(async |leader| leader.add_learner(&url).await).await
+        change_member_list(context.fleet, async |leader| leader.add_learner(&url).await).await
     }
 }

@@ -4,7 +4,7 @@ use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::identity::MemberId;
-use hosts::fleet::{Fleet, TaskError, call_leader};
+use hosts::fleet::{Fleet, TaskError, call_leader, remove_from_member_list};
 use model::cluster::{Change, Cluster, Fact, Needs};
 use model::inventory::Host;
 use serde::Deserialize;
@@ -88,5 +88,5 @@ pub(crate) async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id
     {
         call_leader(fleet, async |leader| leader.move_leader(next).await).await?;
     }
-    fleet.remove_member(&host.name, id).await
+    remove_from_member_list(fleet, &host.name, id).await
 }

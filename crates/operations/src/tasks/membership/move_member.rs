@@ -3,7 +3,7 @@
 use crate::tasks::{Decision, HostTask, TaskContext};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::api::Listed;
-use hosts::fleet::{TaskError, certificate_names};
+use hosts::fleet::{TaskError, certificate_names, change_member_list};
 use model::cluster::{Change, HostNode, MemberState};
 use model::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
 use model::desired::former::former_names;
@@ -70,6 +70,6 @@ impl HostTask for MoveMember {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some((listed, url)) = self.moved(node) else { return Ok(()) };
         let (id, url) = (listed.id, url.parse().map_err(|_| TaskError::unobserved(node.host))?);
-        context.fleet.change_list(async |leader| leader.move_member(id, &url).await).await
+        change_member_list(context.fleet, async |leader| leader.move_member(id, &url).await).await
     }
 }

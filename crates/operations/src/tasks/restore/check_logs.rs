@@ -7,7 +7,7 @@ use crate::tasks::task::ControllerTask;
 use diagnosis::cause::Obstacle;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, read_member_wal};
 use hosts::host::Script;
 use model::cluster::{Cluster, HostNode};
 use model::host::Stage;
@@ -43,7 +43,10 @@ impl ControllerTask for CheckLogs {
         let ends = &request(cluster)?.record.former.logs;
         for host in &cluster.inventory.hosts {
             let Some(&(term, index)) = ends.get(&host.name) else { continue };
-            if !fleet.wal(host).await?.is_some_and(|wal| wal.has_write_since(LogPosition { term, index })) {
+            if !read_member_wal(&fleet.connections, &fleet.facts_cache, host)
+                .await?
+                .is_some_and(|wal| wal.has_write_since(LogPosition { term, index }))
+            {
                 continue;
             }
             if cluster.restore_reached(Stage::Stopped) {

@@ -1,7 +1,7 @@
 //! `forget_left_out`: takes the host that `etcd-ha remove` has retired off the list of those that a restore left out.
 
 use crate::tasks::{ControllerTask, Decision};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, write_left_out_hosts};
 use model::cluster::{Change, Cluster};
 use model::host::{HostFacts, OtherHost};
 use model::inventory::Host;
@@ -40,7 +40,7 @@ impl ControllerTask for ForgetLeftOut {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         for (host, list) in self.lists(cluster) {
-            fleet.write_left_out(host, &list).await?;
+            write_left_out_hosts(fleet, host, &list).await?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::tasks::service::start_dependents::stays_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::{ExitStatus, Explain};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError, write_left_out_hosts};
 use hosts::host::{Script, member_script};
 use model::cluster::left_out::{left_out, outside};
 use model::cluster::restore::{Action, Restore};
@@ -66,7 +66,7 @@ pub(super) async fn on_left_out(
         for host in &others.inventory.hosts {
             let text = build_script(host);
             let connection = others.connection(host).await?;
-            others.note_begin(host, &connection).await?;
+            others.recorder.record_start(host, &connection).await?;
             fleet.count_write();
             let stopped =
                 connection.run(Script::new("change whether etcd may start", &text).extend_limit(LIMIT)).await?;
@@ -77,7 +77,7 @@ pub(super) async fn on_left_out(
         Ok(())
     };
     let result: Result<(), TaskError> = all.await;
-    others.note_end(result.as_ref().err().map_or(ExitStatus::Done, Explain::exit), |_| None).await;
+    others.recorder.record_end(result.as_ref().err().map_or(ExitStatus::Done, Explain::exit), |_| None).await;
     others.close().await;
     result
 }
@@ -98,7 +98,7 @@ impl ControllerTask for LeaveOut {
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let (list, hosts) = list(cluster)?;
         for host in hosts {
-            fleet.write_left_out(host, &list).await?;
+            write_left_out_hosts(fleet, host, &list).await?;
         }
         let restore = request(cluster)?;
         let (kind, cause) = if restore.action == Action::Undo {

@@ -131,7 +131,7 @@ impl ControllerTask for Compact {
         let hosts = || cluster.inventory.hosts.iter().filter(|host| cluster.node(host).serves());
         if has_earlier {
             for host in hosts() {
-                fleet.note_begin(host, &fleet.connection(host).await?).await?;
+                fleet.recorder.record_start(host, &fleet.connection(host).await?).await?;
             }
         }
         // Each call waits for one member, which then commits. A member counts pages as free only some commits later.

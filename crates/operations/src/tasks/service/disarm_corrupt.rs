@@ -3,7 +3,7 @@
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use etcd::api::CORRUPT;
-use hosts::fleet::{Depth, Fleet, TaskError};
+use hosts::fleet::{Depth, Fleet, TaskError, change_member_list};
 use model::cluster::gate::FirstStep;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;
@@ -36,6 +36,6 @@ impl ControllerTask for DisarmCorrupt {
             let problem = format!("the alarm CORRUPT stays, and the cluster refuses writes: {doubt}");
             return Err(Obstacle::Unsound { findings: vec![problem], step: FirstStep::for_data(&members) }.into());
         }
-        fleet.change_list(async |leader| leader.disarm_corrupt().await).await
+        change_member_list(fleet, async |leader| leader.disarm_corrupt().await).await
     }
 }

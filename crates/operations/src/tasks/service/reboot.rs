@@ -6,7 +6,7 @@ use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::surroundings::unlisted_mounts;
 use diagnosis::refusal::ChangeObstacle;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, wait_for_boot};
 use hosts::host::{Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::desired::served::as_served;
@@ -135,7 +135,16 @@ impl HostTask for Reboot {
             Err(error) if !error.is_connection_lost() => return Err(error),
             _ => {}
         }
-        if context.fleet.wait_for_boot(node.host, &node.facts.system.boot_id, LIMIT).await? {
+        if wait_for_boot(
+            &context.fleet.connections,
+            &context.fleet.facts_cache,
+            &context.fleet.reporter,
+            node.host,
+            &node.facts.system.boot_id,
+            LIMIT,
+        )
+        .await?
+        {
             return Ok(());
         }
         let problem = format!("the host did not come back within {} min after its reboot", LIMIT.as_secs() / 60);
