@@ -63,9 +63,11 @@ new=$(readlink active) old=$(version "$fallback")
 crosses=
 case $(version active) in "${old%.*}".*) ;; *) crosses=yes;; esac
 # The member never ran with the generation before: a later rollback can still lead there.
-if [ "$fallback$tried" = neweruntried ]; then link previous "$new"; fi
+if [ "$fallback$tried" = neweruntried ] && [ "$new" != "$(readlink newer)" ]; then link previous "$new"; fi
 link active "$(readlink "$fallback")"
 install_unit yes
+# An interrupted run may have copied the unit without a reload.
+if [ ! -d active/drop-ins ]; then reload; fi
 if [ "$(running)" != "$before" ]; then
   began=$(date +%s)
   start
