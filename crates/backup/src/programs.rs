@@ -7,9 +7,6 @@ use release::Arch;
 use rustix::fs::{Access, StatVfsMountFlags, access, statvfs};
 use std::path::{Path, PathBuf};
 
-/// `unpack`: puts the programs of `$ARCHIVE` into a new folder below `$PROGRAMS`.
-pub(crate) const UNPACK: &str = include_str!("programs.sh");
-
 #[cfg(not(target_os = "linux"))]
 fn allows_programs(_: &Path) -> bool {
     true

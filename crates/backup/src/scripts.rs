@@ -23,4 +23,8 @@ common::scripts! {
     StoreBackupScript { folder, name, sha256, replace } = [RECEIVE];
     /// Deletes a file, and the marks that the members' job keeps beside it.
     DeleteBackupScript { folder, name } = ["rm -f \"$FOLDER/$NAME\" \"$FOLDER/.$NAME\".*\n"];
+    /// Runs an etcd on the controller, for a drill or a rewind, until its input ends.
+    PrivateEtcdScript {
+        work, programs, archive, snapshot, files, memory, log_lines, cluster_options, restore_options, server_options,
+    } = [include_str!("programs.sh"), include_str!("private_etcd.sh")];
 }

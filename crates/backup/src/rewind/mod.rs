@@ -20,7 +20,7 @@ mod private;
 mod queues;
 mod reach;
 mod replay;
-mod room;
+pub(crate) mod room;
 mod saved;
 mod timeline;
 mod upkeep;

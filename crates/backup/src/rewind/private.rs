@@ -1,12 +1,12 @@
 //! The process of the private etcd. It has no port, and only this user can enter the folder with its sockets.
 
 use super::room::memory_limit;
-use crate::programs::{UNPACK, folder_for_programs};
+use crate::programs::folder_for_programs;
+use crate::scripts::PrivateEtcdScript;
 use bytes::Bytes;
 use common::error::ExitStatus;
 use etcd::snapshot::Reader;
 use hosts::fleet::TaskError;
-use model::host::with_parameters;
 use rpc::follower::{CLUSTER_OPTIONS, Follower, SERVER_OPTIONS};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io;
@@ -15,6 +15,9 @@ use std::process::Stdio;
 use storage::StorageError;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
+
+/// So many lines at the end of etcd's log are searched for the cause of a failure.
+const LOG_LINES: usize = 2000;
 
 /// It ends, and its data is deleted, when this is dropped.
 pub(super) struct PrivateEtcd {
@@ -31,18 +34,19 @@ struct Script {
 
 impl Script {
     fn start(work: &Path, programs: &Path, archive: &Path, snapshot: Option<&Path>, memory: u64) -> io::Result<Self> {
-        let text = with_parameters(
-            &[
-                ("WORK", &absolute(work)?.display()),
-                ("PROGRAMS", &programs.display()),
-                ("ARCHIVE", &absolute(archive)?.display()),
-                ("SNAPSHOT", &snapshot.map(absolute).transpose()?.unwrap_or_default().display()),
-                ("MEMORY", &(memory >> 10)),
-                ("CLUSTER_OPTIONS", &CLUSTER_OPTIONS),
-                ("SERVER_OPTIONS", &SERVER_OPTIONS),
-            ],
-            &[UNPACK, include_str!("private.sh")].concat(),
-        );
+        let text = PrivateEtcdScript {
+            work: &absolute(work)?.display(),
+            programs: &programs.display(),
+            archive: &absolute(archive)?.display(),
+            snapshot: &snapshot.map(absolute).transpose()?.unwrap_or_default().display(),
+            files: &"",
+            memory: &(memory >> 10),
+            log_lines: &LOG_LINES,
+            cluster_options: &CLUSTER_OPTIONS,
+            restore_options: &"--skip-hash-check",
+            server_options: &SERVER_OPTIONS,
+        }
+        .text();
         let mut command = Command::new("nice");
         // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
         command.args(["sh", "-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));

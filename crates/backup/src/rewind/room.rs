@@ -7,10 +7,21 @@ use report::human_bytes;
 /// etcd does not work with fewer bytes of memory.
 const LEAST_MEMORY: u64 = 256 << 20;
 
+/// Returns the bytes of memory that are available by the text of `/proc/meminfo`, or 0 if the text does not say.
+fn parse_available_memory(meminfo: &str) -> u64 {
+    let kib = |line: &str| line.strip_prefix("MemAvailable:")?.trim_end_matches("kB").trim().parse::<u64>().ok();
+    meminfo.lines().find_map(kib).unwrap_or_default() << 10
+}
+
+/// Returns the bytes of memory that the etcd of a drill may use: half of what is available by the text of `/proc/meminfo`.
+/// On a machine with little memory, it gets the least amount with which etcd works, since a small backup may still fit.
+pub(crate) fn choose_drill_memory(meminfo: &str) -> u64 {
+    (parse_available_memory(meminfo) / 2).max(LEAST_MEMORY)
+}
+
 /// The bytes of memory that a replay may use: half of what is available by the text of `/proc/meminfo`.
 pub(super) fn memory_limit(meminfo: &str) -> Result<u64, TaskError> {
-    let kib = |line: &str| line.strip_prefix("MemAvailable:")?.trim_end_matches("kB").trim().parse::<u64>().ok();
-    let available = meminfo.lines().find_map(kib).unwrap_or_default() << 10;
+    let available = parse_available_memory(meminfo);
     if available / 2 >= LEAST_MEMORY {
         return Ok(available / 2);
     }

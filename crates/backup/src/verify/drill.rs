@@ -2,14 +2,15 @@
 
 use crate::catalog::Catalog;
 use crate::choose::open_to_restore;
-use crate::programs::{UNPACK, folder_for_programs, require_local_arch};
+use crate::programs::{folder_for_programs, require_local_arch};
+use crate::rewind::room::choose_drill_memory;
+use crate::scripts::PrivateEtcdScript;
 use crate::snapshot::{Opened, check_version};
 use crate::workspace::{StateFolder, Workspace};
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
 use hosts::fleet::{Controller, Fleet, TaskError, admin_access};
-use model::host::with_parameters;
 use model::inventory::Inventory;
 use pki::{Member, Pki, Settings};
 use rpc::MemberClient;
@@ -26,6 +27,9 @@ const LOOPBACK: &str = "127.0.0.1";
 /// The least time limit for the restore and the start.
 const LIMIT: Duration = Duration::from_secs(1800);
 const CALL_LIMIT: Duration = Duration::from_secs(30);
+/// With these options, etcd accepts only certificates of the drill's own CA.
+const TLS_OPTIONS: &str = "--cert-file cert.pem --key-file key.pem --trusted-ca-file ca.pem --client-cert-auth \
+    --peer-cert-file cert.pem --peer-key-file key.pem --peer-trusted-ca-file ca.pem --peer-client-cert-auth";
 
 /// Runs a drill: a trial restore of a backup on this machine, with the cluster's version of etcd. Returns the number of keys.
 /// The backup is opened by `name`, unless the caller has `opened` it already.
@@ -111,7 +115,9 @@ async fn serve_backup(
     if let Some(answer) = answer {
         return answer;
     }
-    let cause = etcd::journal::summary(String::from_utf8_lossy(&output.stdout).trim());
+    // The script prints the process ID of etcd before the last line of its log.
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let cause = etcd::journal::summary(printed.lines().last().unwrap_or_default().trim());
     let hint = format!("the drill needs space in `{}`, and a release that runs on this machine", scratch.display());
     Err(TaskError::problem(ExitStatus::Failed, format!("the private etcd did not start: {cause}"), hint))
 }
@@ -129,19 +135,27 @@ async fn start(
     let free = [TcpListener::bind((LOOPBACK, 0))?, TcpListener::bind((LOOPBACK, 0))?];
     let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
     drop(free);
-    let text = with_parameters(
-        &[
-            ("PROGRAMS", &programs.display()),
-            ("ARCHIVE", &absolute(archive)?.display()),
-            ("SNAPSHOT", &absolute(snapshot)?.display()),
-            ("WORK", &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display()),
-            ("FILES", &files.map(|(name, text)| format!("{}:{name}", text.len())).join(" ")),
-            ("CLIENT", &format!("https://{client}")),
-            ("PEER", &format!("https://{peer}")),
-            ("TOKEN", &rand::random::<u64>()),
-        ],
-        &[UNPACK, include_str!("../drill.sh")].concat(),
-    );
+    let memory_kib = choose_drill_memory(&std::fs::read_to_string("/proc/meminfo")?) >> 10;
+    let text = PrivateEtcdScript {
+        work: &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display(),
+        programs: &programs.display(),
+        archive: &absolute(archive)?.display(),
+        snapshot: &absolute(snapshot)?.display(),
+        files: &files.map(|(name, text)| format!("{}:{name}", text.len())).join(" "),
+        memory: &memory_kib,
+        // The output is read only after the script has ended, so it must fit into the pipe.
+        log_lines: &1,
+        cluster_options: &format!(
+            "--name drill --data-dir data --initial-cluster drill=https://{peer} \
+             --initial-advertise-peer-urls https://{peer}"
+        ),
+        restore_options: &format!("--initial-cluster-token {}", rand::random::<u64>()),
+        server_options: &format!(
+            "--listen-peer-urls https://{peer} --listen-client-urls https://{client} \
+             --advertise-client-urls https://{client} {TLS_OPTIONS}"
+        ),
+    }
+    .text();
     let mut command = Command::new("sh");
     // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
     command.args(["-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).process_group(0);
@@ -171,20 +185,44 @@ async fn ask(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskErro
 mod tests {
     use super::*;
 
+    /// Returns a script that expects two files of two bytes each, and then fails for lack of an archive.
+    fn assemble_failing_script(work: &Path) -> String {
+        PrivateEtcdScript {
+            work: &work.display(),
+            programs: &".",
+            archive: &"none",
+            snapshot: &"",
+            files: &"2:a 2:b",
+            memory: &(1 << 20),
+            log_lines: &1,
+            cluster_options: &"",
+            restore_options: &"",
+            server_options: &"",
+        }
+        .text()
+    }
+
+    #[test]
+    fn only_the_folders_that_a_power_cut_left_are_deleted() {
+        let parent = tempfile::tempdir().unwrap();
+        let folders = ["drill-left", "rewind-left", "rewind-used", "other"].map(|name| parent.path().join(name));
+        for folder in &folders {
+            std::fs::create_dir(folder).unwrap();
+            std::fs::write(folder.join("log"), "").unwrap();
+        }
+        let script = assemble_failing_script(&parent.path().join("drill-new"));
+        let lock = format!("exec >&2 5<'{}/rewind-used'; flock 5", parent.path().display());
+        assert_ne!(common::testing::sh(&format!("{lock}\n{script}"), b"", None).status, 0);
+        assert_eq!(folders.map(|folder| folder.exists()), [false, false, true, true]);
+    }
+
     #[test]
     fn a_controller_that_dies_at_any_point_of_its_input_leaves_no_folder() {
         let parent = tempfile::tempdir().unwrap();
         let work = parent.path().join("drill");
-        let parameters = with_parameters(
-            &[("WORK", &work.display()), ("FILES", &"2:a 2:b"), ("ARCHIVE", &"none"), ("PROGRAMS", &".")],
-            "",
-        );
+        let script = format!("exec >&2\n{}", assemble_failing_script(&work));
         for input in ["", "a", "aab", "aabb"] {
-            let ran = common::testing::sh(
-                &[&parameters, "exec >&2\n", super::UNPACK, include_str!("../drill.sh")].concat(),
-                input.as_bytes(),
-                None,
-            );
+            let ran = common::testing::sh(&script, input.as_bytes(), None);
             assert!(ran.status != 0 && !work.exists(), "{input:?}: {}", ran.stderr);
             assert_eq!(ran.stderr.contains("tar"), input.len() == 4, "{input:?}: {}", ran.stderr);
         }
