@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034,SC2086
+# shellcheck shell=sh disable=SC2086
 # inputs: ETCDCTL
 # Prepares an etcdctl that etcd-ha did not install, and that may come from a container. Sets `as` to the words before it, which take
 # root's rights away.

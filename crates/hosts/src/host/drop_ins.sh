@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: CONFIG UNIT UNIT_FILE
 # Reports what the unit's drop-ins do to etcd's variables. It reads the files, since systemd may not have loaded them yet.
 

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2153
+# shellcheck shell=sh disable=SC2164
 # inputs: BIN CONFIG LAYOUT1_MARK UNIT_FILE
 # Hosts with layout 1. It has no generations: `etcd.conf` and `ssl` are in the config folder, and the unit starts a link to a
 # release. `.previous` has the files from before the last change. What is found there counts as the host's first generations.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh
 # inputs: CONFIG
 # keep_generation LINK GENERATION FOLDER UNIT RELEASE CERTIFICATES: copies found files into a generation, and points a link to it.
 keep_generation() {

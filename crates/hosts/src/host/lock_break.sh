@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: LOCK RUN
 # Takes the lock away from RUN. Needs lock_functions.sh.
 if ! holder 2>/dev/null || [ "$run" != "$RUN" ]; then echo gone; exit 0; fi

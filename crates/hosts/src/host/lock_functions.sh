@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034
+# shellcheck shell=sh
 # inputs: LOCK
 # Functions about the holder of the lock in the folder LOCK.
 

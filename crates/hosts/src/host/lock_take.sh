@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC3013
+# shellcheck shell=sh disable=SC3013
 # inputs: AFTERMATH AGAIN HEAD LOCK OWN SILENCE
 # Takes the lock for the run OWN, prints `taken`, and holds it until SILENCE seconds pass without input. Needs lock_functions.sh and
 # origin.sh.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2034
+# shellcheck shell=sh disable=SC2164
 # inputs: ENDPOINT PEER_PORT RUN_ROLLBACK TIMER UNIT UNIT_FILE
 # Functions to start, ask and roll back a member. The working folder is the one with the generations.
 

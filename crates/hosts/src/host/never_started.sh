@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2153
+# shellcheck shell=sh
 # inputs: UNIT UNIT_FILE
 # never_started: prints the config folder of a member that was set up with other paths, if it has never started.
 never_started() {

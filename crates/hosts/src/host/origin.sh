@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034
+# shellcheck shell=sh
 # Sets `from` to the address from which the user connected, as sshd reported it, or to nothing. Behind sudo, the shell that
 # sshd started is some processes above.
 from=${SSH_CONNECTION:-} process=$$ steps=0

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2153
+# shellcheck shell=sh
 # inputs: BIN DATA UNIT
 # packages: prints the packages that have a unit by our unit's name, own our paths, or delete the data when they are purged.
 packages() {

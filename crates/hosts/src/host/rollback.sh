@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: BUSY CONFIG DATA LONGEST TIMER UNIT
 # Returns to the generation before the last change, unless the member became healthy with it. The host's timer runs this,
 # and so does the controller, with the argument `now`.
@@ -17,7 +17,6 @@ starting() {
   started=$(systemctl show "$UNIT" -p ExecMainStartTimestampMonotonic --value)
   read -r up _ </proc/uptime
   [ $((${up%.*} - started / 1000000)) -lt "$LONGEST" ] || return 1
-  # shellcheck disable=SC2034
   pid=$(systemctl show "$UNIT" -p MainPID --value)
   worked=$(work) && sleep 2 && [ $(($(work) - worked)) -ge "$BUSY" ]
 }
@@ -26,7 +25,6 @@ starting() {
 receiving() {
   set -- "$DATA"/member/snap/tmp*
   [ -e "$1" ] && [ "$(running)" = "$changed" ] || return 1
-  # shellcheck disable=SC2034
   pid=$(systemctl show "$UNIT" -p MainPID --value)
   received_before=$(incoming_snapshot) || return 1
   count=0

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2086,SC2154
+# shellcheck shell=sh disable=SC2086
 # The beginning of a script whose output is streamed. It prints its process, its group and its start time, which together
 # identify the process (proc_pid_stat(5)). Then it waits for its watcher, so that it does not start if the controller dies before.
 line=

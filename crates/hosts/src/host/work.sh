@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: DATA
 # work: how much process $pid has worked since its start: CPU time in hundredths of a second, plus pages of 4 KiB read from
 # disk (proc_pid_stat(5), proc_pid_io(5)). A process that only waits hardly works.

@@ -47,7 +47,7 @@ pub use lock_holder::{LockHolder, RunName};
 pub use other_host::OtherHost;
 pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage, UnreadRestore};
-pub use script::{ENTER, LISTENS, OPEN_ETCDCTL, RECEIVE, SYNC, enter_own, run_own, with_parameters};
+pub use script::{ENTER, LISTENS, OPEN_ETCDCTL, RECEIVE, SYNC, enter_own, run_own};
 pub use spec_record::{Deploy, Deployed, FormerNames, SPEC_RECORD, SpecRecord, SpecState, Undo};
 pub use start_block::StartBlock;
 pub use started::{CertificateSource, Started, decode};

@@ -1,8 +1,6 @@
 //! The shell code that becomes a part of units and jobs on a host.
 
 use crate::host::GENERATION;
-use common::shell::quote;
-use std::fmt::Display;
 
 /// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
@@ -14,13 +12,6 @@ pub const LISTENS: &str = include_str!("listens.sh");
 pub const SYNC: &str = include_str!("sync.sh");
 /// Stores its input as a file in a folder of backups.
 pub const RECEIVE: &str = include_str!("receive.sh");
-
-/// A script after assignments of its parameters, whose names are in capitals.
-#[must_use]
-pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    let assign = |(name, value): &(&str, &dyn Display)| format!("{name}={}\n", quote(&value.to_string()));
-    parameters.iter().map(assign).collect::<String>() + &common::script::remove_declarations(text)
-}
 
 /// A command for units and timers: changes into `folder`, and fails unless only root can change it and etcd-ha wrote `file` there.
 /// It has no character that systemd would replace, and a path of the inventory needs no quotes.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: CONFIG FOUND_CA FOUND_CERTIFICATE FOUND_KEY JOB LAYOUT1_MARK WITHHELD
 # Prints the member's CA, a certificate that it accepts from a client, and its key, each as one line of base64.
 # If sudo logs the output, all keys are left out, and a fourth line has WITHHELD. The CA alone may be enough for the controller.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: CA_SIZE CERTIFICATE_SIZE HAS_LOGIN KEY_SIZE
 # Reads CA, certificate and key from the beginning of stdin into the descriptors 3 to 5. Those are deleted files on tmpfs, so that
 # nothing is left however the script ends. Pipes are not possible, because etcdctl opens the files for every handshake.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154,SC3013
+# shellcheck shell=sh disable=SC2164,SC3013
 # inputs: CERTIFICATE CONFIG FILE
 # Replaces the first certificate in FILE. The file keeps its owner, its mode and all else that it has, and a copy of it stays with us.
 umask 077

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: FILE FOLDER NOTE
 # Appends a record to FILE in FOLDER. NOTE is a JSON object without the closing brace. The script adds the controller's address.
 # Needs origin.sh and enter.sh.

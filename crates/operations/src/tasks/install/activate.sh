@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: BIN BINARIES CONFIG ENABLED FALLBACK GENERATION JOIN LAYOUT REWRITTEN ROLLBACK TIMEOUT UNCONFIRMED UNIT_FILE
 # Activates a staged generation. In a member's turn, the host rolls back to the previous one, unless the member becomes healthy.
 require_own

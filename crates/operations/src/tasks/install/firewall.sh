@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2086,SC2034
+# shellcheck shell=sh disable=SC2086
 # inputs: ADDRESSES RECORD RULES UNIT
 # What the scripts in firewall/ share. RULES are `PORT/SOURCE` each, for the member with this UNIT, these ADDRESSES and this RECORD.
 export LC_ALL=C

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: ACCOUNT ENVIRONMENT KEPT OLD_USER OURS OWNER PACKAGES PROGRAM RELEASES STAGED UNIT_FILE VERSION
 # Keeps the unit, the drop-ins and the program of a member that others have set up, as the active generation. The member and its own
 # files are not touched.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2016,SC2086
+# shellcheck shell=sh disable=SC2016,SC2086
 # inputs: ADDRESS DIGESTS FIRST_BYTE LONGEST RELEASES SHA256 SIZES TOP TOTAL
 # obtain: receives the binaries from another host at ADDRESS, and checks their digests.
 #

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2153,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: DATA FILES FOLDERS KEEPS_DATA SPEC_FILE TIMER TRASH UNIT UNITS UNIT_FILE
 # Stops the member permanently, and deletes its files. UNITS, DATA, FILES and FOLDERS have one path per line. A folder comes after
 # the folders in it.

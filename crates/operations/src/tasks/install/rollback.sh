@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: RUN_ROLLBACK TIMER
 # Rolls back the last change now. systemd does it, so that it is completed even if this connection breaks.
 stop_timer

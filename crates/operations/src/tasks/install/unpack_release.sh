@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: NICE SHA256
 # obtain: unpacks the archive on stdin while it arrives, and checks its digest.
 obtain() {

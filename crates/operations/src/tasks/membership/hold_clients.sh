@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2086
+# shellcheck shell=sh disable=SC2086
 # inputs: ADDRESSES ENDPOINT UNIT
 # Keeps clients on other machines from a learner, which would answer them with errors. Without a route for its answers, their
 # connections wait, and they use the other members. A unit runs this, so that the rules end with it, and with a reboot.

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2153,SC2154
+# shellcheck shell=sh
 # inputs: DATA HAS_OUR_UNIT OLD REST_OF SUCCESSORS UNIT WAL
 # Stops a removed member, and moves its data aside, within its folder: that may be the top of a disk.
 if [ -n "$SUCCESSORS" ]; then

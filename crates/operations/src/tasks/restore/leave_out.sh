@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: BACKUP CAUSE KIND SUCCESSORS UNIT UNIT_FILE
 # Keeps a member from starting, also at a boot, and from taking backups. Its data stays where it is.
 stop_timer

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2016,SC2030,SC2031,SC2153,SC2154
+# shellcheck shell=sh disable=SC2164,SC2016,SC2030,SC2031
 # inputs: ACCOUNT ASIDE DATA LEADS OUR_ACCOUNT TAKE_DATA UNIT UNIT_FILE WAL
 # The steps of a restore on one host. Each can be interrupted and repeated. The working folder is the one with the generations.
 #

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: TIMER UNIT
 # Kills the member, and starts it again. The timer starts it if this script is interrupted.
 systemd-run --quiet --unit="$TIMER-crash" --description='starts etcd after a drill' --on-active=15 systemctl start "$UNIT"

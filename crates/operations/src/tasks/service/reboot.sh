@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: UNIT
 # Reboots the host, also if this connection ends meanwhile. The member stops first, since systemd would wait longer for it.
 trap '' HUP

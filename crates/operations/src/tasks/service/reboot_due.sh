@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: REQUIRED
 # Exits with 0 if the host is to be rebooted, with 4 if it booted less than an hour ago, and with 3 if REQUIRED is 1 and
 # its updates need no reboot.

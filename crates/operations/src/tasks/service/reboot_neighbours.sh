@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: FIRST UNITS
 # Asks the members of other clusters on this host, the UNITS, whether their clusters can spare them. If one cannot, the exit
 # status is FIRST + 3 * its place in UNITS + the result of `ask`.

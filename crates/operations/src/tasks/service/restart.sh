@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: LIMIT RENEW STEADY UNIT
 # Restarts the member, and waits a moment until it is ready, as most members are. `timeout` ends the wait, but not the start.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2164,SC2154
+# shellcheck shell=sh disable=SC2164
 # inputs: ENDPOINT RENEW STOP UNIT
 # Starts the unit from any state, without waiting.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: BLOCKS TIMER
 # Stops the member, and waits until it has ended. With BLOCKS, no other unit can start it again.
 note_dependents

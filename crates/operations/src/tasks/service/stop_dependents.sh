@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh
 # inputs: LIMIT RENEW
 # Stops the units that depend on the member, which takes at most LIMIT seconds. RENEW is the time of the rollback timer, if one runs.
 note_dependents

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2046,SC2086,SC2154
+# shellcheck shell=sh disable=SC2046,SC2086
 # inputs: UNIT
 # Exits with 0 if another unit would start UNIT again after a stop, and with 1 if only a user or a reboot would.
 set -f

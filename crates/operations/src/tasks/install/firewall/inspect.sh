@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2086,SC2154
+# shellcheck shell=sh disable=SC2086
 # inputs: PROGRAM
 # Follows firewall.sh. Prints the rules of PROGRAM, and those of the RULES that it lacks now or would lack after a reboot.
 

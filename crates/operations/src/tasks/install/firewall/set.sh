@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2086,SC2154
+# shellcheck shell=sh disable=SC2086
 # inputs: FROZEN PROGRAM RECORD RULES
 # Follows firewall.sh. Makes the RULES the only ones that PROGRAM has for this UNIT, and notes them in RECORD. The rules in FROZEN stay
 # where they are, but are added nowhere. It adds before it deletes, reloads nothing, and leaves the rules of others alone.
