@@ -17,3 +17,4 @@ mod runner;
 mod secrets;
 mod servers;
 mod stored;
+mod type_sizes;

@@ -1,49 +1,15 @@
 //! Work with the backups of a cluster.
 
-use super::handle::Hosts;
 use backup::retention::{self, ExpiredBackups};
 use backup::rewind::{self, Moment, Past, Search};
 use backup::take::{self, NewBackup, SourceOptions};
 use backup::undelete::{self, Found, Pick};
 use backup::verify::{self, ManifestUpdates, Verification};
-use backup::{Catalog, Listing, Notice, Opened, Selection, Stored, Workspace, choose};
-use common::error::{Error, ExitStatus};
+use backup::{Catalog, Listing, Opened, Selection, Stored, Workspace, choose};
 use etcd::snapshot::KeyFile;
 use hosts::fleet::{Fleet, TaskError, check_backup_identity};
 use model::inventory::Place;
 use model::kubernetes::Registry;
-use report::ReportError;
-use tokio::sync::watch;
-
-impl Hosts {
-    /// Runs `work` with the cluster's backups. `stop` ends it at once.
-    pub async fn with_backups<T>(
-        &self,
-        tell: &dyn Fn(Notice),
-        mut stop: watch::Receiver<bool>,
-        work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        let workspace =
-            &Workspace::from_environment(&self.inventory().cluster, tell).ok_or(ReportError::NoStateFolder)?;
-        let backups = BackupCommands { fleet: &self.fleet, workspace, catalog: Catalog::new(&self.fleet, workspace) };
-        tokio::select! {
-            done = Box::pin(work(&backups)) => done,
-            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
-        }
-    }
-
-    /// The same for work that may delete backups. If it does, the hosts record how it ended.
-    pub async fn change_backups(
-        &self,
-        tell: &dyn Fn(Notice),
-        stop: watch::Receiver<bool>,
-        work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<ExitStatus, Error>,
-    ) -> Result<ExitStatus, Error> {
-        let result = self.with_backups(tell, stop, work).await;
-        self.fleet.recorder.end_standalone_change(result.as_ref().copied()).await;
-        result
-    }
-}
 
 /// The functions of the crate `backup` that need the members, for the command line, which must not get the fleet.
 /// Each method only forwards to the function of its name.
@@ -53,7 +19,11 @@ pub struct BackupCommands<'a> {
     pub catalog: Catalog<'a>,
 }
 
-impl BackupCommands<'_> {
+impl<'a> BackupCommands<'a> {
+    pub(crate) fn new(fleet: &'a Fleet, workspace: &'a Workspace<'a>) -> Self {
+        Self { fleet, workspace, catalog: Catalog::new(fleet, workspace) }
+    }
+
     pub async fn check_identity(&self) -> Result<(), TaskError> {
         check_backup_identity(&self.fleet.inventory.backup).await
     }

@@ -1,13 +1,16 @@
 //! The handle on the hosts of an inventory.
 
+use super::backups::BackupCommands;
 use super::host_keys::MAX_CONNECTIONS;
-use backup::Notice;
+use backup::{Notice, Workspace};
+use common::error::{Error, ExitStatus};
 use futures::StreamExt as _;
 use hosts::fleet::{Fleet, FleetOptions, TaskError};
 use model::inventory::Inventory;
 use operations::{Finished, NotStarted, Outcome, Remote, Request, Settings, User};
-use report::{Activity, Reporter};
+use report::{Activity, ReportError, Reporter};
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The hosts of an inventory. Clones share their connections.
 #[derive(Clone)]
@@ -60,6 +63,34 @@ impl Hosts {
         let outcome = Box::pin(operations::run(request, &mut site, user, settings)).await;
         let finished = site.finish(request, outcome.as_ref().ok()).await;
         (outcome, finished)
+    }
+
+    /// Runs `work` with the cluster's backups. `stop` ends it at once.
+    pub async fn with_backups<T>(
+        &self,
+        tell: &dyn Fn(Notice),
+        mut stop: watch::Receiver<bool>,
+        work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let workspace =
+            &Workspace::from_environment(&self.inventory().cluster, tell).ok_or(ReportError::NoStateFolder)?;
+        let backups = BackupCommands::new(&self.fleet, workspace);
+        tokio::select! {
+            done = Box::pin(work(&backups)) => done,
+            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
+        }
+    }
+
+    /// The same for work that may delete backups. If it does, the hosts record how it ended.
+    pub async fn change_backups(
+        &self,
+        tell: &dyn Fn(Notice),
+        stop: watch::Receiver<bool>,
+        work: impl AsyncFnOnce(&BackupCommands<'_>) -> Result<ExitStatus, Error>,
+    ) -> Result<ExitStatus, Error> {
+        let result = self.with_backups(tell, stop, work).await;
+        self.fleet.recorder.end_standalone_change(result.as_ref().copied()).await;
+        result
     }
 
     /// Releases all locks and closes all connections.
