@@ -18,9 +18,20 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 #[serde(deny_unknown_fields)]
 pub struct Stop {}
 
-/// Whether the probe has found a unit that would start the member again, and nothing blocks that start yet.
-fn needs_block(node: &HostNode<'_>) -> bool {
-    node.probe == Some(0) && node.facts.service.start_blocks.is_empty()
+/// Exit statuses of the probe, `would_be_started.sh`.
+const WOULD_BE_STARTED: i64 = 0;
+const STAYS_STOPPED: i64 = 1;
+
+/// Returns why the member's next start has to be blocked. `None` if no other unit would start it, or a block exists.
+fn find_reason_for_block(node: &HostNode<'_>) -> Option<&'static str> {
+    if !node.facts.service.start_blocks.is_empty() {
+        return None;
+    }
+    match node.probe? {
+        STAYS_STOPPED => None,
+        WOULD_BE_STARTED => Some("another unit would start it again"),
+        _ => Some("systemd does not say whether another unit would start it again"),
+    }
 }
 
 impl HostTask for Stop {
@@ -39,14 +50,14 @@ impl HostTask for Stop {
         if !idle {
             changes.push(Summary::new("stop etcd"));
         }
-        if needs_block(node) {
-            changes.push(Summary::new("block its start, since another unit would start it again"));
+        if let Some(reason) = find_reason_for_block(node) {
+            changes.push(Summary::new(format!("block its start, since {reason}")));
         }
         Ok(Decision::all(Change::Stop, changes))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        stop(node, context, needs_block(node)).await
+        stop(node, context, find_reason_for_block(node).is_some()).await
     }
 }
 

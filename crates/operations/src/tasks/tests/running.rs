@@ -48,6 +48,7 @@ fn wanted(scene: Scene) -> Scene {
 }
 
 const BLOCK: &str = "block its start, since another unit would start it again";
+const BLOCK_IN_DOUBT: &str = "block its start, since systemd does not say whether another unit would start it again";
 const LIFT: &str = "lift the block of its next start";
 const OUTDATED: &str = "restart etcd: the binary, unit or CA was changed";
 const CRASHED: &str = "etcd does not stay up: activating (auto-restart), last result exit-code with status 1, \
@@ -70,6 +71,7 @@ fn start() -> Vec<Case> {
         case(NEW, "its turn lifts the block", stopped().facts(blocked), nothing()),
         case("stop", "a unit would start it", wanted(Scene::deployed()), changes(["stop etcd", BLOCK])),
         case("stop", "a unit is about to start it", wanted(stopped()), changes([BLOCK])),
+        case("stop", "the probe fails", Scene { probe: Some(2), ..stopped() }, changes([BLOCK_IN_DOUBT])),
         case("stop", "it is blocked", wanted(stopped()).facts(blocked), nothing()),
         case("start", "it crashes", Scene::deployed().facts(crash), changes(["start etcd"])),
         case(

@@ -386,3 +386,12 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
         }
     });
 }
+
+#[test]
+fn a_failure_of_systemd_does_not_mean_that_a_member_stays_stopped() {
+    let script = crate::tasks::scripts::WouldBeStartedScript { unit: &"etcd.service" }.text();
+    for (systemctl, status) in [("true", 1), ("false", 2), ("case $3 in WantedBy*) false;; esac", 2)] {
+        let ran = common::testing::sh(&format!("systemctl() {{ {systemctl}; }}\n{script}"), b"", None);
+        assert_eq!(ran.status, status, "{systemctl}");
+    }
+}
