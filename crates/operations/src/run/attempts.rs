@@ -86,7 +86,17 @@ pub(crate) async fn find_failed_deploys(fleet: &Fleet) -> BTreeSet<i64> {
     let logs =
         join_all(inventory.hosts.iter().map(|host| read_host_log(&fleet.connections, &fleet.inventory.cluster, host)))
             .await;
-    let notes: Vec<Note> = logs.into_iter().flatten().flat_map(|(notes, _)| notes).collect();
+    let mut notes = Vec::new();
+    for (host, log) in inventory.hosts.iter().zip(logs) {
+        if let Ok((notes_of_host, _newer_format)) = log {
+            notes.extend(notes_of_host);
+            continue;
+        }
+        // The run itself reports a host that it cannot observe.
+        if fleet.facts_cache.last_observed(host).await.is_some() {
+            fleet.warn(&host.name, "its history cannot be read, so a failed deploy may go unnoticed".to_owned());
+        }
+    }
     let mut failures = find_failures_in_history(&notes);
     for subject in [Subject::Cluster(&inventory.cluster), Subject::Path(&inventory.path), Subject::Path(Path::new("."))]
     {
