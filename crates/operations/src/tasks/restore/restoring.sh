@@ -147,6 +147,9 @@ swap_back() {
   else
     rm -f active
   fi
+  # After a power cut, the old data must not start with the restore's generation or its fence.
+  if [ -d generations ]; then sync generations; fi
+  sync .
   if [ -e "$RETIRED" ] && [ -d active ]; then
     install_unit yes
     unblock_start
