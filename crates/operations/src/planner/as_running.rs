@@ -16,8 +16,11 @@ pub(super) struct RunningInventory {
     pub warning: Option<String>,
 }
 
-/// Replaces the version, the settings and the protocols in the user's inventory, which may be an old copy, with those that the
-/// members run. The files on `rebuilt_host` do not count, since that host may have missed changes.
+/// Returns the user's inventory, which may be an old copy, with the version, settings and protocols that the members run, and a
+/// warning that names the differences.
+///
+/// `rebuilt_host` is the one host that gets a new member; its own files are ignored, since it may have missed changes. `None`
+/// means that all hosts get new members, as in a restore.
 pub(super) fn derive_running_inventory(
     user_inventory: &Inventory,
     cluster: &Cluster<'_>,
@@ -78,6 +81,7 @@ fn choose_running_version(inventory_version: &Version, cluster: &Cluster<'_>, re
     } else if deployed_versions.contains(inventory_version) {
         inventory_version.clone()
     } else {
+        // The set is sorted. If no host has a member, only the inventory's version is left.
         deployed_versions.last().unwrap_or(inventory_version).clone()
     };
     find_later_version_needed_to_join(cluster, &version, rebuilt_host).unwrap_or(version)

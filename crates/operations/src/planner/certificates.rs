@@ -13,7 +13,7 @@ use self::rotation::{
     skip_unremovable_dead_members,
 };
 use super::evidence::{Evidence, Halt, refused};
-use super::guards::adopted::{find_foreign_hosts, refuse_guessed_settings, require_replaceable_unit};
+use super::guards::adopted::{find_adopted_hosts, refuse_guessed_settings, require_replaceable_unit};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::take_over::plan_remaining_takeover;
@@ -42,11 +42,13 @@ pub(super) fn plan_certificates(
     use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
     let inventory = &request.inventory;
     check_pki_folder_for_action(inventory, cluster, evidence, action)?;
+    // Members that another tool has set up may need a pass first. The planner is called again after it.
     if let Some(pass) = prepare_adopted_members(request, cluster, evidence, action, allow_outage, remarks)? {
         return Ok(vec![pass]);
     }
     require_settled_cluster(cluster)?;
     let mut rollout = Rollout { inventory: build_rollout_inventory(cluster)?, allow_outage, skips_dead_members: false };
+    // `Supersede` is a rotation that takes the place of one begun from another PKI folder.
     if matches!(action, Rotate | Supersede) && allow_outage {
         skip_unremovable_dead_members(cluster, &mut rollout, remarks);
         if request.dry_run {
@@ -71,8 +73,10 @@ pub(super) fn plan_pki_folder_change(inventory: &Arc<Inventory>, change: ChangeP
     Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, inventory) }
 }
 
-/// Plans the pass that members set up by another tool need before a `certs` action, if any. A renewal first renews their own
-/// certificate files, which they need to serve. Then, and for all other actions, they are taken over: they get etcd-ha's unit.
+/// Plans the next pass that adopted members (set up by another tool) need before a `certs` action. A renewal first renews their
+/// own certificate files. Then, and for all other actions, they are taken over: they get etcd-ha's systemd unit.
+///
+/// `None` if no such pass is due, if their files cannot be renewed, or if expired certificates rule out a separate takeover.
 fn prepare_adopted_members(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -94,9 +98,10 @@ fn prepare_adopted_members(
     if renews_only_members || !is_blocked_by_expiry(cluster) {
         return plan_remaining_takeover(request, cluster, evidence, remarks);
     }
-    // With expired certificates, members cannot restart one by one. The outage for the new CA takes all over at once.
+    // With expired certificates, members cannot restart one by one. The outage for the new CA takes all over at once, so only
+    // check that the hosts are fit for that. Without `allow_outage`, that outage is refused later.
     if allow_outage {
-        for (host, facts) in find_foreign_hosts(cluster) {
+        for (host, facts) in find_adopted_hosts(cluster) {
             refuse_guessed_settings(cluster.inventory, host, facts)?;
             require_replaceable_unit(host, facts, remarks)?;
         }
@@ -112,9 +117,11 @@ fn check_new_certificates_against_settings(
     action: &CertificateAction,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let new_certificates = match (action, cluster.local.rotation) {
+    let stage_of_ongoing_rotation = cluster.local.rotation;
+    let new_certificates = match (action, stage_of_ongoing_rotation) {
         (CertificateAction::Renew { .. }, None) => Issued::ByRenewal,
         (CertificateAction::Rotate | CertificateAction::Supersede, None) => Issued::ByRotation,
+        // A rotation pauses at `Clients`, and `--finish` then gives the members certificates of the new CA.
         (CertificateAction::Finish, Some(Stage::Clients)) => Issued::ByRotation,
         _ => return Ok(()),
     };
@@ -124,7 +131,9 @@ fn check_new_certificates_against_settings(
 }
 
 /// Plans the next pass of `certs renew`, which gives the members new certificates and, with `extends_ca`, extends the CA first.
-/// Refuses during a rotation of the CA, and for certificates that etcd-ha does not issue.
+///
+/// Refuses during a rotation of the CA, and if the CA has expired and is not extended. Also refuses if all certificates are
+/// external (not issued by etcd-ha), unless this run has just renewed them on the hosts.
 fn plan_renewal(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout, extends_ca: bool) -> Result<Pass, Halt> {
     if cluster.local.rotation.is_some() {
         return Err(PkiError::Rotating.into());

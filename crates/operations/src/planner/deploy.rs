@@ -43,10 +43,12 @@ pub(super) fn plan_deploy(
     options: &DeployOptions<'_>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
+    // etcd 3.1 and 3.2 have to be migrated first. The planner is called again after that pass.
     if let Some(migration) = plan_migration_of_old_etcd(request, cluster, evidence, remarks)? {
         return Ok(vec![migration]);
     }
     let surplus_members = if options.prune { find_surplus_members(cluster, &evidence.done) } else { Vec::new() };
+    // On the call after the deploy itself has run, only the removals are left.
     if evidence.done.contains(&Step::Deploy) {
         return plan_pruning(&request.inventory, surplus_members);
     }
@@ -54,7 +56,8 @@ pub(super) fn plan_deploy(
     let takes_over = has_agreed_to_takeover(request.take_over, evidence);
 
     let mut passes = plan_pruning(&request.inventory, dead_surplus)?;
-    // Whether a takeover is an outage depends on the number of members that stay.
+    // A takeover restarts another tool's members with etcd-ha's unit. Whether that is an outage depends on the number of members
+    // that stay, so plan again after the removals.
     if takes_over && let Some(last_removal) = passes.last_mut() {
         last_removal.decides_again = true;
     }
@@ -123,6 +126,7 @@ fn plan_upgrade_path(
             return Err(Halt::Refused(problem.into()));
         }
         let mut pass = Pass::new(step, options.playbook.clone(), &inventory).within(&request.limit);
+        // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
         pass.decides_again = options.prune || is_stopover;
         pass.warnings = warnings;
         pass.warnings.extend(describe_fallback_release(&open_stopovers, version));

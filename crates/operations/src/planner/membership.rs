@@ -7,7 +7,7 @@ use self::remove::plan_removal_pass;
 use self::replace::{plan_move_to_host, plan_replacement_in_place};
 use super::deploy::move_old::require_rolling_changes_possible;
 use super::evidence::{Evidence, Halt};
-use super::guards::adopted::{check_takeover_of_hosts, find_foreign_hosts};
+use super::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
 use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
 use super::take_over::{has_agreed_to_takeover, plan_remaining_takeover};
@@ -19,8 +19,10 @@ use model::cluster::Cluster;
 use model::inventory::{Host, Inventory, NoSuchHost, with_host, without_host};
 use std::sync::Arc;
 
-/// Plans `etcd-ha remove`: the member leaves, and then adopted members are taken over if the user wants that. With `forget`, the
-/// cluster only stops looking for a host that a restore has left out.
+/// Plans the passes (playbook runs) of `etcd-ha remove`, in which the host's member leaves. With `forget`, the cluster only stops
+/// looking for a former host that took no part in a restore.
+///
+/// If the user agrees, a takeover follows: members that another tool has set up (adopted ones) get etcd-ha's systemd unit.
 pub(super) fn plan_remove(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -29,9 +31,13 @@ pub(super) fn plan_remove(
     forget: bool,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
-    let is_removed = !evidence.done.is_empty();
-    if is_removed {
-        return Ok(Vec::from_iter(plan_remaining_takeover(request, cluster, evidence, remarks)?));
+    // The planner may be called again once the whole removal has run. Only the takeover is left then.
+    let is_later_call = !evidence.done.is_empty();
+    if is_later_call {
+        return match plan_remaining_takeover(request, cluster, evidence, remarks)? {
+            Some(takeover) => Ok(vec![takeover]),
+            None => Ok(Vec::new()),
+        };
     }
     let mut passes = vec![plan_removal_pass(&request.inventory, cluster, evidence, host, forget)?];
     check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
@@ -39,8 +45,10 @@ pub(super) fn plan_remove(
     Ok(passes)
 }
 
-/// Plans `etcd-ha replace`: a new member takes the place of the one on the host `old_name`, on `new_host` or else on the same host.
-/// Then adopted members are taken over if the user wants that.
+/// Plans the passes (playbook runs) of `etcd-ha replace`: a new member takes the place of the one on the host `old_name`, on
+/// `new_host` or else on the same host.
+///
+/// If the user agrees, a takeover follows: members that another tool has set up (adopted ones) get etcd-ha's systemd unit.
 pub(super) fn plan_replace(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -49,9 +57,13 @@ pub(super) fn plan_replace(
     new_host: Option<&NamedHost>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
-    let is_replaced = !evidence.done.is_empty();
-    if is_replaced {
-        return Ok(Vec::from_iter(plan_remaining_takeover(request, cluster, evidence, remarks)?));
+    // The planner may be called again once the whole replacement has run. Only the takeover is left then.
+    let is_later_call = !evidence.done.is_empty();
+    if is_later_call {
+        return match plan_remaining_takeover(request, cluster, evidence, remarks)? {
+            Some(takeover) => Ok(vec![takeover]),
+            None => Ok(Vec::new()),
+        };
     }
     let mut passes = match new_host {
         Some(new_host) => plan_move_to_host(&request.inventory, cluster, evidence, old_name, new_host)?,
@@ -62,8 +74,10 @@ pub(super) fn plan_replace(
     Ok(passes)
 }
 
-/// Checks passes in which members of an adopted cluster join or leave. They change the files of another tool on those hosts, so
-/// they need a takeover there.
+/// Checks passes in which members join or leave, for a cluster with adopted hosts: those that another tool has set up.
+///
+/// Refuses a new member if an adopted host runs an etcd that is too old for rolling changes. Also, etcd-ha takes over the
+/// management of each adopted host that joins or leaves, so the user has to agree, and the host has to be fit for that.
 fn check_adopted_hosts_in_member_change(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -71,18 +85,19 @@ fn check_adopted_hosts_in_member_change(
     passes: &[Pass],
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let sets_up_member = passes.iter().any(|pass| pass.playbook.stages_config());
-    if sets_up_member {
+    let sets_up_new_member = passes.iter().any(|pass| pass.playbook.stages_config());
+    if sets_up_new_member {
         require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
     }
-    let mut changed_names = Vec::new();
+    let mut joining_or_leaving_hosts = Vec::new();
     for pass in passes {
+        // `Prepare` writes the files of a host that joins in a later pass.
         if let Step::Leave(name) | Step::Join(name) | Step::Prepare(name) = &pass.step {
-            changed_names.push(name.clone());
+            joining_or_leaving_hosts.push(name.clone());
         }
     }
-    let mut hosts_to_take_over = find_foreign_hosts(cluster);
-    hosts_to_take_over.retain(|(host, _)| changed_names.contains(&host.name));
+    let mut hosts_to_take_over = find_adopted_hosts(cluster);
+    hosts_to_take_over.retain(|(host, _)| joining_or_leaving_hosts.contains(&host.name));
     check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
 }
 
@@ -98,7 +113,7 @@ fn schedule_takeover_of_other_members(
         return;
     }
     let is_untouched = |host: &Host| passes.iter().all(|pass| !pass.limit.contains(&host.name));
-    let has_untouched_host = find_foreign_hosts(cluster).iter().any(|(host, _)| is_untouched(host));
+    let has_untouched_host = find_adopted_hosts(cluster).iter().any(|(host, _)| is_untouched(host));
     if has_untouched_host && let Some(last_pass) = passes.last_mut() {
         last_pass.decides_again = true;
     }

@@ -9,8 +9,8 @@ use crate::tasks::{ControllerTaskKind, WriteKeys};
 use backup::Wanted;
 use model::cluster::Cluster;
 
-/// Plans writing the wanted keys of a backup into the running cluster, and tells the user what becomes of each key.
-/// Returns no pass if there is nothing to write.
+/// Plans writing the wanted keys of a backup into the running cluster, and tells the user what becomes of each key. Returns no
+/// pass if there is nothing to write. Refuses during an unfinished restore.
 pub(super) fn plan_put_back(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -21,6 +21,7 @@ pub(super) fn plan_put_back(
     if let Some(unfinished_restore) = cluster.unfinished_restore() {
         return Err(unfinished_restore.into());
     }
+    // `None` means that the backup has none of the wanted keys.
     let Some(put_back) = evidence.put_back(wanted_keys, request.dry_run)? else { return Ok(Vec::new()) };
     remarks.push(Remark::PutBack(put_back.clone()));
     if put_back.plan.transactions.is_empty() {

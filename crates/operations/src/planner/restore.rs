@@ -53,9 +53,11 @@ pub(super) fn plan_restore(
 ) -> Result<Pass, Halt> {
     let inventory = &request.inventory;
     require_no_running_member(evidence, gone_hosts)?;
+    // `Data::Current` restores nothing: it only deletes the data that earlier restores have put aside.
     if !matches!(data, Data::Current) {
         require_all_hosts_observed(cluster)?;
     }
+    // The rerun of a command that was killed just before its edit of the inventory must not restore a second time.
     if let Some(record) = find_recent_restore_without(cluster, gone_hosts)
         && has_restored_requested_data(evidence, record, data)?
     {
@@ -74,6 +76,7 @@ pub(super) fn plan_restore(
     };
     if let Some(restore) = &mut pass.scope.restore {
         add_left_out_hosts(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
+        // An undo or a cancellation leaves the inventory's file as it is.
         if restore.action == Action::Restore {
             pass.edit = build_edit_without_hosts(inventory, gone_hosts);
         }
@@ -87,6 +90,7 @@ pub(super) fn build_restore_pass(restore: Restore, inventory: &Arc<Inventory>, l
     let playbook_name = match restore.action {
         Action::Undo => "restore-undo",
         Action::Cancel => "restore-cancel",
+        // An undo that restores the earlier data like a backup, instead of swapping the data folders back.
         Action::Restore if record.undoes => "restore-return",
         Action::Restore => "restore",
     };
@@ -168,8 +172,8 @@ fn plan_only_inventory_edit(
     pass
 }
 
-/// Builds the edit that deletes the hosts that a restore has left out from the inventory's file. A host that cannot be deleted from
-/// the text gets a note for the user instead. `None` if there are no such hosts.
+/// Builds the edit that deletes `gone_hosts` from the inventory's file after a restore. `None` if `gone_hosts` is empty. Each
+/// host gets a note on how to retire it and, if its entry cannot be deleted from the text, one that asks the user to delete it.
 fn build_edit_without_hosts(inventory: &Inventory, gone_hosts: &[Host]) -> Option<Edit> {
     if gone_hosts.is_empty() {
         return None;
@@ -183,6 +187,7 @@ fn build_edit_without_hosts(inventory: &Inventory, gone_hosts: &[Host]) -> Optio
             Some(shorter_text) => new_text = shorter_text,
             None => notes.push(manual_step.clone()),
         }
+        // These are shown only if the file cannot be written at all.
         manual_steps.push(manual_step);
         notes.push(format!(
             "{name} is no longer in the inventory; `etcd-ha status` looks for it until `etcd-ha remove {name}` retires it"

@@ -128,8 +128,10 @@ pub(super) fn plan_rollback(
     let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(evidence.failed_deploys()?);
     let scope = if only_cleans_up { RollbackScope::CleanUp } else { find_scope_of_last_applied_change(cluster) };
     let members = select_members(cluster, &request.limit, scope);
+    // Refuses earlier files with which a member would listen on an address that its host has lost.
     members.iter().try_for_each(require_addresses)?;
 
+    // A host normally still has its earlier files. If one cannot use them, they are written anew from its recorded settings.
     let needs_new_files = members.iter().any(|member| matches!(member.rollback, HostRollback::NewFiles(_)));
     let mut pass = if needs_new_files {
         plan_rollback_with_new_files(request, cluster, evidence, &members, scope, remarks)?
@@ -141,6 +143,7 @@ pub(super) fn plan_rollback(
     announce_rollback(request, cluster, &members, scope, &mut pass, remarks);
 
     let mut passes = vec![pass];
+    // If members return to earlier peer addresses, their certificates need those addresses first.
     insert_peer_address_passes(&request.inventory, cluster, &evidence.done, &mut passes)?;
     Ok(passes)
 }
@@ -153,8 +156,9 @@ fn find_scope_of_last_applied_change(cluster: &Cluster<'_>) -> RollbackScope {
     }
 }
 
-/// Tells the user which deploy the pass undoes or, for a mere clean-up, how to go further back. Warns of silent hosts, and of
-/// members that keep a changed value.
+/// Tells the user which deploy the rollback `pass` undoes, and warns of silent hosts and of members that keep a changed value. If
+/// the pass only cleans up after a failed deploy, it gets a closing note on how to go further back. If it includes a silent host,
+/// its list of changed keys is cleared, so that the plan promises nothing.
 fn announce_rollback(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -218,12 +222,14 @@ fn choose_playbook_for_kept_files(
     members: &[Member<'_>],
     scope: RollbackScope,
 ) -> Result<Playbook, Halt> {
+    // The last deploy failed before it changed a member, so only its leftovers have to go.
     if scope == RollbackScope::CleanUp {
         return clean_up_playbook(members, inventory);
     }
     if members.iter().any(Member::changes_more_than_files) {
         return Ok(Playbook::built_in("earlier-spec")?);
     }
+    // A host whose active files are the earlier ones already still needs its record set back, but not its backup job.
     let changes_only_its_record = |member: &Member<'_>| {
         let activates_other_files = member.with_kept_files().is_some();
         matches!(member.rollback, HostRollback::KeptFiles(_)) && !activates_other_files
@@ -259,11 +265,13 @@ fn plan_rollback_with_new_files(
     let mut inventory = build_earlier_inventory(request, cluster, members, scope, remarks);
     // With certificates from elsewhere, this machine need not have the CA's key.
     inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
+    // A member's `target` is its record from before the last deploy. Only hosts that the deploy has changed have one.
     let earlier_states = members.iter().filter_map(|member| member.target);
     let earlier_version = earlier_states.map(|state| &state.spec.version).max().unwrap_or(&inventory.version);
     let inventory = Arc::new(inventory.at(earlier_version.clone()));
 
     let mut playbook = Playbook::built_in("deploy")?;
+    // The backup job stays as it is if the deploy has changed only the members' own files.
     if !members.iter().any(Member::changes_more_than_files) {
         playbook = playbook.without_backup_job();
     }

@@ -4,7 +4,7 @@
 
 use super::deploy::move_old::require_rolling_changes_possible;
 use super::evidence::{Evidence, Halt, refused};
-use super::guards::adopted::{find_foreign_hosts, require_hosts_fit_for_takeover};
+use super::guards::adopted::{find_adopted_hosts, require_hosts_fit_for_takeover};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::repair::deployed;
@@ -65,7 +65,8 @@ pub(super) fn plan_remaining_takeover(
     if !is_due || !has_agreed_to_takeover(request.take_over, evidence) {
         return Ok(None);
     }
-    let is_optional = !evidence.done.is_empty() && !matches!(request.intent, Intent::Certificates { .. });
+    let follows_main_work = !evidence.done.is_empty();
+    let is_optional = follows_main_work && !matches!(request.intent, Intent::Certificates { .. });
     match plan_takeover(request, cluster, evidence, remarks) {
         Ok(pass) => Ok(Some(pass)),
         Err(Halt::Refused(error)) if is_optional => {
@@ -76,14 +77,15 @@ pub(super) fn plan_remaining_takeover(
     }
 }
 
-/// Plans the pass that gives all adopted members etcd-ha's unit, with the version and the settings that they run now.
+/// Plans the pass that replaces another tool's systemd unit with etcd-ha's on all adopted members. They keep their version and
+/// settings. Refuses if a host is unfit, if its etcd is too old, or if the restarts are an outage that the user has not allowed.
 fn plan_takeover(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    require_hosts_fit_for_takeover(cluster, &find_foreign_hosts(cluster), remarks)?;
+    require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), remarks)?;
     require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
     warn_of_versions_in_takeover(&request.inventory.version, cluster, remarks);
     let playbook = Playbook::built_in("deploy")?.without_backup_job();
@@ -95,8 +97,9 @@ fn plan_takeover(
     Ok(pass)
 }
 
-/// A takeover outside of a deploy keeps the cluster's version. Warns of each version that differs from that one: of the members
-/// that answer, of the programs on the hosts, and of the inventory.
+/// Warns of versions that differ from the one which a takeover (the change to etcd-ha's systemd unit) keeps for the cluster. If
+/// all members that answer run a later minor version, that is the only warning. Otherwise it warns of each adopted host with
+/// another version installed, and of a later version in the inventory.
 pub(super) fn warn_of_versions_in_takeover(
     inventory_version: &Version,
     cluster: &Cluster<'_>,
@@ -112,7 +115,7 @@ pub(super) fn warn_of_versions_in_takeover(
         )));
         return;
     }
-    for (host, _) in find_foreign_hosts(cluster) {
+    for (host, _) in find_adopted_hosts(cluster) {
         let Some(program) = cluster.program_version(host) else { continue };
         if program.version != kept_version {
             remarks.push(Remark::Warning(format!(
@@ -143,7 +146,7 @@ pub(super) fn announce_following_takeover(
     if !may_precede_takeover || !last_pass.decides_again {
         return;
     }
-    if has_agreed_to_takeover(take_over, evidence) && !find_foreign_hosts(cluster).is_empty() {
+    if has_agreed_to_takeover(take_over, evidence) && !find_adopted_hosts(cluster).is_empty() {
         remarks.push(Remark::Note(FOLLOWS.to_owned()));
     }
 }

@@ -23,10 +23,12 @@ pub(super) fn check_pki_folder_for_action(
 ) -> Result<(), Halt> {
     use CertificateAction::{Abort, Revoke, Rotate, Supersede};
     let is_folder_rotating = cluster.local.rotation.is_some();
+    // `Supersede` exists to replace another folder's CA rotation, and a revocation checks the folder itself.
     let tolerates_other_rotation = matches!(action, Supersede | Revoke(_));
     if !is_folder_rotating && !tolerates_other_rotation {
         refuse_rotation_of_other_folder(cluster)?;
     }
+    // The folder is still at a rotation that was aborted from elsewhere. `--abort` is how it catches up.
     if *action != Abort && was_rotation_aborted_on_any_host(cluster) {
         require_pki_folder_of_members(cluster, evidence)?;
     }
@@ -98,6 +100,7 @@ pub(super) fn require_settled_cluster(cluster: &Cluster<'_>) -> Result<(), Halt>
 /// bring back the files from before the change.
 pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), Halt> {
     if let Some(silent_host) = hosts.iter().find(|host| !cluster.node(host).is_observed()) {
+        // Tells the refusal whether it may advise removing the silent host.
         let can_remove = !needs_new_ca_to_remove_members(cluster);
         return Err(Obstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
     }

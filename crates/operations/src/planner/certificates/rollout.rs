@@ -58,8 +58,8 @@ fn find_unmodified_unit(facts: &HostFacts) -> Option<String> {
     if deployed_digest == sha256(unit_text) { Some(unit_text.clone()) } else { None }
 }
 
-/// Plans the next of two passes: first `change` is made in the PKI folder, and then it is rolled out to the members. Before the
-/// folder changes, this checks that the rollout will be possible.
+/// Plans the next of two passes: first `change` is made in the PKI folder, and on the planner's next call it is rolled out to the
+/// members. If the change affects whom the members trust, this checks beforehand that the rollout will be possible.
 pub(super) fn plan_pki_change_or_rollout(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
@@ -69,6 +69,7 @@ pub(super) fn plan_pki_change_or_rollout(
     if evidence.has_changed_pki(&change) {
         return plan_rollout(cluster, evidence, rollout);
     }
+    // A renewal keeps the CA. If all members have aborted the folder's CA rotation already, only the folder catches up.
     let changes_trust_of_members = change != ChangePki::RenewMembers && !was_rotation_aborted_on_all_members(cluster);
     if changes_trust_of_members {
         require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
@@ -95,14 +96,17 @@ pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: 
     let is_outage = needs_restarts && find_reason_for_outage(cluster).is_some();
     let mut playbook = Playbook::built_in(if is_outage { "certs-outage" } else { "certs" })?;
 
+    // The backup job is set up again only if it has a client certificate, which may have changed.
     let has_backup_job = members.iter().any(|facts| facts.backups.timer.is_some());
     let backup_job_has_certificate = has_backup_job && rollout.inventory.backup.client.is_some();
     if !backup_job_has_certificate {
         playbook = playbook.without_backup_job();
     }
+    // The dead members would fail the health check.
     if rollout.skips_dead_members {
         playbook = playbook.without_health();
     }
+    // `within` also marks the pass as an outage if its playbook stops all members.
     let no_limit = [];
     Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).within(&no_limit))
 }

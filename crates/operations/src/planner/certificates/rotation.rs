@@ -80,12 +80,14 @@ pub(super) fn plan_abort_of_rotation(
     if matches!(stage, Stage::Switch | Stage::Drop) {
         return Err(Obstacle::Switching.into());
     }
+    // The first pass records the abort in the PKI folder. The planner is then called again, and rolls the folder's stage out.
     let begin_abort = ChangePki::Enter(Stage::Abort);
     if !evidence.has_changed_pki(&begin_abort) {
         return Ok(vec![plan_pki_change_or_rollout(cluster, evidence, &rollout, begin_abort)?]);
     }
     if stage == Stage::Clients {
-        // An abort must not lead past the pause for the clients.
+        // The folder is still at the pause in which clients get their new files. The next stage would switch to the new CA, so
+        // plan as plain `rotate-ca` does, which keeps the pause.
         return plan_start_of_rotation(inventory, cluster, evidence, rollout);
     }
     plan_next_rotation_stage(inventory, cluster, evidence, rollout, stage)
@@ -106,13 +108,14 @@ fn plan_next_rotation_stage(
         Stage::Switch => ChangePki::Enter(Stage::Drop),
         Stage::Drop | Stage::Abort => ChangePki::EndRotation,
     };
+    // If the members would fail their health check at this stage, only the folder moves on. They get a later stage at once.
     if must_skip_rollout_of_stage(cluster, stage) {
         refuse_unwanted_outage(cluster, rollout.allow_outage)?;
         return Ok(vec![plan_pki_folder_change(&rollout.inventory, next_change)]);
     }
     let mut inventory_edit = None;
     if stage == Stage::Drop && has_external_certificates(user_inventory) {
-        // From now on, etcd-ha issues all certificates.
+        // Once the old CA is dropped, etcd-ha issues all certificates, so the inventory must stop naming the user's own files.
         inventory_edit = Some(build_edit_without_certificates(user_inventory)?);
         for host in &mut Arc::make_mut(&mut rollout.inventory).hosts {
             host.tls.files = None;
@@ -151,6 +154,7 @@ fn build_edit_without_certificates(inventory: &Inventory) -> Result<Edit, Halt> 
 /// Leaves hosts that are silent or have no data out of a CA rotation, with a warning. This happens only if the user cannot remove
 /// their members first, because that needs the admin certificate of the new CA.
 pub(super) fn skip_unremovable_dead_members(cluster: &Cluster<'_>, rollout: &mut Rollout, remarks: &mut Vec<Remark>) {
+    // At the stage `Clients`, this machine has an admin certificate of the new CA, which the members may not trust yet.
     let members_lack_new_ca = cluster.local.rotation == Some(Stage::Clients) && is_controller_locked_out(cluster);
     if !needs_new_ca_to_remove_members(cluster) && !members_lack_new_ca {
         return;

@@ -52,8 +52,8 @@ fn attach_client_effects(
     Ok(())
 }
 
-/// Lists in each pass the inventory keys that it changes. Also tells its tasks which deploy they belong to (their occasion), which
-/// the hosts record for a rollback.
+/// Lists in each pass that applies an inventory which inventory keys it changes on the existing members. Also tells the tasks of
+/// those passes which deploy they belong to (their occasion), which the hosts record for a rollback.
 fn attach_key_changes(cluster: &Cluster<'_>, passes: &mut [Pass]) {
     let mut applying_passes: Vec<&mut Pass> = passes.iter_mut().filter(|pass| pass.applies_inventory()).collect();
     if applying_passes.is_empty() {

@@ -1,7 +1,7 @@
 //! The takeover of etcd 3.1 and 3.2, whose data has to be moved by a snapshot.
 
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
-use crate::planner::guards::adopted::find_foreign_hosts;
+use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::restore::build_restore_pass;
@@ -30,16 +30,19 @@ pub(super) fn plan_migration_of_old_etcd(
     remarks: &mut Vec<Remark>,
 ) -> Result<Option<Pass>, Halt> {
     let inventory = &request.inventory;
-    if evidence.done.iter().any(|step| matches!(step, Step::Restore { .. })) {
+    let has_this_run_migrated = evidence.done.iter().any(|step| matches!(step, Step::Restore { .. }));
+    if has_this_run_migrated {
         return Ok(None);
     }
     if let Some(restore) = find_interrupted_migration(request, cluster) {
         return build_migration_pass(restore, inventory).map(Some);
     }
     let Some(old_version) = find_version_too_old_to_roll(cluster) else {
+        // No migration is needed, but the deploy must not install such an old version either.
         require_installable_version(&inventory.version)?;
         return Ok(None);
     };
+    // A migration needs the user's consent to stop all members, and a target version that etcd-ha can install.
     let allows_full_outage = request.take_over == TakeOver::WithOutage && request.limit.is_empty();
     if !allows_full_outage || version::is_old(&inventory.version) {
         return Err(advise_migration(inventory, evidence, old_version)?.into());
@@ -68,7 +71,7 @@ pub(crate) fn require_rolling_changes_possible(
 /// rolling change needs: for a hash of the data, and to move the leadership.
 fn find_version_too_old_to_roll(cluster: &Cluster<'_>) -> Option<Version> {
     const FIRST_MINOR_THAT_ROLLS: u64 = 3;
-    for (host, facts) in find_foreign_hosts(cluster) {
+    for (host, facts) in find_adopted_hosts(cluster) {
         let Some(member) = member_version(&host.name, cluster.members.as_deref(), Some(facts)) else { continue };
         if version::is_old(&member.version) && member.version.minor < FIRST_MINOR_THAT_ROLLS {
             return Some(member.version);
@@ -132,7 +135,7 @@ fn refuse_loss_of_wanted_v2_keys(inventory: &Inventory, evidence: &Evidence) -> 
 
 /// Whether all adopted members are stopped, and their data has the right owner.
 fn are_old_members_stopped(cluster: &Cluster<'_>) -> bool {
-    find_foreign_hosts(cluster).iter().all(|(_, facts)| facts.unit.stopped() && facts.path_problems.not_owned.is_none())
+    find_adopted_hosts(cluster).iter().all(|(_, facts)| facts.unit.stopped() && facts.path_problems.not_owned.is_none())
 }
 
 /// Plans the first pass of a migration, which stops all members. It warns of the outage, and of v2 keys that will be lost.

@@ -50,8 +50,8 @@ pub(crate) fn has_other_peer_url(facts: &HostFacts, entry: &Host) -> bool {
     configured_url.is_some_and(|url| url != peer_url(entry))
 }
 
-/// Plans the pass that adds the peer addresses of `moving_pass` to the members' certificates, and changes nothing else.
-/// `None` if no certificate lacks its address, or if the members cannot be kept exactly as they are deployed.
+/// Plans the pass that adds the new peer addresses of `moving_pass` to the members' certificates, and changes nothing else.
+/// `None` if no certificate lacks its address, if there are no peers, or if the pass would change more than certificates.
 fn plan_certificates_for_new_addresses(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
@@ -59,18 +59,23 @@ fn plan_certificates_for_new_addresses(
 ) -> Result<Option<Pass>, Halt> {
     let member_versions = cluster.versions();
     let Some(any_member) = member_versions.first() else { return Ok(None) };
+    // A pass has one version of etcd, so it would change that of some members.
     if has_mixed_versions(cluster) {
         return Ok(None);
     }
     let mut deployed_hosts = Vec::new();
     let mut hosts_to_certify = Vec::new();
     for (host, facts) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
+        // Settings that are unknown cannot be kept.
         let Some(mut deployed_host) = deployed_entry(host, facts) else { return Ok(None) };
         if let Some(moved_host) = moving_pass.entry_for(host)
             && lacks_next_address(moved_host, &deployed_host, facts)
         {
+            // The certificate gets the new address in advance.
             deployed_host.coming_names.push(moved_host.peer_address().to_owned());
+            // Names that come from the host, and not from the user, are certified only if an earlier certificate had them.
             deployed_host.unproven_names.extend(moved_host.unproven_names.iter().cloned());
+            // Another systemd unit would need a restart.
             deployed_host.kept_unit.clone_from(&facts.service.unit_text);
             hosts_to_certify.push(deployed_host.name.clone());
         }

@@ -53,8 +53,9 @@ impl Transition {
     }
 }
 
-/// Plans the transitions: the passes that prepare the members for a deploy, at the version that they run now. One takes adopted
-/// members over, and one hands out peer certificates before the peers change to TLS. Most deploys need neither.
+/// Plans the transitions: passes that prepare the members for a deploy, at the version that they run now. One gives members of
+/// another tool etcd-ha's systemd unit, and one hands out peer certificates before the peers change to TLS. Most deploys need
+/// neither. In any case, this first refuses changes of protocol that would break connections.
 pub(super) fn plan_transitions(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -76,6 +77,7 @@ pub(super) fn plan_transitions(
             // The deploy itself does exactly this.
             continue;
         }
+        // A transition that is still due after its pass has run would repeat forever.
         if evidence.done.contains(&transition.step()) {
             return Err(transition.refuse_as_incomplete());
         }
@@ -166,6 +168,7 @@ fn list_releases_for_transitions(desired: &Inventory, cluster: &Cluster<'_>) -> 
 fn choose_version_before_upgrade(desired: &Version, cluster: &Cluster<'_>) -> Version {
     let adopted_version = cluster.found_version();
     let newest_member_version = cluster.versions().into_iter().map(|member| member.version).max();
+    // A new cluster has no members yet.
     let Some(running) = adopted_version.or(newest_member_version) else { return desired.clone() };
     if version::supported(&running).is_ok() {
         return running.min(desired.clone());
@@ -174,6 +177,7 @@ fn choose_version_before_upgrade(desired: &Version, cluster: &Cluster<'_>) -> Ve
         Some(minor_series) => minor_series.newest.clone(),
         None => version::oldest(),
     };
+    // A stop on the way is only of use at an earlier minor version than the desired one.
     if nearest_supported.minor < desired.minor { nearest_supported } else { desired.clone() }
 }
 

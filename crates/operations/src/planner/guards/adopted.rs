@@ -25,8 +25,8 @@ use semver::Version;
 
 const TURN_OFF: &str = "turn off the tool that set the members up, for these hosts. If it writes its unit again, the next restart may fail";
 
-/// Returns the observed hosts whose members still have the unit of another tool.
-pub(crate) fn find_foreign_hosts<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
+/// Returns the observed hosts of adopted members, which still have the systemd unit of another tool.
+pub(crate) fn find_adopted_hosts<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
     cluster.observed().filter(|(_, facts)| facts.installation().is_foreign()).collect()
 }
 
@@ -41,9 +41,9 @@ pub(crate) fn find_restriction(cluster: &Cluster<'_>) -> Option<Restriction> {
     if !rewritten_hosts.is_empty() {
         return Some(Restriction::Rewritten { hosts: rewritten_hosts, file });
     }
-    let foreign_hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
-    if !foreign_hosts.is_empty() {
-        return Some(Restriction::NotTakenOver { hosts: foreign_hosts, file });
+    let adopted_hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
+    if !adopted_hosts.is_empty() {
+        return Some(Restriction::NotTakenOver { hosts: adopted_hosts, file });
     }
     None
 }
@@ -54,10 +54,10 @@ fn list_hosts_by_installation(cluster: &Cluster<'_>, is_wanted: fn(Installation)
     wanted_hosts.map(|(host, _)| host.name.clone()).collect()
 }
 
-/// Refuses a request that is not allowed while another tool manages the members.
+/// Checks a request on an adopted cluster, whose members another tool has set up. The request has to work within the restriction
+/// on such members, or take them over (give them etcd-ha's systemd unit). Any other request is refused.
 ///
-/// For some requests, only their tasks know what will change. Then this returns the restriction, by which the engine judges each
-/// change. `None` means that the engine needs no such check.
+/// Returns the restriction if the engine has to enforce it on each change. `None` if there is none, or a takeover lifts it.
 pub(crate) fn check_request_on_adopted_cluster(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -69,6 +69,7 @@ pub(crate) fn check_request_on_adopted_cluster(
     if can_run_under_restriction(&request.intent, &restriction) {
         return Ok(Some(restriction));
     }
+    // The request needs a takeover, which a read-only adoption rules out.
     if restriction == Restriction::ReadOnly {
         return Err(restriction.into());
     }
@@ -81,6 +82,7 @@ pub(crate) fn check_request_on_adopted_cluster(
 fn can_run_under_restriction(intent: &Intent, restriction: &Restriction) -> bool {
     match intent {
         Intent::Playbook(playbook) => !has_forbidden_purpose(playbook, restriction),
+        // These work on the data, and leave the other tool's unit alone.
         Intent::Maintain | Intent::PutBack(_) => true,
         Intent::Rollback { .. } => *restriction != Restriction::ReadOnly && restriction.allows(Change::RollBack, None),
         _ => false,
@@ -116,21 +118,23 @@ fn check_takeover_by_intent(
     restriction: Restriction,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let foreign_hosts = find_foreign_hosts(cluster);
+    let adopted_hosts = find_adopted_hosts(cluster);
     match &request.intent {
         // These undo or finish a restore, whose user has agreed to the takeover.
         Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(()),
         Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {
-            check_takeover_of_hosts(request, cluster, evidence, &foreign_hosts, remarks)
+            check_takeover_of_hosts(request, cluster, evidence, &adopted_hosts, remarks)
         }
         // These are checked later, when their passes show which hosts they change.
         Intent::Repair | Intent::Replace { .. } | Intent::Remove { .. } => Ok(()),
+        // A `certs` command can do a first takeover, but not repeat one after another tool has rewritten the unit.
         Intent::Certificates { .. } if matches!(restriction, Restriction::NotTakenOver { .. }) => {
-            for (host, facts) in foreign_hosts {
+            for (host, facts) in adopted_hosts {
                 refuse_guessed_settings(cluster.inventory, host, facts)?;
             }
             require_consent_to_takeover(request.take_over, cluster, evidence)
         }
+        // A deploy never asks for consent: it needs `--take-over`, except in a dry run.
         Intent::Deploy { upgrade, .. } if request.take_over != TakeOver::No || request.dry_run => {
             check_takeover_by_deploy(request, cluster, upgrade, remarks)
         }
@@ -138,22 +142,24 @@ fn check_takeover_by_intent(
     }
 }
 
-/// Checks that `deploy --take-over` can give all adopted members etcd-ha's unit. A dry run may lack the flag, and then says that
-/// it shows the plan with the flag.
+/// Checks a deploy that takes adopted members over: it replaces another tool's systemd unit with etcd-ha's. Refuses an upgrade
+/// that the user may not intend, hosts that are unfit for the new unit, and an outage that the user has not allowed.
 fn check_takeover_by_deploy(
     request: &Request,
     cluster: &Cluster<'_>,
     upgrade: &Choice,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    if !upgrade.is_requested {
+    let is_version_on_command_line = upgrade.is_requested;
+    if !is_version_on_command_line {
         refuse_unintended_upgrade(&request.inventory.version, cluster)?;
     }
+    // Only a dry run gets here without `--take-over`. Tell the user that the real run needs the flag.
     if request.take_over == TakeOver::No {
         let file = request.inventory.shell_path();
         remarks.push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
     }
-    require_hosts_fit_for_takeover(cluster, &find_foreign_hosts(cluster), remarks)?;
+    require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), remarks)?;
     require_takeover_outage_allowed(request.take_over, cluster)
 }
 
@@ -164,7 +170,7 @@ fn refuse_unintended_upgrade(inventory_version: &Version, cluster: &Cluster<'_>)
     if cluster_version >= *inventory_version {
         return Ok(());
     }
-    for (host, _) in find_foreign_hosts(cluster) {
+    for (host, _) in find_adopted_hosts(cluster) {
         if cluster.program_version(host).is_some_and(|program| program.version == *inventory_version) {
             let obstacle = Obstacle::StrayVersion {
                 host: host.name.clone(),
@@ -186,6 +192,7 @@ fn refuse_cluster_recreated_since_adoption(cluster: &Cluster<'_>) -> Result<(), 
     }
     let has_takeover_begun = cluster.observed().any(|(_, facts)| facts.config.active.is_some());
     let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    // After a takeover, etcd-ha's own restore may have changed the ID. Without a quorum, a rescue has to stay possible.
     if has_takeover_begun || !has_quorum {
         return Ok(());
     }
@@ -262,8 +269,9 @@ pub(crate) fn require_hosts_fit_for_takeover(
     Ok(())
 }
 
-/// Requires that etcd-ha's systemd unit can replace the one of an adopted member, and that a rollback can bring the old one back.
-/// Warns of what the replacement means for the user.
+/// Requires that etcd-ha's systemd unit can replace another tool's on this host. Refuses if the raft log shares its folder with
+/// another program's file, or if a shared drop-in would stay in effect. Warns the user to turn the other tool off, and if the v2
+/// API will end.
 pub(crate) fn require_replaceable_unit(host: &Host, facts: &HostFacts, remarks: &mut Vec<Remark>) -> Result<(), Halt> {
     if let Some(other_file) = &facts.path_problems.beside_log {
         return Err(refused(AdoptionObstacle::SharedLogFolder {

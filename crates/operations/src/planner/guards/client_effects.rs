@@ -89,7 +89,8 @@ fn ask_for_affected_clients(evidence: &Evidence, changes: &[MemberChange]) -> Re
     let possible_effects = compare(changes, &clients);
     if possible_effects.iter().any(|entry| matches!(entry.effect, Effect::Loss(_))) {
         clients.recorded = evidence.clients()?.to_vec();
-        clients.connections = evidence.connections(&[])?.clone();
+        let no_hosts_beyond_inventory = [];
+        clients.connections = evidence.connections(&no_hosts_beyond_inventory)?.clone();
     }
     if possible_effects.iter().any(|entry| entry.effect.depends_on_auth()) {
         clients.auth = evidence.auth()?.cloned();
@@ -103,6 +104,7 @@ fn refuse_loss_of_own_login(inventory: &Inventory, effects: &[ClientEffect], cli
     let ends_login_by_certificate =
         effects.iter().any(|entry| entry.effect == Effect::Loss(Feature::UserByCertificate));
     let has_password = inventory.auth.is_some();
+    // If no member has told its authentication settings, a lockout is not certain enough for a refusal.
     let is_auth_known = clients.auth.is_some();
     if ends_login_by_certificate && is_auth_known && !has_password {
         return Err(refused(ConnectionObstacle::LosesLogin));

@@ -28,6 +28,7 @@ pub(crate) fn protect_clients_of_leaving_members(
     if !matches!(request.intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
         return Ok(());
     }
+    // Without etcd's member list, it is unknown which members leave.
     let Some(health) = cluster.members.as_deref() else { return Ok(()) };
     let Some(last_pass) = passes.last() else { return Ok(()) };
     let leaving_hosts = find_leaving_members(health, passes);

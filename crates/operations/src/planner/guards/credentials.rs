@@ -42,6 +42,7 @@ pub(crate) fn refuse_restarts_with_expired_ca(intent: &Intent, cluster: &Cluster
 
 /// Refuses an intent that has to log in to etcd, if etcd's authentication keeps this machine out.
 pub(crate) fn require_etcd_login(intent: &Intent, cluster: &Cluster<'_>, done_steps: &[Step]) -> Result<(), Halt> {
+    // The members were not asked, so no denial is known.
     let Some(health) = &cluster.members else { return Ok(()) };
     let refusal = match intent {
         // Even if the certificate works as a login, a deploy would give the wrong password to the backup job.
@@ -100,6 +101,7 @@ pub(crate) fn keep_certificates_if_pki_is_unfit(
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     let Some(pki_folder) = cluster.unfit_folder() else { return Ok(()) };
+    // An intent that needs the folder is left to the checks of its own tasks.
     if !can_do_without_pki_folder(&request.intent, cluster, done_steps) {
         return Ok(());
     }
@@ -114,6 +116,7 @@ pub(crate) fn keep_certificates_if_pki_is_unfit(
         require_certificates_to_keep(request, cluster, pass, &why_unfit)?;
         let mut inventory = Inventory::clone(&pass.scope.inventory);
         for host in inventory.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
+            // Setting this field makes the host keep its CA file and certificates. Its value is the revocation list to use.
             host.kept_certificates = Some(revocation_list.clone());
         }
         pass.scope.inventory = Arc::new(inventory);
@@ -150,20 +153,29 @@ fn require_certificates_to_keep(
     }))
 }
 
-/// Whether the intent may go on with the members' present certificates if the PKI folder does not fit them. A rescue always may.
-/// A deploy may only if the folder is lost, and only to complete what has to be done before the user can rotate to a new CA.
+/// Whether the intent may go on with the members' present certificates if this machine's PKI folder is lost or outdated. The
+/// commands that rescue a cluster always may, a deploy only in special cases, and other commands never.
 fn can_do_without_pki_folder(intent: &Intent, cluster: &Cluster<'_>, done_steps: &[Step]) -> bool {
     match intent {
         Intent::Repair | Intent::Rollback { .. } | Intent::Replace { .. } | Intent::Restore { .. } => true,
-        Intent::Deploy { prune, .. } => {
-            let is_folder_lost =
-                cluster.unfit_folder().is_some_and(|folder| folder.new_ca && folder.other_cas.is_empty());
-            let has_old_layout = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
-            let removes_members = *prune && cluster.nodes().any(|node| node.host().is_none());
-            let unblocks_rotation = has_mixed_versions(cluster) || has_old_layout || removes_members;
-            let is_under_way = !done_steps.is_empty();
-            is_folder_lost && (unblocks_rotation || is_under_way)
-        }
+        Intent::Deploy { prune, .. } => can_deploy_without_pki_folder(cluster, *prune, done_steps),
         _ => false,
     }
+}
+
+/// Whether a deploy may go on although the PKI folder, which holds the CA, is lost. The user then has to rotate to a new CA, so a
+/// deploy is allowed only to clear what blocks a rotation: mixed versions, etcd-ha's old file layout, or surplus members.
+fn can_deploy_without_pki_folder(cluster: &Cluster<'_>, prune: bool, done_steps: &[Step]) -> bool {
+    let Some(pki_folder) = cluster.unfit_folder() else { return false };
+    let has_ca = !pki_folder.new_ca;
+    let sibling_folder_has_ca = !pki_folder.other_cas.is_empty();
+    if has_ca || sibling_folder_has_ca {
+        // The folder is outdated or mixed up with another one, and not lost.
+        return false;
+    }
+    let has_old_layout = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
+    let removes_surplus_members = prune && cluster.nodes().any(|node| node.host().is_none());
+    // This is asked again between the steps of a deploy, which may finish even if its first steps have cleared the blocker.
+    let has_deploy_begun = !done_steps.is_empty();
+    has_mixed_versions(cluster) || has_old_layout || removes_surplus_members || has_deploy_begun
 }

@@ -43,6 +43,7 @@ fn find_former_config_folder<'a>(host: &Host, facts: &'a HostFacts) -> Option<&'
 /// or the data folder with `host`. Returns the name of that service.
 fn find_former_service_name<'a>(cluster_name: &str, host: &Host, facts: &'a HostFacts) -> Option<&'a str> {
     for record in &facts.neighbours.specs {
+        // Each record has the settings with which etcd-ha has deployed another service on this host.
         let Some(state) = record.states.first() else { continue };
         let other = &state.deployed.spec;
         let has_unit = facts.neighbours.units.contains_key(&format!("{}.service", other.service));

@@ -67,6 +67,7 @@ pub(crate) fn reissue_lost_certificates(
     if !matches!(request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
         return Ok(());
     }
+    // The names add up over the passes, so that a later pass does not return to the lost files.
     let mut host_names = Vec::new();
     for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
         host_names.extend(find_hosts_with_lost_certificates(&request.inventory, cluster, pass)?);

@@ -64,6 +64,8 @@ pub(crate) fn protect_own_writes(
         hosts_at_risk.extend(find_hosts_with_data_at_risk(cluster, evidence, pass)?);
     }
     for host in &hosts_at_risk {
+        // Both calls read the same comparison of the host's data: `dispute` words it for the user, and `own_writes` returns it
+        // raw.
         let Some(own_writes_finding) = dispute(cluster, evidence, host)? else { continue };
         let comparison = own_writes(cluster, evidence, host)?;
         // With a restore, the user has decided against the data of the hosts that it left out.
@@ -106,6 +108,7 @@ fn find_hosts_with_data_at_risk(cluster: &Cluster<'_>, evidence: &Evidence, pass
             evidence.require_hashes()?;
             hosts_at_risk.push(host.clone());
         } else if pass_starts_members && suspicion(cluster, host) == Some(Suspicion::MayBeOutvoted) {
+            // The others may have restarted without their data, and elected a leader that lacks this member's writes.
             hosts_at_risk.push(host.clone());
         }
     }
@@ -133,8 +136,9 @@ fn refuse_to_drop_own_writes(request: &Request, host: &Host, finding: Finding) -
     refusal.run(Joint::Line, &condition, Command::Repair, " lists all choices").into()
 }
 
-/// Before a restore or a destroy takes the data of all members, saves and names the writes that only one member has. The snapshot
-/// that those commands take first has only the majority's data.
+/// Before a restore or a destroy takes the data of all members, warns of writes that only one member has. The snapshot that those
+/// commands take first has only the majority's data. A destroy is refused unless the run could save such writes. Does nothing if
+/// the user wants no snapshot.
 pub(crate) fn report_own_writes_before_data_loss(
     intent: &Intent,
     cluster: &Cluster<'_>,
@@ -166,6 +170,7 @@ fn warn_of_own_writes_before_restore(
     source_host: Option<&str>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    // If a host has not sent its raft log, no comparison is possible. That must not block the restore.
     if let Some(error) = evidence.withheld_log.as_deref() {
         remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(error))));
         return Ok(());
@@ -192,6 +197,7 @@ fn require_own_writes_saved_before_destroy(
     for host in &cluster.inventory.hosts {
         let Some(own_writes_finding) = dispute(cluster, evidence, host)? else { continue };
         let headline = own_writes_finding.headline();
+        // The raw comparison behind the finding. The run has tried to save the member's data when it made that comparison.
         let comparison = own_writes(cluster, evidence, host)?;
         if let OwnWrites::Unknown(why) = &comparison {
             return Err(refused(RestoreObstacle::OwnWritesUnknown { dispute: headline, why: why.to_string() }));

@@ -15,8 +15,10 @@ use model::inventory::{Inventory, NoSuchHost, without_host};
 use std::slice;
 use std::sync::Arc;
 
-/// Plans the pass that removes a host from the cluster and from the inventory's file. The host may also be one that a restore has
-/// left out; with `forget`, the cluster only stops looking for such a host.
+/// Plans the pass that removes a host from the cluster and from the inventory's file. The host may also be left out: a former
+/// member that took no part in a restore. With `forget`, the cluster only stops looking for such a host.
+///
+/// Refuses a host whose address is known neither from the inventory, nor from a restore, nor from the user.
 pub(super) fn plan_removal_pass(
     inventory: &Arc<Inventory>,
     cluster: &Cluster<'_>,

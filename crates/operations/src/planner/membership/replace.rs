@@ -30,7 +30,8 @@ struct HostMove<'a> {
     final_inventory: Arc<Inventory>,
 }
 
-/// Plans a new member on the host `name`, in the place of its present one.
+/// Plans a new member on the host `name`, in the place of its present one. Normally the join pass does it all. If the host's data
+/// is intact but disputed (it may have writes that the others lack), there are three passes: prepare, leave, and join.
 pub(super) fn plan_replacement_in_place(
     inventory: &Arc<Inventory>,
     cluster: &Cluster<'_>,
@@ -62,6 +63,7 @@ pub(super) fn plan_move_to_host(
         return Err(Refused::NoAddress(new_host.name.clone()).into());
     }
     evidence.require_members_and_hashes()?;
+    // Without a member list, the old member cannot be found.
     let Some(health) = cluster.members.as_deref() else { return Err(Refused::NoHost(old_name.to_owned()).into()) };
     let replacement = Replacement {
         old: old_name,
@@ -71,6 +73,7 @@ pub(super) fn plan_move_to_host(
         stopped: is_member_only_stopped(inventory, cluster, evidence, old_name)?,
     };
     let order = replacement.order(inventory, health)?;
+    // If the old member has left already, as after an interrupted run, only the join remains.
     if order == Order::JoinOnly {
         return Ok(vec![plan_join(inventory, cluster, &new_host.name)?]);
     }
@@ -187,6 +190,7 @@ fn has_intact_but_disputed_data(
     name: &str,
 ) -> Result<bool, Halt> {
     let Some(host) = inventory.host(name) else { return Ok(false) };
+    // `Differs` means that the data is known to differ, or that the cluster does not accept it.
     let looks_intact = suspicion(cluster, host) != Some(Suspicion::Differs);
     if !looks_intact {
         return Ok(false);
@@ -232,13 +236,16 @@ fn is_member_only_stopped(
     if !facts.unit.stopped() || !has_data || has_wrong_data {
         return Ok(false);
     }
-    Ok(!has_intact_but_disputed_data(inventory, cluster, evidence, name)?)
+    // A start could lose writes that only this member has.
+    let may_have_own_writes = has_intact_but_disputed_data(inventory, cluster, evidence, name)?;
+    Ok(!may_have_own_writes)
 }
 
 /// Refuses a move if the new host has the old member's data: it is the old host under another address, or a clone of it.
 fn refuse_move_to_same_data(health: &ClusterHealth, evidence: &Evidence, host_move: &HostMove<'_>) -> Result<(), Halt> {
     let new_host = host_move.final_inventory.host(host_move.new_name).ok_or(Refused::NoPlace)?;
     let reached_hosts = evidence.reached(slice::from_ref(new_host))?;
+    // An unreachable host cannot be judged here; the pass that sets it up will fail.
     let Some((_, facts)) = reached_hosts.first() else { return Ok(()) };
     let Some(wal_on_new_host) = Found::on(new_host, facts).wal else { return Ok(()) };
     let old_name = &host_move.old_host.name;

@@ -2,7 +2,7 @@
 
 use super::suspects::own_writes;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::adopted::find_foreign_hosts;
+use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::is_uncertified;
 use crate::planner::guards::found_certificates::stays_without;
 use common::text::some_of;
@@ -87,7 +87,7 @@ fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Eviden
         ));
     }
     let mut restore = Command::Restore(Source::Backup("FILE".to_owned()), without);
-    if !find_foreign_hosts(cluster).is_empty() {
+    if !find_adopted_hosts(cluster).is_empty() {
         restore = Command::TakingOver(restore.into());
     }
     let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());

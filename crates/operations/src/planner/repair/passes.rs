@@ -8,7 +8,7 @@ use crate::planner::as_running::find_later_version_needed_to_join;
 use crate::planner::certificates::plan_pki_folder_change;
 use crate::planner::deploy::move_old::require_rolling_changes_possible;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::adopted::{check_takeover_of_hosts, find_foreign_hosts, refuse_without_takeover};
+use crate::planner::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts, refuse_without_takeover};
 use crate::planner::membership::plan_leave;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
@@ -36,13 +36,16 @@ pub(crate) fn plan_repair(
 ) -> Result<Pass, Halt> {
     let mut findings = findings(cluster, evidence, Details::default())?;
     findings.retain(|finding| finding.is_fault() || finding.fix().is_some() || blocks_success(cluster, finding));
+    // Some fixes need a takeover, which replaces another tool's systemd unit. The user is asked only if nothing else helps.
     let is_stuck_without_takeover =
         does_every_fix_need_takeover(cluster, &findings) && !ask_consent_to_takeover(request.take_over, evidence)?;
+    // This covers both a user who has declined, and one who was not asked.
     if !has_agreed_to_takeover(request.take_over, evidence) {
         leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
     }
     drop_advice_that_would_be_refused(cluster, evidence, &mut findings)?;
 
+    // Fixes that others depend on sort first.
     let most_urgent_fix = findings.iter().filter_map(Finding::fix).min();
     if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
         return Err(end_repair_with_choices(cluster, &evidence.done, &findings, is_stuck_without_takeover));
@@ -112,7 +115,9 @@ fn end_repair_with_choices(
 ) -> Halt {
     let advice = describe_findings(cluster.inventory, findings).concat();
     let hint = format!("`repair` risks no data. Choose a step, then run it again:\n{}", advice.trim_end());
-    if is_stuck_without_takeover && done_steps.is_empty() {
+    // Once a fix has run, the repair reports the state that it leaves, and not the missing takeover.
+    let has_tried_a_fix = !done_steps.is_empty();
+    if is_stuck_without_takeover && !has_tried_a_fix {
         return refuse_without_takeover(cluster, &hint);
     }
     let problem = if findings.iter().any(is_fault_of_cluster) {
@@ -152,7 +157,9 @@ fn plan_end_of_repair(
     Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
 }
 
-/// If the fix changes the files of these hosts, checks that those which another tool has set up may and can be taken over.
+/// Checks a fix that changes files, for a cluster with adopted hosts: those that another tool has set up. Refuses if one runs an
+/// etcd that is too old for rolling changes. Also, etcd-ha takes over the management of the adopted hosts among `host_names`, so
+/// the user has to agree, and they have to be fit for that.
 fn check_adopted_hosts_in_fix(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -166,7 +173,7 @@ fn check_adopted_hosts_in_fix(
         return Ok(());
     }
     require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
-    let mut hosts_to_take_over = find_foreign_hosts(cluster);
+    let mut hosts_to_take_over = find_adopted_hosts(cluster);
     hosts_to_take_over.retain(|(host, _)| host_names.contains(&host.name));
     check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
 }
@@ -183,6 +190,7 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
             let first_version = host_names.first().map(|name| deployed(cluster, Some(name)).version);
             host_names.retain(|name| Some(deployed(cluster, Some(name)).version) == first_version);
         }
+        // All other fixes treat one host at a time.
         _ => host_names.truncate(1),
     }
     host_names
@@ -190,6 +198,7 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
 
 /// Plans the pass that applies one fix of a repair for these hosts. The cluster is diagnosed again after it.
 fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<Pass, Halt> {
+    // The hosts of one pass are treated alike, so the first stands for all.
     let first_host = host_names.first().map_or("", String::as_str);
     let inventory = Arc::new(build_inventory_for_fix(cluster, fix, first_host));
     let step = Step::Repair(fix, host_names.clone());
@@ -198,6 +207,7 @@ fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<
         return Ok(Pass { step, ..plan_pki_folder_change(&inventory, ChangePki::RenewFound) });
     };
     let mut playbook = Playbook::built_in(playbook_name)?;
+    // A repair installs the backup job only where it is missing, and never changes it.
     if !lacks_backup_job_of_others(cluster, first_host) {
         playbook = playbook.without_backup_job();
     }
@@ -206,6 +216,7 @@ fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<
     let mut pass = if fix == Fix::CancelJoin
         && let Ok(joining_member) = first_host.parse::<NamedHost>()
     {
+        // A join is cancelled by removing the member, whose host the inventory may lack.
         Pass { step, ..plan_leave(&inventory, &joining_member, playbook)? }
     } else if is_for_whole_cluster {
         Pass::new(step, playbook, &inventory)

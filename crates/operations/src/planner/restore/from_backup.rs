@@ -45,6 +45,7 @@ pub(super) fn plan_restore_of_backup(
         None => prepare_restore_of_backup(request, cluster, evidence, wanted, gone_hosts, remarks)?,
     };
     let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
+    // The run has stored this comparison when it checked the backup against the members. A resumed restore may have none.
     let comparison_with_cluster = evidence.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
     // A dry run asks for no confirmation, so it shows the comparison as a note.
     if request.dry_run && !comparison_with_cluster.is_empty() {
@@ -70,6 +71,7 @@ fn find_restore_to_resume(
     if unfinished.undoing || must_begin_anew(cluster, &last_restore, wanted) {
         return Ok(None);
     }
+    // A backup under another name may still have the same data.
     if let Some(name) = wanted.name
         && name != last_restore.record.source
     {
@@ -78,6 +80,7 @@ fn find_restore_to_resume(
             return Ok(None);
         }
     }
+    // Refuses if too few of the restore's hosts are left for a quorum.
     require_hosts(&last_restore)?;
     Ok(Some(Restore::of(Action::Restore, last_restore.record.clone())))
 }
@@ -93,21 +96,25 @@ fn must_begin_anew(cluster: &Cluster<'_>, unfinished_restore: &LastRestore<'_>, 
     has_too_few_hosts || (wanted.again && lacks_restored_data)
 }
 
-/// Returns the unfinished restore that a new one gives up: on `--again`, or because it cannot go on. Refuses if an unfinished
-/// restore has to be completed or undone first. `None` if no restore is in the way.
+/// Decides what becomes of an unfinished restore when the user begins a new one.
+///
+/// Returns its record if it is given up, because the user says `--again` or because it cannot go on. Returns `None` if there is
+/// no unfinished restore, or if it is as good as complete. Otherwise refuses: the user has to complete or undo it first.
 fn find_restore_to_give_up<'c>(
     cluster: &'c Cluster<'_>,
     wanted: &RequestedBackup<'_>,
 ) -> Result<Option<&'c RestoreRecord>, Halt> {
     let Some(last_restore) = cluster.last_restore() else { return Ok(None) };
-    let Some(unfinished) = last_restore.unfinished() else { return Ok(None) };
+    let Some(unfinished_error) = last_restore.unfinished() else { return Ok(None) };
     if wanted.again || must_begin_anew(cluster, &last_restore, wanted) {
         return Ok(Some(last_restore.record));
     }
-    if !last_restore.allows_another() {
-        return Err(unfinished.into());
+    // Its data is verified and no undo has begun, so a new restore can follow it like a completed one.
+    let is_as_good_as_complete = last_restore.allows_another();
+    if is_as_good_as_complete {
+        return Ok(None);
     }
-    Ok(None)
+    Err(unfinished_error.into())
 }
 
 /// Checks that the wanted backup may replace the cluster's data, and prepares a new restore of it.
@@ -123,6 +130,7 @@ fn prepare_restore_of_backup(
     if let Some(record) = given_up_restore {
         remarks.push(Remark::Warning(format!("this gives up {record}, which cannot be undone afterwards")));
     }
+    // Without a name, the user wants to resume a restore, and the caller has found none.
     let Some(backup_name) = wanted.name else { return Err(Obstacle::NothingToContinue.into()) };
     let snapshot = evidence.snapshot(Origin::Backup(backup_name.to_owned()))?;
     refuse_harmful_rerun(cluster, wanted, snapshot)?;

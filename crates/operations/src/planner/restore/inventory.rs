@@ -23,7 +23,8 @@ pub(super) fn choose_inventory_for_restore(
     restore: &Restore,
     remarks: &mut Vec<Remark>,
 ) -> Arc<Inventory> {
-    let running = derive_running_inventory(&request.inventory, cluster, None);
+    let no_single_rebuilt_host = None;
+    let running = derive_running_inventory(&request.inventory, cluster, no_single_rebuilt_host);
     if running.inventory.version != restore.record.version {
         return adapt_user_inventory(request, running.inventory);
     }
@@ -35,15 +36,18 @@ pub(super) fn choose_inventory_for_restore(
     choose_inventory_for_data(request, cluster, snapshot, remarks)
 }
 
-/// Chooses the version and the settings with which the members get restored data. They keep what the cluster runs, since the
-/// user's inventory may be an old copy. That inventory applies only on request, or if the data needs it.
+/// Chooses the version and the settings with which the members get restored data. Normally they keep what the cluster runs, with
+/// a warning if the user's inventory, which may be an old copy, differs. That inventory applies only with `--as-inventory`, to
+/// take back an upgrade, or if the data does not fit the running version or quota.
 pub(super) fn choose_inventory_for_data(
     request: &Request,
     cluster: &Cluster<'_>,
     snapshot: Option<&Snapshot>,
     remarks: &mut Vec<Remark>,
 ) -> Arc<Inventory> {
-    let RunningInventory { inventory: running, warning } = derive_running_inventory(&request.inventory, cluster, None);
+    let no_single_rebuilt_host = None;
+    let RunningInventory { inventory: running, warning } =
+        derive_running_inventory(&request.inventory, cluster, no_single_rebuilt_host);
     let user_raises_quota = find_smallest_quota(&request.inventory) > find_smallest_quota(&running);
     let must_use_user_inventory = request.as_inventory
         || snapshot.is_some_and(|snapshot| is_return_from_upgrade(request, &running.version, snapshot))
@@ -52,6 +56,7 @@ pub(super) fn choose_inventory_for_data(
     if must_use_user_inventory {
         return adapt_user_inventory(request, running);
     }
+    // Both inventories say the same.
     if warning.is_none() && running.hosts == request.inventory.hosts {
         return request.inventory.clone();
     }
@@ -101,6 +106,7 @@ fn is_recovery_of_full_database(intent: &Intent, cluster: &Cluster<'_>, running:
     }
     let reports = cluster.members.iter().flat_map(|health| health.reports());
     let smallest_database = reports.map(|(_, report)| report.status.db_size).min();
+    // False if no member reports a size, since `None` is less than any quota.
     smallest_database >= find_smallest_quota(running)
 }
 

@@ -66,8 +66,11 @@ pub(super) fn find_answering_member(
     Ok(None)
 }
 
-/// Tells `restore` about the former members that take no part in it, and on which of their hosts it can disable etcd. Those are
-/// `gone_hosts`, which the user has named, and hosts that the user has only deleted from the inventory.
+/// Tells `restore` about the former members that take no part in it: `gone_hosts`, which the user has named, and hosts that the
+/// user has only deleted from the inventory. The restore will disable etcd on those that can be reached.
+///
+/// Refuses if a member still runs on a deleted host, and warns of deleted hosts that cannot be reached. The caller has checked
+/// `gone_hosts` already.
 pub(super) fn add_left_out_hosts(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
@@ -136,7 +139,7 @@ fn find_unreachable_outsiders(
 ) -> Result<Vec<OtherHost>, Halt> {
     let mut outsiders = hosts.to_vec();
     outsiders.retain(|host| inventory.hosts.iter().all(|entry| entry.address != host.address));
-    // Has the run try to connect to each of them, if it has not done so yet.
+    // `reached` has the run try to connect to each host. The outcomes land in `evidence`, where `was_host_reached` reads them.
     let entries: Vec<Host> = outsiders.iter().filter_map(|host| entry_for(inventory, host)).collect();
     evidence.reached(&entries)?;
     outsiders.retain(|host| !was_host_reached(evidence, host));

@@ -105,7 +105,10 @@ fn warn_of_side_effects(
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     let NewRestore { snapshot, inventory, .. } = new_restore;
-    let mut warnings = Vec::from_iter(snapshot.warning.clone());
+    let mut warnings = Vec::new();
+    if let Some(warning) = &snapshot.warning {
+        warnings.push(warning.clone());
+    }
     // A recovery keeps the users, and has named its changed settings already.
     if !new_restore.is_recovery {
         warnings.extend(side_effects::of_inventory(cluster, inventory));
@@ -161,6 +164,7 @@ fn build_restore_record(
         members: inventory.hosts.len(),
         cluster_id: compute_cluster_id(inventory, &token),
         token,
+        // `snapshot.revision` is that of its newest key; `snapshot.newest` is what a member reports after a plain restore.
         bump: bumped_revision.map_or(0, |revision| revision - snapshot.revision),
         revision: bumped_revision.unwrap_or(snapshot.newest),
         hash: evidence.hash(bumped_revision)?,
@@ -256,6 +260,7 @@ fn list_left_out_hosts(cluster: &Cluster<'_>, snapshot: &Snapshot, gone_hosts: &
     let is_snapshot_of_this_cluster = snapshot.foreign.is_none();
     if !has_member_list && is_snapshot_of_this_cluster {
         for (_, facts) in cluster.observed() {
+            // A host that was removed from the cluster has recorded the members that stayed: its successors.
             if facts.is_retired() || facts.retirement.mark.is_some() {
                 candidates.extend(facts.retirement.successors.clone());
             }
@@ -265,6 +270,7 @@ fn list_left_out_hosts(cluster: &Cluster<'_>, snapshot: &Snapshot, gone_hosts: &
     // These include the former address of a host that has moved.
     let unknown_members = cluster.members.iter().flat_map(|health| health.unknown_members());
     candidates.extend(unknown_members.filter_map(host_of));
+    // Drops duplicates, and the hosts that the inventory has.
     outside(cluster.inventory, candidates)
 }
 

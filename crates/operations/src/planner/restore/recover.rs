@@ -26,7 +26,7 @@ use report::table;
 struct RecoverySource<'a> {
     host: &'a Host,
     /// Whether it has another history than the other members, and the user has chosen it against them.
-    is_outvoted: bool,
+    has_diverged: bool,
 }
 
 /// Plans `etcd-ha recover`, which rebuilds the cluster from the data of one surviving member: `from_host`, or else the best one.
@@ -39,7 +39,7 @@ pub(super) fn plan_recovery(
     gone_hosts: &[Host],
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    let restore = match interrupted(cluster)? {
+    let restore = match find_recovery_to_resume(cluster)? {
         Some(record) => Restore::of(Action::Restore, record.clone()),
         None => prepare_recovery(request, cluster, evidence, from_host, gone_hosts, remarks)?,
     };
@@ -58,7 +58,8 @@ fn prepare_recovery(
 ) -> Result<Restore, Halt> {
     let source = choose_recovery_source(&request.inventory, cluster, evidence, from_host, gone_hosts, remarks)?;
     // The user confirms before the data is copied, and has to know the changes by then.
-    let expected_inventory = choose_inventory_for_data(request, cluster, None, remarks);
+    let no_snapshot_yet = None;
+    let expected_inventory = choose_inventory_for_data(request, cluster, no_snapshot_yet, remarks);
     warn_of_changed_settings(cluster, &expected_inventory, remarks);
 
     let is_chosen_by_user = from_host.is_some();
@@ -76,7 +77,9 @@ fn prepare_recovery(
 }
 
 /// Chooses the member whose data a recovery restores: `from_host`, or else the one with the newest raft log. Shows the user all
-/// candidates, and the choice. Refuses if the cluster has a quorum that this machine merely cannot see.
+/// candidates, the choice, and what it may lose.
+///
+/// Refuses if the cluster needs no recovery, if only the user can choose, or if the chosen host has left the cluster.
 fn choose_recovery_source<'a>(
     inventory: &Inventory,
     cluster: &Cluster<'a>,
@@ -85,15 +88,22 @@ fn choose_recovery_source<'a>(
     gone_hosts: &[Host],
     remarks: &mut Vec<Remark>,
 ) -> Result<RecoverySource<'a>, Halt> {
+    // Hashes show whether a member has diverged: whether it has writes that the majority lacks.
     evidence.require_hashes()?;
+    // The members may have a quorum that this machine merely cannot see.
     if let Some(why) = evidence.unseen_quorum(cluster)? {
         return Err(refused(RestoreObstacle::UnseenQuorum { why }));
     }
     let candidates = survivors(cluster, evidence.logs()?);
-    remarks.push(Remark::Note(ranking(inventory, &candidates)));
-    let source = match find_outvoted_source(cluster, evidence, from_host, remarks)? {
-        Some(host) => RecoverySource { host, is_outvoted: true },
-        None => RecoverySource { host: best(cluster, &candidates, gone_hosts.len(), from_host)?, is_outvoted: false },
+    remarks.push(Remark::Note(format_survivor_table(inventory, &candidates)));
+    let source = match find_diverged_source(cluster, evidence, from_host, remarks)? {
+        // The user has named a diverged member, which is allowed even if the others have a quorum.
+        Some(host) => RecoverySource { host, has_diverged: true },
+        None => {
+            // Refuses if there is no data to recover, or a way that loses nothing.
+            let named_or_newest_host = best(cluster, &candidates, gone_hosts.len(), from_host)?;
+            RecoverySource { host: named_or_newest_host, has_diverged: false }
+        }
     };
     refuse_retired_source(cluster, source.host)?;
     let name = &source.host.name;
@@ -104,9 +114,9 @@ fn choose_recovery_source<'a>(
     Ok(source)
 }
 
-/// Returns the host that the user has named with `--from`, if it has writes that the majority lacks, and shows both histories.
-/// Without `--from`, refuses if any host has such writes: only the user can choose between two histories.
-fn find_outvoted_source<'a>(
+/// Returns the host that the user has named with `--from` if it has diverged (it has writes that the majority lacks), and shows
+/// both histories. Otherwise `None`. Without `--from`, refuses if any host has diverged: only the user can choose a history.
+fn find_diverged_source<'a>(
     cluster: &Cluster<'a>,
     evidence: &Evidence,
     from_host: Option<&str>,
@@ -114,6 +124,7 @@ fn find_outvoted_source<'a>(
 ) -> Result<Option<&'a Host>, Halt> {
     let lacks_majority = cluster.members.as_ref().is_some_and(|health| health.undecided().is_some());
     let are_separate_clusters = Split::of(cluster).is_some();
+    // There is no majority from which a host could diverge.
     if lacks_majority || are_separate_clusters {
         return Ok(None);
     }
@@ -172,15 +183,17 @@ fn ask_for_copy_of_source<'e>(
     remarks: &mut Vec<Remark>,
 ) -> Result<&'e Snapshot, Halt> {
     let origin = Origin::Survivor(source.host.clone().into());
-    if source.is_outvoted {
+    if source.has_diverged {
         // The backups are of another history, so their revisions say nothing about which is newer.
         return evidence.snapshot(origin);
     }
     let suggest_restore =
         |newer_backup: &str| Remark::Warning(format!("{newer_backup}; `etcd-ha restore` may lose less"));
-    if let Some(newer_backup) = evidence.newer_backup(source.host, None)? {
+    let revision_not_known_yet = None;
+    if let Some(newer_backup) = evidence.newer_backup(source.host, revision_not_known_yet)? {
         remarks.push(suggest_restore(newer_backup));
     }
+    // At first this halts the planning: the run asks the user, copies the data, and plans again.
     let snapshot = evidence.snapshot(origin)?;
     let copied_revision = snapshot.newest;
     if let Some(newer_backup) = evidence.newer_backup(source.host, Some(copied_revision))? {
@@ -199,11 +212,12 @@ fn ask_for_copy_of_source<'e>(
 /// those members, this notes in the record that neither is a reason to stop.
 fn record_overruled_members(cluster: &Cluster<'_>, source: &RecoverySource<'_>, record: &mut RestoreRecord) {
     let others_have_quorum = cluster.members.as_ref().is_some_and(|health| health.has_undisputed_quorum());
-    if source.is_outvoted && others_have_quorum {
+    if source.has_diverged && others_have_quorum {
         record.former.is_overruled = true;
         // The others take writes until they stop, and the user has given those up.
         record.former.logs.clear();
     }
+    // If the hosts form separate clusters, choosing `source` overrules all clusters but its own.
     if let Some(separate_clusters) = Split::of(cluster) {
         overrule_other_sides(record, &separate_clusters, source.host, cluster);
     }
@@ -217,7 +231,7 @@ fn overrule_other_sides(record: &mut RestoreRecord, split: &Split, survivor: &Ho
 }
 
 /// The interrupted recovery to go on with, unless the restored cluster has lost its quorum, too. Fails for an interrupted restore.
-fn interrupted<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a RestoreRecord>, Unfinished> {
+fn find_recovery_to_resume<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a RestoreRecord>, Unfinished> {
     let Some(last) = cluster.last_restore() else { return Ok(None) };
     let has_lost_data = cluster.observed().filter(|(_, facts)| facts.has_data()).count() < quorum(last.record.members);
     match last.unfinished() {
@@ -228,7 +242,7 @@ fn interrupted<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a RestoreRecord>
 }
 
 /// A table of the survivors, and then of the hosts without data.
-fn ranking(inventory: &Inventory, survivors: &[Survivor<'_>]) -> String {
+fn format_survivor_table(inventory: &Inventory, survivors: &[Survivor<'_>]) -> String {
     let row = |host: &str, last: &str, data: &str| vec![host.to_owned(), last.to_owned(), data.to_owned()];
     let mut rows = vec![row("HOST", "LAST LOG ENTRY", "DATA")];
     for Survivor { host, last, damage, .. } in survivors {

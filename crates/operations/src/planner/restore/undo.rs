@@ -33,6 +33,7 @@ pub(super) fn plan_undo(
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
     match undo(cluster, allow_outage)? {
+        // Nothing is left to undo.
         Undo::Done => Ok(build_empty_pass("restore-undo", &request.inventory)),
         // The restore has not stopped any member yet.
         Undo::Cancel(record) => {

@@ -19,6 +19,7 @@ pub(super) fn build_earlier_inventory(
     remarks: &mut Vec<Remark>,
 ) -> Inventory {
     let mut inventory = Inventory::clone(&request.inventory);
+    // A pending host has no member yet. It stays only if the user's `--limit` names it.
     inventory.hosts.retain(|host| !cluster.is_pending(host) || request.limit.contains(&host.name));
     for host in &mut inventory.hosts {
         let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
@@ -49,6 +50,7 @@ fn apply_earlier_shared_keys(
         return;
     }
     let had_client_networks = inventory.client_networks.is_some();
+    // Writes the earlier values into the inventory, and returns the backup targets that it cannot bring back.
     let missing_backup_targets = first_record.spec.shared.apply_to(inventory);
     // Without the key, the firewall would stay as it is, so it has to be opened explicitly.
     let loses_client_networks = had_client_networks && inventory.client_networks.is_none();
