@@ -62,7 +62,8 @@ impl MemberCredentials {
     }
 
     /// Returns the admin certificate and the CA of the PKI folder, with the inventory's etcd login. If the stored certificate
-    /// has expired or is revoked, one that the CA has issued in memory replaces it.
+    /// has expired or is revoked, one that the CA has issued in memory replaces it. If a member serves plain HTTP, even an
+    /// invalid certificate is returned.
     ///
     /// # Errors
     /// The folder has no valid admin certificate, and all members require TLS.
@@ -106,20 +107,28 @@ impl MemberCredentials {
     /// member logs a rejected certificate on that port as the fault of a peer.
     pub(crate) async fn get_for_peer_ports(&self) -> Option<Access> {
         let access = self.get_valid().await.ok()?;
-        // If a certificate has host names, etcd accepts it only from those hosts.
-        let has_host_names = !pki::details(&access.certificate, OffsetDateTime::now_utc())?.names.is_empty();
+        let certificate = pki::details(&access.certificate, OffsetDateTime::now_utc())?;
+        let has_host_names = !certificate.names.is_empty();
         let observed_hosts = self.facts_cache.observed_hosts().await;
+        // The issuer is in doubt only if a member's CA file differs from the one in this machine's PKI folder.
         if do_members_trust_other_cas(&self.controller, &self.facts_cache).await {
             let mut member_cas = observed_hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
             if !member_cas.all(|ca| pki::is_issued_by(&access.certificate, ca)) {
                 return None;
             }
         }
+        // If a certificate has host names, etcd accepts it only from those hosts.
         if has_host_names { None } else { Some(access) }
     }
 
-    /// Returns credentials for a program that runs on `host`: those of the PKI folder if the host trusts their CA, or else the
-    /// host's own. The key of another member must never go to this host.
+    /// Returns etcd credentials to send to a program on `host`. They never have the key of another host's member.
+    /// The result is the first of these that is available:
+    /// 1. The credentials in this machine's PKI folder, if the host trusts their CA or has no CA.
+    /// 2. Credentials that fit the CA file on the host.
+    /// 3. The credentials in the PKI folder, although the host does not trust their CA.
+    ///
+    /// # Errors
+    /// The host cannot be observed, or neither the folder nor the host has credentials.
     pub async fn get_for_program_on(&self, host: &Host) -> Result<Access, TaskError> {
         let folder_access = self.load_from_pki_folder().await;
         let facts = self.facts_cache.get_or_observe(host).await?;
@@ -129,15 +138,17 @@ impl MemberCredentials {
         {
             return folder_access;
         }
-        match self.borrow_from(host).await {
-            Ok(host_access) => self.add_login(host_access).await,
-            Err(_) => folder_access.map_err(|error| self.mention_withheld_key(error)),
+        if let Ok(host_access) = self.borrow_from(host).await {
+            return self.add_login(host_access).await;
         }
+        // If both sources have failed, report the folder's error, since the host is only its substitute.
+        folder_access.map_err(|error| self.mention_withheld_key(error))
     }
 
     /// Returns why the members refuse the admin certificate in the PKI folder. `None` unless it has expired or is revoked.
     pub(crate) async fn explain_refused_admin(&self) -> Option<AccessDenial> {
         let pki = self.controller.pki().await.ok()?;
+        // Without TLS, the members never see the certificate.
         if !self.inventory.serves_https() {
             return None;
         }
@@ -167,6 +178,7 @@ impl MemberCredentials {
                 None => BorrowedAccess::Unavailable,
             };
         }
+        // Credentials that were borrowed earlier stay in use, even if the folder looks usable.
         let BorrowedAccess::Available(access) = &*borrowed else { return None };
         Some(copy_without_login(access))
     }
@@ -176,7 +188,9 @@ impl MemberCredentials {
     /// Returns whether it has switched. The hosts are asked only once.
     pub(crate) async fn borrow_instead_of(&self, rejected: &Access) -> bool {
         let mut borrowed = self.borrowed.lock().await;
-        if !matches!(*borrowed, BorrowedAccess::NotAsked) || rejected.certificate.is_empty() {
+        let were_hosts_asked = !matches!(*borrowed, BorrowedAccess::NotAsked);
+        let folder_has_no_certificate = rejected.certificate.is_empty();
+        if were_hosts_asked || folder_has_no_certificate {
             return false;
         }
         let is_rotation_aborted = is_rotation_aborted_elsewhere(&self.inventory, &self.facts_cache).await;
@@ -190,6 +204,7 @@ impl MemberCredentials {
             *borrowed = BorrowedAccess::Available(host_access);
             return true;
         }
+        // No host has given credentials, or the folder is not outdated. Remember that, so that the hosts are not asked again.
         *borrowed = BorrowedAccess::Unavailable;
         false
     }
@@ -219,6 +234,9 @@ impl MemberCredentials {
 
     /// Reads the CA of the host's member, and returns it with a client certificate that the member accepts: an admin
     /// certificate of that CA if this machine has one, or else the member's own.
+    ///
+    /// # Errors
+    /// The host may belong to another cluster, its files cannot be read, or it withholds a key that is needed.
     async fn borrow_from(&self, host: &Host) -> Result<Access, TaskError> {
         if !self.may_borrow_from(host).await? {
             return Err(TaskError::unobserved(host));
@@ -239,8 +257,9 @@ impl MemberCredentials {
         Ok(Access { ca, certificate, key, login: None })
     }
 
-    /// Whether the run may use the certificate on `host` as its own. A wrong address in the inventory must not give the run
-    /// access to another cluster.
+    /// Whether the run may use the certificate on `host` as its own. The host has to belong to this cluster, so that a wrong
+    /// address in the inventory gives no access to another one. The check is skipped if the command allows any host, and during
+    /// a CA rotation.
     async fn may_borrow_from(&self, host: &Host) -> Result<bool, TaskError> {
         if self.may_borrow_from_any_host || self.is_rotating_ca() {
             return Ok(true);
@@ -258,6 +277,7 @@ impl MemberCredentials {
     async fn find_admin_issued_by(&self, ca: &str) -> Option<Pair> {
         let loaded_pki = self.controller.pki().await;
         let stored_admin = pki::admin_accepted_by(&self.inventory.pki, ca, OffsetDateTime::now_utc());
+        // If the PKI folder does not load as a whole, revocations are unknown, and there is no certificate in memory.
         let Ok(pki) = loaded_pki else { return stored_admin };
         if let Some(admin) = stored_admin
             && !pki.revocations().has(&admin.certificate)
@@ -285,6 +305,7 @@ impl MemberCredentials {
         if self.inventory.orders_certificates() {
             return None;
         }
+        // If no credentials were borrowed from a member, there is nothing to warn about.
         let members_ca = self.borrow_if_needed().await?.ca;
         let folder = self.inventory.pki.dir.display();
         let file = self.inventory.shell_path();
@@ -296,6 +317,7 @@ impl MemberCredentials {
             }
             return Some(format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"));
         }
+        // If the folder has a CA file and still does not load, the CA's key may be what is missing.
         let may_lack_key = self.inventory.pki.dir.join("ca.pem").exists() && self.controller.pki().await.is_err();
         let or_key = if may_lack_key { " or its key" } else { "" };
         Some(format!(

@@ -4,7 +4,8 @@ use crate::fleet::scripts::ReadCredentialsScript;
 use rpc::Access;
 use zeroize::Zeroizing;
 
-/// The beginning of the script.
+/// Returns shell code that reads the CA, certificate, key and login of `access` from stdin, for a later etcdctl in the same
+/// script. The code has only their sizes, and no secret; [`input`] returns the bytes to send.
 pub fn script(access: &Access) -> String {
     ReadCredentialsScript {
         ca_size: &access.ca.len(),

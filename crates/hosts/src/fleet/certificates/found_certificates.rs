@@ -24,7 +24,9 @@ struct RenewedCertificate<'a> {
     pem: String,
 }
 
-/// Renews the certificates of members that another tool has set up, in their present files. Signs all of them before it writes any.
+/// Renews the certificates of adopted members (those that another tool has set up) in their present files, with the CA keys
+/// that it finds. Signs all of them before it writes any. Finally renews this machine's admin certificate, if that came from a
+/// host.
 ///
 /// # Errors
 /// An expired certificate has no CA key, and nothing was written; or a host failed.
@@ -44,6 +46,7 @@ pub async fn renew_adopted_certificates(fleet: &Fleet) -> Result<(), TaskError> 
         connection.run(Script::new("renew a certificate", &script)).await?;
         fleet.forget(host).await;
     }
+    // The warning is about the whole cluster, so it is shown for one host only.
     if let Some((first_host, _)) = hosts.first() {
         let message = "only the members' certificates are renewed; those of clients may expire at the same time";
         fleet.warn(&first_host.name, message.to_owned());

@@ -25,10 +25,11 @@ pub(crate) async fn inspect_pki_folder(
     if !needs.pki && !may_not_fit {
         return Ok(None);
     }
+    // A member keeps its present certificates if the folder does not fit them. The run can then do without the folder.
     let is_required = needs.pki && inventory.hosts.iter().all(|host| host.kept_certificates.is_none());
     let pki = match controller.pki().await {
         Ok(pki) => pki,
-        // The run can do without the unreadable folder, which then counts as one that has no CA yet.
+        // The unreadable folder counts as one that has no CA yet.
         Err(_) if may_not_fit && !is_required => return Ok(Some(LocalPki { new_ca: true, ..LocalPki::default() })),
         Err(error) => return Err(error),
     };
@@ -68,7 +69,7 @@ fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError
         let is_aborting = rotation.stage == Stage::Abort;
         summary.is_rotating = true;
         summary.rotation = Some((rotation.id.clone(), is_aborting));
-        // At the last stage, which drops the old CA, the new CA file is the current one already.
+        // `later_ca` is the CA file after the rotation. At the last stage, which drops the old CA, that is the current file.
         if rotation.stage != Stage::Drop {
             summary.later_ca = Some(sha256(&rotation.new));
         }
@@ -92,10 +93,12 @@ async fn describe_last_ca_change(
 }
 
 /// Finds the other PKI folders next to the inventory's, by the SHA-256 of their CA file. A renamed copy of an inventory has
-/// another default folder, so one of these may be the right one. The paths are fit for use in the inventory.
+/// another default folder, so one of these may be the right one. A path is relative if its folder is next to the inventory
+/// file, and otherwise absolute. Unreadable folders are skipped.
 fn find_sibling_pki_folders(inventory: &Inventory) -> BTreeMap<String, PathBuf> {
     let parent = inventory.pki.dir.parent().unwrap_or(Path::new(""));
     let is_next_to_inventory = inventory.path.parent() == Some(parent);
+    // A bare folder name has an empty parent, which `read_dir` does not accept.
     let searched_folder = if parent == Path::new("") { Path::new(".") } else { parent };
     let mut folders_by_ca = BTreeMap::new();
     let Ok(entries) = std::fs::read_dir(searched_folder) else { return folders_by_ca };

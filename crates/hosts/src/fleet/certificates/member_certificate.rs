@@ -29,8 +29,8 @@ struct KeyPairPaths {
 
 /// Reads from the host its member's CA, and a certificate and key with which a client can call the members.
 pub(super) async fn read_member_tls_files(connection: &Connection, host: &Host) -> Result<MemberTlsFiles, TaskError> {
-    // Unlike a server certificate, a peer certificate is always valid for a client. But it may have a CA of its own,
-    // or be unused if another tool has set up the member.
+    // Prefer the peer certificate, which is always valid for a client. Take the server certificate if the peers have their own
+    // CA, or the member is adopted (set up by another tool) and may not use its peer certificate.
     let role = if host.adopted.is_some() || host.tls.has_peer_ca() { "server" } else { "peer" };
     let script = ReadAccessScript {
         config: &host.paths.config,

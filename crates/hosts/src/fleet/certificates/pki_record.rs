@@ -31,6 +31,7 @@ pub(super) async fn do_members_trust_other_cas(controller: &Controller, facts_ca
     match controller.pki().await {
         Ok(pki) => trusted_digests.iter().any(|digest| *digest != sha256(pki.ca_pem())),
         Err(TaskError::Pki(error)) => error.is_of_lost_files(),
+        // Any other failure to load the folder says nothing about its CA.
         Err(_) => false,
     }
 }
@@ -69,27 +70,35 @@ pub(super) async fn is_rotation_aborted_elsewhere(inventory: &Inventory, facts_c
     merge_pki_records(inventory, facts_cache).await.is_aborted(&rotation.id)
 }
 
-/// Whether the PKI folder is an outdated copy: its CA dates from before the backup, and it has never had the backup's CA.
-/// False if that cannot be told.
+/// Whether this machine's PKI folder has missed a change of the CA before `backup` was taken: the folder's CA is older than the
+/// backup, yet the backup names a CA that the folder has never had. False if that cannot be told.
 pub async fn is_pki_older_than_backup(
     inventory: &Inventory,
     controller: &Controller,
     credentials: &MemberCredentials,
     backup: &Manifest,
 ) -> bool {
-    let pki = controller.pki().await;
-    let Ok(known_ca_digests) = credentials.all_ca_digests().await else { return false };
-    let Ok(pki) = pki else { return false };
-    let Some(backup_ca_digest) = &backup.ca else { return false };
+    let loaded_pki = controller.pki().await;
+    let Ok(current_and_former_ca_digests) = credentials.all_ca_digests().await else { return false };
+    let Ok(pki) = loaded_pki else { return false };
+    let Some(backup_ca_digest) = find_ca_digest(backup) else { return false };
 
+    // If a member has certificates from elsewhere, the backup's CA need not come from this folder.
     let folder_issues_all_certificates =
         inventory.hosts.iter().all(|host| host.tls.is_issued() && host.adopted.is_none());
-    let backup_has_no_ca = *backup_ca_digest == sha256("");
-    if !folder_issues_all_certificates || pki.creates_ca() || backup_has_no_ca {
+    let folder_has_no_ca_yet = pki.creates_ca();
+    if !folder_issues_all_certificates || folder_has_no_ca_yet {
         return false;
     }
-    let ca_predates_backup = pki::details(pki.ca_pem(), backup.taken).is_some_and(|ca| ca.not_before < backup.taken);
-    ca_predates_backup && !known_ca_digests.contains(backup_ca_digest)
+    let Some(folder_ca) = pki::details(pki.ca_pem(), backup.taken) else { return false };
+    folder_ca.not_before < backup.taken && !current_and_former_ca_digests.contains(backup_ca_digest)
+}
+
+/// Returns the SHA-256 of the CA file that the cluster had at the time of `backup`. `None` if it is unknown, or there was no CA.
+fn find_ca_digest(backup: &Manifest) -> Option<&str> {
+    let digest = backup.ca.as_deref()?;
+    // A cluster without a CA records the digest of an empty file.
+    if digest == sha256("") { None } else { Some(digest) }
 }
 
 /// Returns the longest certificate revocation list of the PKI folder and the observed hosts, in Base64, for a backup's manifest.
@@ -99,7 +108,7 @@ pub async fn find_longest_revocation_list(
     facts_cache: &FactsCache,
     backup_source: &Host,
 ) -> String {
-    // The folder may be an old copy, so at least one host should be observed.
+    // The folder may be an old copy, so get at least one host's list into the cache. If that fails, the other lists have to do.
     let _ = facts_cache.get_or_observe(backup_source).await;
     let folder_list = controller.pki().await.map(|pki| pki.revocations().clone()).unwrap_or_default();
     let hosts = find_managed_tls_hosts(inventory, facts_cache).await;
@@ -129,6 +138,7 @@ pub async fn update_pki_records(
     }
     let record_of_hosts = merge_pki_records(inventory, facts_cache).await;
     let mut complete_record = record_of_hosts.merged(&Record::of_clients(&inventory.pki)?);
+    // If `scope` asks for it, the record also names the CA rotation that is under way.
     if let Some(rotation) = Rotation::read(&inventory.pki)?
         && scope == PkiRecordScope::ClientsAndRotation
     {

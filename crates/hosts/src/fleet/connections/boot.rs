@@ -39,8 +39,8 @@ async fn schedule_reboot(connections: &Connections, host: &Host, script: &str) -
     Ok(())
 }
 
-/// Waits until the host has a new boot ID. Connecting to the host also locks it again. Returns false if the host is not back
-/// within `limit`.
+/// Waits until the host has a new boot ID, and then for a while until any members of other clusters on it run again. Returns
+/// false if `limit` expires first. Connecting to the host also locks it again.
 ///
 /// # Errors
 /// Another run has locked the host meanwhile.
@@ -62,6 +62,7 @@ pub async fn wait_for_boot(
         let facts = match facts_cache.get_or_observe(host).await {
             Ok(facts) => facts,
             Err(error) if error.is_of_lock() => return Err(error),
+            // The host is still down.
             Err(_) => continue,
         };
         if facts.system.boot_id == old_boot_id {

@@ -78,15 +78,16 @@ impl Connections {
         self.rules.permits.acquire().await.ok()
     }
 
-    /// The connection to `host`, opened by the first call.
+    /// Returns the SSH connection to `host`. Opens one if there is none yet, or the last one has closed.
     ///
     /// # Errors
     /// The host cannot be reached. Later calls fail with the same cause, without another attempt.
     pub async fn get(&self, host: &Host) -> Result<Connection, TaskError> {
         let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
-        if let Some(known) = known(&*link.connection.lock().await) {
-            return known;
+        if let Some(result) = reuse_last_attempt(&*link.connection.lock().await) {
+            return result;
         }
+        // The permit limits how many hosts are connected to at once.
         let _permit = self.permit().await;
         self.connected(host).await
     }
@@ -96,8 +97,8 @@ impl Connections {
     pub(crate) async fn connected(&self, host: &Host) -> Result<Connection, TaskError> {
         let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
         let mut slot = link.connection.lock().await;
-        if let Some(known) = known(&slot) {
-            return known;
+        if let Some(result) = reuse_last_attempt(&slot) {
+            return result;
         }
         let password = self.options.become_password.clone();
         let open = async {
@@ -120,7 +121,7 @@ impl Connections {
 
     /// The connection to `host` if it is open, without waiting.
     pub fn existing(&self, host: &Host) -> Option<Connection> {
-        known(&*self.link(host)?.connection.try_lock().ok()?)?.ok()
+        reuse_last_attempt(&*self.link(host)?.connection.try_lock().ok()?)?.ok()
     }
 
     /// Drops the connection to a host that boots. Its lock goes with the host.
@@ -153,7 +154,7 @@ impl Connections {
 }
 
 /// The open connection if it still works, or why there is none.
-fn known(slot: &Option<Result<Connection, Arc<HostError>>>) -> Option<Result<Connection, TaskError>> {
+fn reuse_last_attempt(slot: &Option<Result<Connection, Arc<HostError>>>) -> Option<Result<Connection, TaskError>> {
     match slot {
         Some(Ok(connection)) if !connection.session().is_closed() => Some(Ok(connection.clone())),
         Some(Err(error)) => Some(Err(TaskError::Host(error.clone()))),

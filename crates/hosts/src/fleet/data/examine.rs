@@ -46,21 +46,23 @@ async fn needs_examination(health_cache: &HealthCache, facts: &HostFacts) -> boo
     if !names_root_cause {
         return true;
     }
-    // A known cause can hide damage. That matters only without a quorum, when a rescue depends on whose data is intact.
+    // A known cause can hide damage. That matters only without a quorum, when the cluster must be rebuilt from intact data.
     let has_quorum = health_cache.get().await.is_ok_and(|health| health.has_quorum());
     !has_quorum
 }
 
 /// Checks the member's data files for damage, unless this run has done so, and stores the result in `facts_cache`.
 async fn examine_member_once(connections: &Connections, facts_cache: &FactsCache, host: &Host, facts: &HostFacts) {
+    // The result is stored under the member's ID, which is in the header of its write-ahead log.
     let Some(wal_header) = wal_head(facts) else { return };
     if facts_cache.find_examination(host, facts).await.is_some() {
         return;
     }
+    // A check that could not run is not stored, so a later call tries again.
     let Ok(damaged_file) = find_damaged_file(connections, host, facts).await else { return };
     facts_cache.store_examination(host, Examination { member: wal_header.member, damaged_file }).await;
     if damaged_file.is_some() {
-        // Only new facts include the damage. A host that stops answering fails where its facts are needed.
+        // The cache adds the damage only to new facts, so observe the host again. A failure shows where the facts are needed.
         facts_cache.mark_outdated(host).await;
         let _ = facts_cache.get_or_observe(host).await;
     }
@@ -75,7 +77,8 @@ async fn find_damaged_file(
     // A host that another tool has set up may lack etcd's check program, so try to read the member list from the file.
     if facts.installation().is_foreign() {
         let connection = connections.get(host).await?;
-        if stored_cluster(&connection, &host.paths.data).await?.is_none() {
+        let is_database_readable = stored_cluster(&connection, &host.paths.data).await?.is_some();
+        if !is_database_readable {
             return Ok(Some(DataFile::Database));
         }
     }

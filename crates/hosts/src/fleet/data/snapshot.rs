@@ -34,8 +34,9 @@ pub fn main_cluster(members: &ClusterHealth) -> Option<ClusterId> {
     ids.iter().copied().find(|id| ids.iter().all(|other| other == id || count(other) < count(id)))
 }
 
-/// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. A distant host compresses a large
-/// snapshot. If backups are encrypted, the plain file has no name, and cannot be saved.
+/// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. A distant host sends a large snapshot
+/// compressed; if that fails, an uncompressed download follows.
+/// If backups are encrypted, the temporary file has no name, so that no unencrypted data stays on the disk.
 /// `progress` receives the number of bytes that have arrived, and of all bytes.
 pub async fn download_snapshot(
     fleet: &Fleet,

@@ -27,7 +27,8 @@ struct WalFilePart {
     bytes: Vec<u8>,
 }
 
-/// Reads the newest file of each member's write-ahead log. Files that cannot be read are left out.
+/// Reads the newest file of each member's write-ahead log, and skips those that cannot be read. If hosts withhold their files,
+/// the result also has the first such refusal.
 pub async fn read_all_wals(connections: &Connections, facts_cache: &FactsCache) -> MemberWals {
     let hosts = facts_cache.hosts();
     let results = join_all(hosts.iter().map(|host| read_member_wal(connections, facts_cache, host))).await;
@@ -61,7 +62,7 @@ pub async fn read_member_wal(
 }
 
 /// Reads the newest write-ahead log file in a folder of the host, in parts, since a script's output is limited.
-/// `None` if the folder has no such file.
+/// `None` if the folder has no such file, or its name or the host's output is malformed.
 pub async fn read_wal_in_folder(
     connections: &Connections,
     host: &Host,
@@ -73,6 +74,7 @@ pub async fn read_wal_in_folder(
         let script = ReadWalScript { folder: &folder, size: &PART_SIZE, part: &part_number }.text();
         let output = connection.run(Script::read_only("read the newest WAL file", &script).printing_secrets()).await?;
         let Some(part) = parse_wal_part(&output) else { return Ok(None) };
+        // The parser needs the file's name, which arrives with the first part. It then takes in one part after the other.
         if part_number == 0 {
             wal = Wal::named(&part.file_name);
         }

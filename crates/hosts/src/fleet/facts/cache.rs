@@ -109,6 +109,7 @@ impl FactsCache {
         if let Some(facts) = &*current {
             return Ok(facts.clone());
         }
+        // A host that was given up, as after a timeout, fails at once with its earlier error.
         if let Some(error) = entry.given_up_because.lock().await.clone() {
             return Err(TaskError::Host(error));
         }
@@ -147,9 +148,10 @@ impl FactsCache {
         Ok(observer.observe(&connection).await?)
     }
 
-    /// Adds to a fresh observation what the host cannot know: damage that this run has found in the data files, and whether
-    /// the inventory has adopted the member from another tool.
+    /// Adds to a fresh observation what the host cannot know: damage that this run has found in the data files, and whether the
+    /// inventory has taken over the member from another tool. Also tells the controller the member's names and revocations.
     pub async fn complete_facts(&self, host: &Host, mut facts: HostFacts) -> Arc<HostFacts> {
+        // The run knows nothing more about a host outside the inventory.
         if self.entry(host).is_none() {
             return Arc::new(facts);
         }
@@ -187,6 +189,7 @@ impl FactsCache {
             drop(entry.current.lock().await);
             return;
         }
+        // This only fills the cache. After a failure, the caller finds no facts there.
         let _ = tokio::time::timeout(limit, self.get_or_observe(host)).await;
     }
 
@@ -221,10 +224,13 @@ impl FactsCache {
 
     /// Returns the host's current facts. If the host cannot be observed any more, returns its previous facts, so that the run
     /// can go on with the other hosts.
+    ///
+    /// # Errors
+    /// The host cannot be observed, and has no previous facts. Later calls then fail without another attempt.
     pub(super) async fn get_current_or_previous(&self, host: &Host) -> Result<NewestFacts, TaskError> {
         let entry = self.entry(host).ok_or_else(|| TaskError::unobserved(host))?;
         let previous_facts = self.last_observed(host).await;
-        // Otherwise every task would wait for a host that has never responded.
+        // Do not make every task wait for a host that has never responded.
         if previous_facts.is_none() && entry.has_only_failed.load(Ordering::Relaxed) {
             return Err(TaskError::unobserved(host));
         }
@@ -238,12 +244,14 @@ impl FactsCache {
         }
     }
 
-    /// Returns the CPU architectures of the hosts that can be observed.
+    /// Returns the CPU architectures of the hosts that can be observed. Unsupported architectures are skipped.
     pub async fn observe_architectures(&self) -> BTreeSet<Arch> {
         let mut architectures = BTreeSet::new();
         for host in self.hosts() {
-            if let Ok(facts) = self.get_or_observe(host).await {
-                architectures.extend(Arch::from_uname(&facts.system.machine));
+            if let Ok(facts) = self.get_or_observe(host).await
+                && let Some(architecture) = Arch::from_uname(&facts.system.machine)
+            {
+                architectures.insert(architecture);
             }
         }
         architectures

@@ -70,10 +70,12 @@ impl MembershipCache {
         }
         let data_dirs = inspect_data_dirs(&self.facts_cache).await;
         if let Some(error) = data_dirs.first_error {
-            return membership_of_some(&data_dirs.contents, self.new_cluster_settings.clone()).ok_or(error);
+            // Some hosts have no facts. The others suffice if they prove that the cluster exists. That result is not cached.
+            let decision_of_observed_hosts = membership_of_some(&data_dirs.contents, self.new_cluster_settings.clone());
+            return decision_of_observed_hosts.ok_or(error);
         }
         let membership = membership(&data_dirs.contents, self.new_cluster_settings.clone());
-        // A host that cannot be observed now may answer the next time.
+        // Cache only a decision from current facts: a host that cannot be observed now may answer the next time.
         if !data_dirs.has_outdated_facts {
             *cached = Some(CachedMembership { facts_epoch, membership: membership.clone() });
         }

@@ -106,6 +106,7 @@ impl HealthCache {
         let none_answers = probes.iter().all(|probe| probe.report.is_err());
         let has_tls_failed = probes.iter().any(|probe| matches!(probe.report, Err(CallError::Tls(_))));
         if none_answers && has_tls_failed && self.credentials.borrow_instead_of(&access).await {
+            // `borrow_instead_of` has switched the credentials, so this call now returns those from the host.
             access = self.credentials.get_even_if_invalid().await?;
             probes = self.clients.probe_all(&access).await;
         }

@@ -60,6 +60,7 @@ pub(super) async fn compare_members(
     let readable_hosts = find_readable_hosts(health);
     let hosts: Vec<&Host> = inventory.hosts.iter().filter(|host| readable_hosts.contains(&host.name)).collect();
     let can_compare_hashes = hosts.len() > 1 && !health.reports().any(|(_, report)| is_too_old_to_hash(report));
+    // With a single member, or an etcd without hashes, only the revisions are compared, whatever was requested.
     let method = if can_compare_hashes { requested_method } else { ComparedBy::Revision };
     // Hashing a large database delays the member's writes, so only one member does that at a time.
     let max_parallel_hashes = if are_databases_small(health) { hosts.len().max(1) } else { 1 };
@@ -141,6 +142,7 @@ async fn ask_for_hash(member: &SampledMember, revision: i64) -> Answer {
     if has_no_writes {
         match member.client.hash_and_revision(NEWEST_REVISION).await {
             Ok((hash, hashed_revision)) if hashed_revision == revision => return Answer::Hash(hash),
+            // A write has arrived meanwhile, so the hash is of a later revision. Ask by number below.
             Ok(_) => {}
             Err(error) => return Answer::Failed(error),
         }

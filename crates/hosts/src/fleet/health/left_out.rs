@@ -11,7 +11,8 @@ use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeSet;
 
-/// Returns the hosts that a restore left out and that still serve another cluster, each with the ID of that cluster.
+/// Finds rivals: former members that were excluded from a restore, and still answer for another cluster than the restored one.
+/// Returns each host with the ID of its cluster.
 /// Hosts that do not answer are added to `silent_hosts`, and not asked again, since each attempt may wait for a timeout.
 pub(super) async fn find_rival_members(
     inventory: &Inventory,
@@ -23,6 +24,7 @@ pub(super) async fn find_rival_members(
     let data_dirs: Vec<Found> = observed_hosts.iter().map(|(host, facts)| Found::on(host, facts)).collect();
     let own_cluster_id = live_cluster(&data_dirs);
 
+    // The restore has stored the list of the excluded hosts on the hosts that took part.
     let mut hosts_to_ask = left_out(inventory, observed_hosts.iter().map(|(_, facts)| facts.as_ref()));
     hosts_to_ask.retain(|host| !silent_hosts.contains(host));
     let answers = clients.find_answering_members(&hosts_to_ask).await;
@@ -35,6 +37,7 @@ pub(super) async fn find_rival_members(
 
     let mut rivals = Vec::new();
     for (host, report) in answers {
+        // A member that refuses this machine's credentials gives no report, so its cluster is unknown.
         if let Some(report) = report
             && Some(report.status.cluster) != own_cluster_id
         {
@@ -44,7 +47,8 @@ pub(super) async fn find_rival_members(
     rivals
 }
 
-/// Replaces the list on `host` of the hosts that a restore left out. Later runs check that those do not serve the old data.
+/// Stores on `host` which former members were excluded from a restore, in place of any earlier list. Later runs check that
+/// those do not serve the old data.
 pub async fn write_left_out_hosts(fleet: &Fleet, host: &Host, left_out_hosts: &[OtherHost]) -> Result<(), TaskError> {
     let script = WriteLeftOutScript { config: &host.paths.config, list: &OtherHost::lines(left_out_hosts) }.text();
     let connection = fleet.connection(host).await?;

@@ -55,7 +55,7 @@ impl HealthCache {
         if !self.has_several_clusters().await {
             return Ok(health);
         }
-        // Assess the members again, now that the strays are known.
+        // Bypass the cached health. A new assessment reads the facts from above, and leaves out the strays that they show.
         self.get_not_older_than(Some(Instant::now())).await
     }
 

@@ -20,7 +20,8 @@ pub async fn wait_for_starting_members(
     reporter: &Reporter,
 ) -> Result<Arc<ClusterHealth>, TaskError> {
     let started = Instant::now();
-    let mut health = health_cache.get_with_any_credentials(None).await?;
+    let of_any_age = None;
+    let mut health = health_cache.get_with_any_credentials(of_any_age).await?;
     while started.elapsed() < START_LIMIT {
         let Some(host) = find_starting_host(facts_cache, &health).await else { break };
         let message = format!("waiting: member `{}` is starting", host.name);
@@ -31,7 +32,8 @@ pub async fn wait_for_starting_members(
     Ok(health)
 }
 
-/// Observes each host again whose member does not serve, and returns the last one on which systemd is starting etcd.
+/// Returns a host whose member does not serve yet, while systemd is starting it or has just started it; of several, the last.
+/// Each host whose member does not serve is observed again for that.
 async fn find_starting_host<'a>(facts_cache: &'a FactsCache, health: &ClusterHealth) -> Option<&'a Host> {
     let mut starting_host = None;
     for host in facts_cache.hosts() {

@@ -64,13 +64,16 @@ impl HealthCache {
     /// while nothing changes. Small databases are always compared by hash, since that is cheap.
     ///
     /// # Errors
-    /// There are no certificates to ask the members with.
+    /// There are no certificates to ask the members with, or a newer etcd-ha manages one of the hosts.
     #[boxed(?Send)]
     pub async fn get_with_data_compared(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
         self.facts_cache.require_known_formats()?;
-        // Cached answers may be from before the hosts showed that some members belong to another cluster.
-        let since = if self.has_several_clusters().await { Some(Instant::now()) } else { None };
-        let health = self.get_not_older_than(since).await?;
+        let health = if self.has_several_clusters().await {
+            // Ask again: the cached health may still count members that have turned out to belong to another cluster.
+            self.get_not_older_than(Some(Instant::now())).await?
+        } else {
+            self.get().await?
+        };
 
         let method = if depth == Depth::Hashes || are_databases_small(&health) {
             ComparedBy::Hash
@@ -80,17 +83,19 @@ impl HealthCache {
         let scope = ComparisonScope { hosts: find_readable_hosts(&health), method };
         let mut history = self.comparisons.lock().await;
         if !history.covers(&scope) {
-            self.collect_findings(&health, method, &mut history.silent_left_out_hosts).await;
+            self.collect_and_store_findings(&health, method, &mut history.silent_left_out_hosts).await;
             history.record(scope);
         }
+        // `health` may lack the stored findings. Merge them into the cached health, and read that back as the result.
         self.apply_findings_to_cached_health().await;
-        self.get_with_any_credentials(None).await
+        let of_any_age = None;
+        self.get_with_any_credentials(of_any_age).await
     }
 
     /// Looks for the problems that a member's status does not show, and stores them: differing data, rivals (members that
     /// still serve the cluster from before a restore), full databases and deleted data files.
     /// `silent_hosts` are not searched for rivals again, and the search adds to them.
-    async fn collect_findings(
+    async fn collect_and_store_findings(
         &self,
         health: &ClusterHealth,
         method: ComparedBy,
@@ -110,8 +115,9 @@ impl HealthCache {
         findings.files_gone = hosts_without_files;
     }
 
-    /// Returns the health to report at the end of a run. Members whose hosts have no SSH are asked through the other hosts.
-    /// The run cannot manage such members, so this result must not decide whether a change is safe.
+    /// Returns the health to report at the end of a run. If at least one member answers, those whose hosts have no SSH are
+    /// asked through the other hosts. The run cannot manage such members, so this result must not decide whether a change is
+    /// safe.
     ///
     /// # Errors
     /// There are no certificates to ask the members with.
@@ -138,6 +144,7 @@ impl HealthCache {
         let hashed_hosts = self.comparisons.lock().await.hashed_hosts.clone();
         let are_all_hashed = find_readable_hosts(&health).iter().all(|host| hashed_hosts.contains(host));
         if !are_all_hashed {
+            // The findings go into the cached health, where the caller reads them.
             self.get_with_data_compared(Depth::Hashes).await?;
         }
         Ok(())

@@ -22,7 +22,7 @@ pub async fn read_close_up(connections: &Connections, host: &Host) -> Result<Clo
 }
 
 /// Finds out within a few seconds why the member on `unhealthy_host` is not healthy. Reads the journals of all hosts, since
-/// the cause may show only on a peer. `None` if no journal tells.
+/// the cause may show only on a peer. `None` if no journal tells, or the host's facts or the cluster's health are unavailable.
 #[boxed(?Send)]
 pub async fn find_cause_in_journals(
     connections: &Connections,
@@ -34,7 +34,8 @@ pub async fn find_cause_in_journals(
     let journal_reads = hosts.iter().map(|host| tokio::time::timeout(JOURNAL_LIMIT, read_close_up(connections, host)));
     let (facts, results) = tokio::join!(facts_cache.get_or_observe(unhealthy_host), join_all(journal_reads));
     let facts = facts.ok()?;
-    let health = health_cache.get_with_any_credentials(None).await.ok()?;
+    let of_any_age = None;
+    let health = health_cache.get_with_any_credentials(of_any_age).await.ok()?;
     let mut journals = Vec::new();
     for (host, result) in hosts.iter().zip(&results) {
         // Hosts that time out or fail are left out.

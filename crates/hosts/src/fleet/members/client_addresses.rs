@@ -80,21 +80,30 @@ impl<'a> Socket<'a> {
     }
 }
 
-/// The connections to these ports, without those of etcd's HTTP gateway and of etcd-ha. `direct` is the address from which
-/// etcd-ha has one connection of its own.
+/// Parses the output of `ss -p` on a member's host, and returns the connections of clients to the member's `ports`. Those of
+/// etcd itself and of etcd-ha do not count. `own_address` is the address from which etcd-ha has one direct connection, if any.
 fn parse_client_connections(
     text: &str,
     ports: &BTreeSet<u16>,
-    mut direct: Option<IpAddr>,
+    mut own_address: Option<IpAddr>,
 ) -> BTreeSet<ClientConnection> {
     let sockets: Vec<Socket<'_>> = text.lines().filter_map(Socket::read).collect();
-    let programs: BTreeMap<SocketAddr, &str> = sockets.iter().map(|socket| (socket.own, socket.program)).collect();
+    let programs_by_address: BTreeMap<SocketAddr, &str> =
+        sockets.iter().map(|socket| (socket.own, socket.program)).collect();
     let mut connections = BTreeSet::new();
     for socket in sockets.iter().filter(|socket| ports.contains(&socket.own.port())) {
         let connection = ClientConnection { client: socket.other.ip(), socket: socket.own };
-        let is_client = match programs.get(&socket.other) {
-            Some(program) => *program != socket.program && !TUNNELS.contains(program),
-            None => !connection.is_local() && direct.take_if(|own| *own == connection.client).is_none(),
+        let is_client = match programs_by_address.get(&socket.other) {
+            // The caller runs on this host. etcd's HTTP gateway calls etcd itself, and etcd-ha calls through a tunnel program.
+            Some(caller) => *caller != socket.program && !TUNNELS.contains(caller),
+            // A local caller that `ss` does not list cannot be told from those two.
+            None if connection.is_local() => false,
+            None if own_address == Some(connection.client) => {
+                // Only one connection from this address is etcd-ha's. Any further one is a client's.
+                own_address = None;
+                false
+            }
+            None => true,
         };
         if is_client {
             connections.insert(connection);

@@ -72,7 +72,8 @@ impl MemberClients {
         let ssh = if self.options.direct { None } else { Some(self.open_ssh(host).await?) };
         let client = match self.connect_anew(ssh.as_ref(), host, access, self.options.call_limit).await {
             Ok(client) => client,
-            // A restore may have fenced the member: it then listens on a private address, hidden from clients.
+            // A restore may have fenced the member: it then listens on a private address, hidden from clients. If it is not
+            // there either, report the error of its usual address.
             Err(error) if self.options.restore.is_some() => {
                 self.connect_to_fenced(host, access).await.map_err(|_| error)?
             }
@@ -97,8 +98,9 @@ impl MemberClients {
         limit: Duration,
     ) -> Result<MemberClient, CallError> {
         let observed_host = self.facts_cache.with_observed_endpoints(host).await;
-        let direct_addresses = merge_addresses(ways_to(&observed_host, true), ways_to(host, true));
-        let tunnel_addresses = merge_addresses(ways_to(&observed_host, false), ways_to(host, false));
+        let direct_addresses = merge_addresses(list_direct_addresses(&observed_host), list_direct_addresses(host));
+        let tunnel_addresses = merge_addresses(list_tunnel_addresses(&observed_host), list_tunnel_addresses(host));
+        // The direct addresses are also the fallback if the SSH server forbids tunnels.
         connect(ssh, &direct_addresses, &tunnel_addresses, access, limit).await
     }
 
@@ -119,7 +121,8 @@ impl MemberClients {
 
     /// Connects to all members so that later calls are faster, and ignores failures. The caller may cancel it at any time.
     pub(crate) async fn connect_in_advance(&self) {
-        // The source of a password may be a command that asks the user, which must not be cancelled.
+        // Do nothing if etcd needs a login: the password may come from a command that asks the user, which must not be
+        // cancelled.
         if self.inventory.auth.is_some() {
             return;
         }
@@ -148,6 +151,8 @@ impl MemberClients {
         if self.options.direct && is_read_only_command {
             return host.clone();
         }
+        // The first call fills the cache, and the second reads it. If the host cannot be observed, the inventory's values
+        // remain.
         self.facts_cache.observe_at_most_once(host, self.options.call_limit).await;
         self.facts_cache.with_observed_endpoints(host).await
     }
@@ -173,6 +178,18 @@ impl MemberClients {
         }
         None
     }
+}
+
+/// Returns the addresses at which another machine can call the host's member, the best one first.
+fn list_direct_addresses(host: &Host) -> Vec<MemberAddress> {
+    let is_direct = true;
+    ways_to(host, is_direct)
+}
+
+/// Returns the addresses at which an SSH tunnel to the host reaches its member, the best one first.
+fn list_tunnel_addresses(host: &Host) -> Vec<MemberAddress> {
+    let is_direct = false;
+    ways_to(host, is_direct)
 }
 
 /// Appends to `addresses` those of the `fallbacks` that it does not have yet.

@@ -55,8 +55,8 @@ async fn repeat_if_refused(test: impl AsyncFn() -> Option<CallOutcome>) -> Optio
     }
 }
 
-/// Tests whether the host's member accepts a new TLS connection with this machine's client certificate.
-/// `None` if the call fails for another reason than TLS.
+/// Tests whether the host's member accepts a new TLS connection with this machine's client certificate. A TLS error or a broken
+/// connection counts as a refusal. `None` after any other failure, which says nothing about the certificate.
 async fn call_as_client(clients: &MemberClients, host: &Host) -> Option<CallOutcome> {
     let ssh = clients.connections.get(host).await.ok()?;
     let access = Access { login: None, ..clients.credentials.get_valid().await.ok()? };
@@ -96,6 +96,7 @@ impl PeerHandshakeTest<'_> {
         let staged_generation = if is_under_test { self.staged_generation } else { None };
         let access =
             load_peer_access(self.controller, self.connections, self.facts_cache, caller, staged_generation).await;
+        // Without the caller's certificate and key, none of its calls can be tested.
         let Some(access) = &access else { return Handshakes::new() };
         let callees: Vec<&Host> = if is_under_test {
             self.serving_hosts().filter(|host| host.name != self.tested_host.name).collect()

@@ -27,7 +27,7 @@ impl MemberClients {
     /// `None` if the member refuses this machine's credentials. Needs no SSH access to `hosts`.
     pub async fn find_answering_members(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Option<Report>)> {
         let access = self.credentials.get_valid().await.ok();
-        let answers = join_all(hosts.iter().map(|host| self.ask_without_own_host(host, access.as_ref()))).await;
+        let answers = join_all(hosts.iter().map(|host| self.ask_without_ssh_to(host, access.as_ref()))).await;
         let mut answering_members = Vec::new();
         for (host, answer) in hosts.iter().zip(answers) {
             match answer {
@@ -39,24 +39,27 @@ impl MemberClients {
         answering_members
     }
 
-    /// Asks the member on `host` for its status, without logging in to that host.
-    async fn ask_without_own_host(&self, host: &OtherHost, access: Option<&Access>) -> RelayedAnswer {
-        let mut address = MemberAddress::new(&host.name, &host.address, host.port);
-        if self.inventory.hosts.iter().any(|member| member.tls.serves_http()) {
-            address = address.plain();
+    /// Asks the member on `target` for its status without SSH to `target`: through the other hosts, and from this machine.
+    /// `access` is this machine's credentials, if it has any. If it has none or the TLS handshake fails, the inventory's hosts
+    /// check with their own certificates whether the member runs. If it does, the answer is `Denied`.
+    async fn ask_without_ssh_to(&self, target: &OtherHost, access: Option<&Access>) -> RelayedAnswer {
+        let address = self.infer_client_address(target);
+        if let Some(access) = access {
+            let answer = self.ask_over_all_routes(target, &address, access).await;
+            if !matches!(answer, RelayedAnswer::NoHandshake) {
+                return answer;
+            }
         }
-        let answer = match access {
-            Some(access) => self.ask_over_all_routes(host, &address, access).await,
-            None => RelayedAnswer::NoHandshake,
-        };
-        // This machine's certificate may be lost or revoked. If the other hosts find the member in a quorum with their own
-        // certificates, the member runs, and only refuses this machine.
-        if matches!(answer, RelayedAnswer::NoHandshake)
-            && is_member_in_quorum(&self.connections, &self.facts_cache, &address.url()).await
-        {
-            return RelayedAnswer::Denied;
-        }
-        answer
+        let serves_other_hosts = is_member_in_quorum(&self.connections, &self.facts_cache, &address.url()).await;
+        if serves_other_hosts { RelayedAnswer::Denied } else { RelayedAnswer::NoHandshake }
+    }
+
+    /// Returns the client address of the member on `target`. The inventory may lack that host and its TLS mode, so plain HTTP
+    /// is assumed if any host of the inventory serves it.
+    fn infer_client_address(&self, target: &OtherHost) -> MemberAddress {
+        let tls_address = MemberAddress::new(&target.name, &target.address, target.port);
+        let cluster_serves_http = self.inventory.hosts.iter().any(|host| host.tls.serves_http());
+        if cluster_serves_http { tls_address.plain() } else { tls_address }
     }
 
     /// Asks the member on `target` at once through each other host and from this machine. A member that the other hosts
@@ -66,11 +69,13 @@ impl MemberClients {
         for relay in &self.inventory.hosts {
             // A member that is cut off from the network still answers its own host, so that route proves nothing.
             let is_target = OtherHost::of(relay) == *target;
+            // `--direct` opens no SSH connection for this, but uses those that are open.
             let may_use_ssh = !self.options.direct || self.connections.existing(relay).is_some();
             if !is_target && may_use_ssh {
                 attempts.push(self.ask_through_host(relay, address, access).left_future());
             }
         }
+        // From here, a loopback address would lead to this machine instead of the target.
         if !is_loopback(&target.address) {
             attempts.push(self.ask_from_controller(address, access).right_future());
         }
@@ -121,6 +126,7 @@ impl MemberClients {
         if report.status.member != member.id {
             return Some("another member answers at its address".to_owned());
         }
+        // A member without any issue counts.
         let issue = HealthIssue::of(&report)?;
         // A member with a full database still votes.
         if issue.is_full() { None } else { Some(issue.to_string()) }

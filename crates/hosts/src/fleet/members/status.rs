@@ -21,9 +21,10 @@ impl MemberClients {
 
     /// Asks the host's member for its status. After a failure, the next call connects anew.
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
-        let mut report = self.ask_for_report_at_real_address(host, access).await;
+        let mut report = self.ask_with_retry_at_deployed_address(host, access).await;
         let can_use_ssh = !self.options.direct;
         match &mut report {
+            // etcd may withhold its cluster ID, which then has to be read from the host's files.
             Ok(report) if can_use_ssh => fill_in_cluster_id(&self.facts_cache, host, report).await,
             Ok(_) => {}
             Err(_) => self.disconnect(host).await,
@@ -32,21 +33,24 @@ impl MemberClients {
         MemberProbe { endpoint: client_url(&observed_host), ..MemberProbe::new(host, report) }
     }
 
-    /// Asks the host's member for its status. Until the host is observed, only the inventory's address is known, which may not
-    /// be deployed yet. If the connection fails then, it observes the host, and tries again if the member has another address.
-    async fn ask_for_report_at_real_address(&self, host: &Host, access: &Access) -> Result<Report, CallError> {
-        let was_observed = self.facts_cache.last_observed(host).await.is_some();
+    /// Asks the host's member for its status. If the connection fails because the inventory has an address that is not deployed
+    /// yet, looks up the deployed address on the host, and asks once more there.
+    async fn ask_with_retry_at_deployed_address(&self, host: &Host, access: &Access) -> Result<Report, CallError> {
+        // `ask_for_report` connects to the address in the host's cached facts or, without facts, to the one in the inventory.
+        let was_deployed_address_known = self.facts_cache.last_observed(host).await.is_some();
         let first_answer = self.ask_for_report(host, access).await;
         let has_connection_failed =
             matches!(first_answer, Err(CallError::Tcp(_) | CallError::Tls(_) | CallError::Broken { .. }));
-        if was_observed || !has_connection_failed {
+        if was_deployed_address_known || !has_connection_failed {
             return first_answer;
         }
-        let real_addresses = ways_to(&self.observe_endpoints(host).await, self.options.direct);
+        let deployed_host = self.observe_endpoints(host).await;
+        let deployed_addresses = ways_to(&deployed_host, self.options.direct);
         let inventory_addresses = ways_to(host, self.options.direct);
-        if real_addresses == inventory_addresses {
+        if deployed_addresses == inventory_addresses {
             return first_answer;
         }
+        // `observe_endpoints` has cached the host's facts, so a new connection goes to the deployed address.
         self.disconnect(host).await;
         self.ask_for_report(host, access).await
     }
@@ -56,7 +60,8 @@ impl MemberClients {
     }
 }
 
-/// Takes the cluster ID from the member's write-ahead log if its `report` lacks one. Without a login, etcd may not tell it.
+/// Sets the cluster ID in `report` from the member's write-ahead log, if etcd has denied access or named no cluster. Changes
+/// nothing if the host cannot be observed, or its log is that of another member.
 async fn fill_in_cluster_id(facts_cache: &FactsCache, host: &Host, report: &mut Report) {
     if !report.denied && report.status.cluster != NO_CLUSTER_ID {
         return;

@@ -26,13 +26,15 @@ async fn store_spec_if_missing(fleet: &Fleet, host: &Host, has_deploy_changed_an
     if facts.spec_state().is_some() || facts.unconfirmed().is_some() {
         return Ok(());
     }
+    // Reconstruct the record from the host's files. A generation is one version of those files.
     let Some(mut state) = present_state(&fleet.inventory, host, &facts) else { return Ok(()) };
     let has_desired_files = fleet.desired(host).await?.generation_on(host, &facts) == state.deployed.generation;
     if !has_desired_files {
         return Ok(());
     }
     state.deployed.spec = MemberSpec::of(&fleet.inventory, host);
-    // A deploy without changes leaves nothing to roll back, so a rollback still has to undo the host's earlier change.
+    // This flag says that the files come from another command, such as `certs renew`, and not from the deploy. If the deploy
+    // has changed nothing, a rollback still has to undo that other change.
     state.is_changed_since = !has_deploy_changed_anything;
     let script = SpecRecord::new(vec![state]).script(&HostLayout::of(host));
     fleet.connection(host).await?.run(Script::new("store the spec", &script)).await?;

@@ -114,6 +114,7 @@ impl RunRecorder {
     pub async fn record_failed_attempt(&self, facts_cache: &FactsCache, exit: ExitStatus) {
         let Some(run) = &self.run else { return };
         let has_changed_a_host = !self.hosts_with_open_record().is_empty();
+        // The log of the changed host shows this deploy already.
         if has_changed_a_host {
             return;
         }
@@ -143,6 +144,7 @@ impl RunRecorder {
     /// # Errors
     /// The run has lost its lock on the host. Any other failure is only a warning.
     async fn write_start_record(&self, kind: RunKind, host: &Host, connection: &Connection) -> Result<(), TaskError> {
+        // A read-only command has no `run`, and is not recorded.
         let Some(run) = &self.run else { return Ok(()) };
         let is_first_host = {
             let mut recorded_hosts = self.hosts_with_open_record();

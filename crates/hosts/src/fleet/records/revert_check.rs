@@ -47,6 +47,7 @@ impl RevertCheck {
         if !deploys_inventory(run) {
             return None;
         }
+        // One sign of an old inventory is a host that has left the cluster, and is to join again.
         if let Some(warning) = self.check_for_returning_host().await {
             return Some(warning);
         }
@@ -54,6 +55,7 @@ impl RevertCheck {
         if self.is_downgrade {
             return None;
         }
+        // The check is only advice, so an unreadable log gives no warning.
         let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await.ok()?;
         let changed_options = self.list_changed_options(host).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
@@ -88,6 +90,7 @@ impl RevertCheck {
             health.unknown_hosts().into_iter().map(|host| host.name).collect();
         members_not_in_inventory.extend(self.leaving_host.clone());
 
+        // The hosts' logs of past runs show whether a joining host was a member before. An unreadable log counts as empty.
         let log_reads = observed_hosts.iter().map(async |(host, _)| {
             let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await;
             (host.name.as_str(), past_runs.unwrap_or_default())

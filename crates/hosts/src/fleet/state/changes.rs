@@ -66,6 +66,7 @@ impl Fleet {
             self.health_cache.forget_findings_about(host).await;
             self.health_cache.forget_answers().await;
         } else {
+            // The change has not affected the members' health, so their recent answers stay valid.
             self.health_cache.forget_answers_older_than(LATELY).await;
         }
     }
@@ -88,10 +89,12 @@ impl Fleet {
         self.forget_answers().await;
     }
 
-    /// Drops all cached facts, answers and connection failures. Open connections are kept.
+    /// Drops the cached facts, health, certificates and connection failures, so that all are fetched again. Open connections
+    /// are kept.
     pub async fn refresh(&self) {
         self.health_cache.forget_all_comparisons().await;
         self.connections.forget_failures().await;
+        // These are the former names that the members' certificates must keep. The next observations collect them again.
         self.controller.claims.lock().await.clear();
         // Another run may have changed the PKI folder.
         self.controller.forget_pki().await;

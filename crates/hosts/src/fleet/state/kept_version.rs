@@ -31,15 +31,19 @@ impl Fleet {
         if !self.inventory.is_unversioned() {
             return Ok(None);
         }
-        let cluster = match self.observe(None, Needs::default(), None).await {
+        let all_hosts = None;
+        let of_any_age = None;
+        let cluster = match self.observe(all_hosts, Needs::default(), of_any_age).await {
             Ok(cluster) => cluster,
-            // The command itself reports what cannot be observed.
+            // Go on with the cached facts. The command itself reports what cannot be observed.
             Err(_) => self.known(Needs::default()).await?,
         };
         let evidence = collect_version_evidence(&self.connections, &cluster, self.options.restore.as_ref()).await;
         let ImpliedVersion { version, warning } =
             choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
-        if !version::is_unknown(&version) {
+        // A cluster that is newer than this etcd-ha can still be read and backed up, so it is not refused here.
+        let is_newer_than_known = version::is_unknown(&version);
+        if !is_newer_than_known {
             version::supported(&version)?;
         }
         let inventory = self.inventory.keeping(&version).map_err(|error| explain_invalid_settings(&version, &error))?;
@@ -61,7 +65,9 @@ async fn choose_version(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
 ) -> Result<ImpliedVersion, TaskError> {
-    let is_new_cluster = evidence.is_empty() && cluster.observed().next().is_some();
+    // If no host could be observed, a lack of evidence proves nothing. The recommended version then applies unchecked.
+    let is_any_host_observed = cluster.observed().next().is_some();
+    let is_new_cluster = evidence.is_empty() && is_any_host_observed;
     if !is_new_cluster {
         let (version, warning) = kept_version(evidence, &version::recommended());
         return Ok(ImpliedVersion { version, warning });

@@ -11,7 +11,8 @@ use release::Arch;
 use std::collections::BTreeMap;
 
 impl Fleet {
-    /// Reads what this machine has: certificates, the backup job, releases and snapshots, as far as `needs` asks for them.
+    /// Returns the state of this machine for the planner. Certificates, the backup job, releases and snapshots are read as far
+    /// as `needs` asks for them. The run's options and the stage of a CA rotation are always included.
     pub(super) async fn read_controller_state(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut state = self.controller_state_without_files();
         if let Some(pki) =
@@ -27,6 +28,7 @@ impl Fleet {
         }
         if needs.snapshots {
             let snapshots = list_snapshots(&self.options.snapshots);
+            // The members' write-ahead logs show whether a snapshot of a stopped cluster is up to date.
             state.wals = Fact::Known(read_wals_to_compare(&self.connections, &self.facts_cache, &snapshots).await);
             state.kept = Fact::Known(snapshots);
         }

@@ -115,6 +115,7 @@ impl Fleet {
     pub async fn lock(&self) -> Result<(), TaskError> {
         let connect_until_cancelled = async {
             self.clients.connect_in_advance().await;
+            // Never finish, so that only the locking ends the `select!` below.
             std::future::pending().await
         };
         let locked = tokio::select! {
@@ -122,7 +123,7 @@ impl Fleet {
             locked = self.connections.lock() => locked,
             never = connect_until_cancelled => never,
         };
-        // Another run may have changed the PKI folder until now.
+        // Connecting may have cached the PKI folder before the locks were held, while another run could still change it.
         self.controller.forget_pki().await;
         locked.map_err(TaskError::Host)
     }

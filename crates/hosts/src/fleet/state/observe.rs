@@ -20,11 +20,14 @@ use time::OffsetDateTime;
 use tokio::time::Instant;
 
 impl Fleet {
-    /// Collects the state of the cluster. Observes `only_host` (without one, all hosts) and asks the members, unless their
-    /// answers are cached and not older than `since`. `needs` selects the optional parts, which take extra time.
+    /// Collects the state of the cluster: the hosts' facts, the members' health, and the state of this machine.
+    /// - `only_host` is the host to observe in detail. With `None`, all hosts are observed, and the result lists their
+    /// failures.
+    /// - `needs` selects the optional parts, which take extra time.
+    /// - `since` is the earliest time from which the members' cached answers count. With `None`, any age will do.
     ///
     /// # Errors
-    /// `only_host` cannot be observed, or something that `needs` asks for is not available.
+    /// `only_host` cannot be observed, a newer etcd-ha manages a host, or something that `needs` asks for is not available.
     #[boxed(?Send)]
     pub async fn observe<'f>(
         &'f self,
@@ -32,29 +35,38 @@ impl Fleet {
         needs: Needs,
         since: Option<Instant>,
     ) -> Result<Cluster<'f>, TaskError> {
+        // First fill the caches of facts and health.
         let mut host_failures = BTreeMap::new();
         if let Some(host) = only_host {
             self.facts_cache.get_or_observe(host).await?;
         } else {
-            // A host that cannot be observed fails in its own task.
             host_failures = self.observe_all_hosts().await;
         }
         if needs.hashes {
-            examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
-            // Members that cannot be asked are reported below.
-            let _ = self.health_cache.ensure_hashes_are_compared(since).await;
+            self.check_data_integrity(since).await;
         }
-        let membership = self.membership.get().await.ok();
+        // Whether the hosts have a cluster or are to form one. `None` if too few of them can be observed to tell.
+        let existing_or_new_cluster = self.membership.get().await.ok();
         self.facts_cache.require_known_formats()?;
-        let members = self.ask_members_if_deployed(needs, since).await?;
+        let health = self.ask_members_if_deployed(needs, since).await?;
 
-        let mut cluster = Cluster { membership, members, ..self.known(needs).await? };
+        // Then build the result from the caches.
+        let cached_state = self.known(needs).await?;
+        let mut cluster = Cluster { membership: existing_or_new_cluster, members: health, ..cached_state };
         cluster.facts.errors = host_failures;
         if let Some(host) = only_host {
             self.add_host_details(&mut cluster, &host.name, needs).await?;
         }
         cluster.agreed_version = self.find_cluster_version(&cluster, only_host, needs).await;
         Ok(cluster)
+    }
+
+    /// Searches the files of crashing members for damage, and compares the data hashes of the serving members. The results go
+    /// into the caches of facts and health. `since` is the earliest time from which the members' cached answers count.
+    async fn check_data_integrity(&self, since: Option<Instant>) {
+        examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
+        // If the members cannot be asked, the error shows again where their health is needed.
+        let _ = self.health_cache.ensure_hashes_are_compared(since).await;
     }
 
     /// The known state of the cluster, without contacting a host or member, and the state of the controller.
@@ -85,7 +97,7 @@ impl Fleet {
             self.progress(&host.name, "connect", "connecting");
         }
         let (host_failures, _health) = tokio::join!(self.facts_cache.observe_all(), self.health_cache.get());
-        // A restore from a backup replaces the data, whatever it is. A recovery has to know whether the members agree.
+        // Skip the comparison if a backup is about to replace the data. A recovery from the members' own data does need it.
         let present_data_matters = self.options.restore.as_ref().is_none_or(Restore::recovers);
         if present_data_matters {
             let _ = self.health_cache.get_with_data_compared(Depth::Quick).await;
@@ -130,8 +142,10 @@ impl Fleet {
         Ok(())
     }
 
-    /// Finds etcd's cluster version, below which no member can start: from the members or, if none answers, from their databases.
-    /// That costs round trips, so it asks only if several minor versions are involved, or no member of another tool answers.
+    /// Finds etcd's cluster version, below which no member can start. That costs round trips, so the result is `None` unless:
+    /// - Members answer, and several minor versions are involved. The members are asked then.
+    /// - No member answers, and an etcd that is too old for the data might be started. The highest version in the databases
+    /// counts.
     async fn find_cluster_version(
         &self,
         cluster: &Cluster<'_>,
@@ -145,11 +159,11 @@ impl Fleet {
         if any_member_answers {
             return None;
         }
-        // The etcd program that another tool has installed may not fit the data.
-        let has_foreign_etcd =
+        // The etcd program that another tool has installed may not fit the data. Only an observation of all hosts checks that.
+        let has_etcd_of_other_tool =
             only_host.is_none() && cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
         let may_roll_back_to_earlier_minor = needs.stored_version && cluster.keeps_earlier_minor();
-        if !has_foreign_etcd && !may_roll_back_to_earlier_minor {
+        if !has_etcd_of_other_tool && !may_roll_back_to_earlier_minor {
             return None;
         }
         let reads = cluster.observed().map(|(host, _)| self.facts_cache.read_version_in_database(host));
@@ -172,10 +186,12 @@ impl Fleet {
         };
         let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive, OffsetDateTime::now_utc());
         let desired = desired.ok_or_else(|| explain_missing_certificates(host, &facts))?;
-        if facts.has_wal() || matches!(membership, Membership::Founding(_)) {
+        let is_new_cluster = matches!(membership, Membership::Founding(_));
+        if facts.has_wal() || is_new_cluster {
             return Ok(desired);
         }
-        // A host without data joins the existing cluster, so its configuration has to list the present members.
+        // A host without data joins the existing cluster, so its configuration has to list the present members. The list is
+        // empty if they cannot be asked.
         let health = self.health_cache.get().await.ok();
         let member_list = health.as_deref().map(ClusterHealth::list).unwrap_or_default();
         Ok(desired.joining(host, member_list))

@@ -78,6 +78,7 @@ impl Fleet {
         let mut shared = self.shared.clone();
         let hosts = reuse_or_add_pooled_hosts(&mut shared.pool, &self.inventory, &inventory);
         if !have_same_hosts(&self.inventory, &inventory) {
+            // The settings for a new cluster list its hosts, so other hosts need new settings.
             shared.founding = generate_new_cluster_settings(&inventory);
         }
         let next = Self::assemble(inventory, self.reporter.clone(), options, &hosts, shared);
@@ -85,6 +86,7 @@ impl Fleet {
         for host in find_hosts_to_observe_again(&self.inventory, &next.inventory) {
             next.facts_cache.mark_outdated(host).await;
         }
+        // Keep using any credentials that were read from a host in place of an unusable PKI folder.
         next.credentials.copy_borrowed_from(&self.credentials).await;
         // New certificates must keep the names that the members had before.
         for (host, facts) in next.facts_cache.observed_hosts().await {
@@ -163,6 +165,7 @@ fn reuse_or_add_pooled_hosts(pool: &mut Vec<PooledHost>, previous: &Inventory, n
     for host in &next.hosts {
         let earlier_entry = find_pooled_host(&earlier_entries, previous, host);
         let entry = match earlier_entry {
+            // The clone shares the earlier entry's connections and facts, under the host's present name and address.
             Some(earlier) => PooledHost { id: OtherHost::of(host), ..earlier.clone() },
             None => PooledHost::new(host),
         };

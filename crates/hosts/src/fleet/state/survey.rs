@@ -24,8 +24,10 @@ impl Fleet {
     #[boxed(?Send)]
     pub async fn survey_cluster<'f>(&'f self, depth: Depth, limit: Duration) -> SurveyedCluster<'f> {
         let observing = self.inventory.hosts.iter().map(|host| self.facts_cache.observe_within(host, limit));
+        // Asking the members meanwhile only fills the cache for `get_with_data_compared` below.
         let (observations, _health) = tokio::join!(join_all(observing), self.health_cache.get());
         let host_failures = give_up_on_failed_hosts(&self.facts_cache, observations).await;
+        // A member that crashes gives no hash, so its files are checked instead. Any damage goes into its cached facts.
         if depth == Depth::Hashes {
             examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
         }
@@ -50,8 +52,9 @@ impl Fleet {
     }
 }
 
-/// Marks each host whose observation has failed, so that no later step waits for it again. Returns the failures by host name.
-/// `observations` has one result for each host, in the order of the inventory.
+/// Returns the failed observations by host name. If the host or its connection is at fault, also tells the cache to give up on
+/// the host, so that no later step waits for it again. `observations` has one result for each host, in the order of the
+/// inventory.
 async fn give_up_on_failed_hosts(
     facts_cache: &FactsCache,
     observations: Vec<Result<Arc<HostFacts>, TaskError>>,
