@@ -34,8 +34,9 @@ struct OldKeys {
     backup_revision: Option<i64>,
 }
 
-/// Plans a put-back, which writes selected keys of a backup into the running cluster: compares both sides and, unless it is a
-/// dry run, prepares the transactions. Nothing is written to the cluster yet. `None` if the backup has no selected key.
+/// Plans a put-back, which writes the old values of selected keys into the running cluster. They come from a backup, or from
+/// `undelete`. Nothing is written yet: the result has the plan, and a queue of transactions, which stays empty in a dry run.
+/// `None` if no old key matches the selection.
 ///
 /// # Errors
 /// The backup is damaged or of another cluster, no member is up to date, or Kubernetes would delete the keys again.
@@ -51,7 +52,8 @@ pub async fn plan_put_back(
         Values::Backup(name) => read_keys_of_backup(fleet, workspace, name, wanted).await?,
         Values::Deleted(values) => read_deleted_keys(values.clone(), wanted.selection.clone()).await?,
     };
-    if source.selected.places().is_empty() {
+    let key_positions = source.selected.places();
+    if key_positions.is_empty() {
         return Ok(None);
     }
     let live = LiveKeys::connect(fleet).await?;
@@ -63,6 +65,7 @@ pub async fn plan_put_back(
     let source = Arc::new(source);
     let present = read_present(workspace, &live, Arc::clone(&source), wanted).await?;
     let mut plan = plan_transactions(&source.selected, &present, wanted, &fleet.inventory)?;
+    // Unlike the values from `undelete`, those of a backup may not be the last ones that the keys had.
     if is_same_cluster
         && !plan.transactions.is_empty()
         && let Some(revision) = backup_revision
@@ -74,6 +77,7 @@ pub async fn plan_put_back(
     if is_dry_run {
         return Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }));
     }
+    // These are the Kubernetes owners and claims on which the planned objects depend.
     writes.prerequisites = find_prerequisites(&source.selected, &plan);
     let registry = wanted.selection.registry.clone();
     let QueuedPlan { plan, writes } =
@@ -123,7 +127,8 @@ async fn note_living_leases(source: &mut Source, live: &LiveKeys<'_>) -> Result<
     Ok(())
 }
 
-/// Downloads the cluster's keys that matter for writing `source` back, and notes for each whether it still has its old value.
+/// Downloads the live versions of the old keys in `source`, and the Kubernetes objects that are related to them.
+/// Returns these live keys, each with a note whether it still has its old value.
 async fn read_present(
     workspace: &Workspace<'_>,
     live: &LiveKeys<'_>,
@@ -138,6 +143,7 @@ async fn read_present(
     let source_name = source.name.clone();
     let file = live_keys.file().clone();
     let comparing = blocking(move || {
+        // `collect` builds its result from the keys that are passed to `add_key`.
         Present::collect(&source.selected, &registry, live_keys.count(), |add_key| {
             live_keys.key_values(|key_value, _location| {
                 let is_unchanged = source.has(&key_value).map_err(std::io::Error::other)?;
@@ -151,6 +157,7 @@ async fn read_present(
 }
 
 /// Decides which keys of the backup are written, groups them into transactions within etcd's limits, and adds the warnings.
+/// Refuses keys that Kubernetes would delete again and, unless the user allows them, values that it may be unable to decrypt.
 fn plan_transactions(
     backup: &Selected,
     present: &Present,
@@ -198,7 +205,8 @@ async fn describe_later_values(
     ))
 }
 
-/// Creates the empty queue for a plan's transactions, with their totals. It is a temporary file, since the values may be large.
+/// Creates the empty queue for a plan's transactions, which knows how many keys and bytes are to come.
+/// The queue lies in a temporary file, since the values may be large.
 fn create_write_queue(
     folder: &StateFolder,
     backup: &Selected,
@@ -211,6 +219,7 @@ fn create_write_queue(
         total_keys += 1;
         total_bytes += (backup.keys[position].len() + backup.size(position)) as u64;
     }
+    // The temporary file is dropped at once, but its data lives as long as this second handle.
     let file = File::options().read(true).write(true).open(folder.create_temporary()?.path());
     let file = file.map_err(|source| folder.scratch_error(source))?;
     Ok(Writes::new(file, total_keys, total_bytes, stop))

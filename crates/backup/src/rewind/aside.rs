@@ -39,6 +39,7 @@ async fn find_earlier_logs_on<'a>(fleet: &Fleet, host: &'a Host) -> Result<Vec<E
         None => format!("put_aside {} {RESTORE_DATA} /wal", quote(&host.paths.data)),
     };
     let text = LogPlace::of(host).build_script(fleet, &call).await?;
+    // The output has the first bytes of each log, which may contain values.
     let script = Script::read_only("find the logs from before restores", &text).printing_secrets();
     let answer = fleet.connection(host).await?.run(script).await?;
     Ok(String::from_utf8_lossy(&answer).lines().filter_map(|line| parse_earlier_log(host, line)).collect())
@@ -65,7 +66,8 @@ pub(super) async fn find_earlier_clusters(fleet: &Fleet) -> Vec<ClusterId> {
     ids
 }
 
-/// Returns the revision with which the cluster with this ID began. `None` unless the last restore has made that cluster.
+/// Returns the revision at which the last restore started the cluster `cluster_id`; a restore gives the cluster a new ID.
+/// `None` if no host that answers has a record of a restore, or if the last restore created another cluster.
 pub(super) async fn find_restored_revision(fleet: &Fleet, cluster_id: &str) -> Option<i64> {
     let facts = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
     let restore = LastRestore::on(facts.iter().flatten().map(Arc::as_ref))?;

@@ -45,8 +45,8 @@ pub(super) fn of_cluster<'a>(backup: &'a Stored, cluster_id: &str) -> Option<&'a
     (manifest.cluster_id == cluster_id && manifest.rewound.is_none()).then_some(manifest)
 }
 
-/// Finds the backups with which a replay of the write-ahead log might begin, the oldest first.
-/// The oldest one that each log continues is copied to this machine, so that no retention deletes it.
+/// Lists this cluster's backups, the oldest first, as candidates for the start of a replay of the write-ahead log.
+/// A place that cannot be listed is noted in `logs`, and skipped. Also copies the backups that the logs need to this machine.
 pub(super) async fn find_candidates(logs: &mut Logs<'_>) -> Vec<Candidate> {
     let catalog = logs.catalog();
     let usual_places = catalog.places.searched_with_snapshots();
@@ -58,11 +58,13 @@ pub(super) async fn find_candidates(logs: &mut Logs<'_>) -> Vec<Candidate> {
         logs.note_error(error);
     }
     let mut candidates = group_copies(listing.backups, &logs.present.cluster_id);
+    // A saved log is useless if retention deletes the backup on which its replay begins.
     keep_oldest_bases(&mut candidates, logs).await;
     candidates
 }
 
-/// Groups the usable copies of the backups with this cluster ID by backup, the oldest first.
+/// Groups stored files into one candidate per backup, the oldest first, since a backup may have copies in several places.
+/// Skips files that are unusable, lack a manifest, belong to another cluster, or are themselves the result of a rewind.
 fn group_copies(mut copies: Vec<Stored>, cluster_id: &str) -> Vec<Candidate> {
     // Local copies come first, since they need no download.
     copies.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
@@ -83,6 +85,7 @@ fn group_copies(mut copies: Vec<Stored>, cluster_id: &str) -> Vec<Candidate> {
 
 impl Candidate {
     /// Opens the first readable copy of this backup, and records its exact revision and last log entry.
+    /// `None` if no copy is readable.
     /// A copy that fails is reported in `logs` and forgotten, so that it is not tried again.
     pub async fn open(&mut self, logs: &mut Logs<'_>) -> Option<Opened> {
         let catalog = logs.catalog();
@@ -104,6 +107,7 @@ impl Candidate {
     /// Opens this backup as the base, the starting point, for a replay of `log`. `None` unless the log continues the backup:
     /// the last entry that the backup has applied must lie within the log, and belong to the same history.
     pub async fn open_as_base(&mut self, log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
+        // Opening may need a download, so first rule out the backup by its recorded index.
         if let Some(index) = self.index {
             let is_too_new = index > log.last().index;
             // Until the backup is read, its index is only a lower bound.
@@ -115,6 +119,7 @@ impl Candidate {
         let backup = self.open(logs).await?;
         let index = backup.keys.index;
         let is_within_log = (log.earliest_base()..=log.last().index).contains(&index);
+        // Another Raft term at the same index means another history.
         let has_other_term = backup.keys.term.zip(log.term_at(index)).is_some_and(|(own, logged)| own != logged);
         if !is_within_log || has_other_term || is_forked_copy(&self.manifest, &backup, &logs.fleet.inventory) {
             return None;
@@ -132,7 +137,7 @@ fn is_forked_copy(manifest: &Manifest, backup: &Opened, inventory: &Inventory) -
 }
 
 /// Opens the base with which a replay of `log` reaches furthest back: an empty database if the log has all writes, and else the
-/// oldest backup that the log continues. `candidates` has the oldest first.
+/// oldest backup that the log continues. `None` if it continues none. `candidates` has the oldest first.
 pub(super) async fn open_oldest_base(candidates: &mut [Candidate], log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
     let has_all_writes = log.earliest_base() == 0;
     if has_all_writes {
@@ -141,6 +146,7 @@ pub(super) async fn open_oldest_base(candidates: &mut [Candidate], log: &Log, lo
     let too_old = count_backups_before(log.earliest_base(), candidates, logs).await;
     for candidate in &mut candidates[too_old..] {
         if let Some(base) = candidate.open_as_base(log, logs).await {
+            // A local copy protects this backup from retention.
             keep_base(candidate, logs).await;
             return Some(base);
         }
@@ -157,6 +163,7 @@ async fn count_backups_before(index: u64, oldest_first: &mut [Candidate], logs: 
         let middle = usize::midpoint(low, high);
         let candidate = &mut oldest_first[middle];
         if candidate.index.is_none() {
+            // Opening sets `candidate.index`. If it fails, the search goes on among the older backups.
             candidate.open(logs).await;
         }
         if candidate.index.is_some_and(|last_applied| last_applied < index) {

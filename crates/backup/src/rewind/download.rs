@@ -98,12 +98,13 @@ impl LogPlace<'_> {
         Ok(answer.lines().filter_map(WalFile::read).collect())
     }
 
-    /// Reads the host's time marks, which say how far its log had come at each time. If the host's clock is behind this machine's,
-    /// the times are corrected, so that a rewind has no write after its time by either clock.
+    /// Reads the host's time marks, which say how far its log had come at each time. Warns of a large clock skew.
     pub async fn read_marks(&self, fleet: &Fleet, notifier: Notifier<'_>) -> Result<Vec<Mark>, TaskError> {
         let seconds_ahead = fleet.facts(self.host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
         let text = self.run_function(fleet, "read the time marks", "marks").await?;
-        let marks = Mark::read_all(&text, seconds_ahead.min(0));
+        // Only a slow clock is corrected. Moving marks to earlier times could let a rewind include writes after the wanted time.
+        let skew_to_correct = seconds_ahead.min(0);
+        let marks = Mark::read_all(&text, skew_to_correct);
         let skew = seconds_ahead.unsigned_abs();
         if skew > MAX_SKEW && !marks.is_empty() {
             notifier.warn(format!(
@@ -124,11 +125,13 @@ impl LogPlace<'_> {
         let text = self.build_script(fleet, &format!("beginning {}", quote(&file.name))).await?;
         let script = Script::read_only("read the oldest WAL file", &text).printing_secrets();
         let answer = fleet.connection(self.host).await?.run(script).await?;
+        // A garbled answer counts as a file without entries.
         let bytes = BASE64.decode(answer.trim_ascii()).unwrap_or_default();
         let copy = folder.create_temporary()?;
         let mut scanner = create_scanner(&copy)?;
         scanner.read(&bytes).map_err(StorageError::Io)?;
-        Ok(scanner.finish().pop())
+        let mut intact_parts = scanner.finish();
+        Ok(intact_parts.pop())
     }
 
     /// Downloads the intact records of these WAL files, the oldest first. Damaged files are listed in the result, and split the
@@ -179,6 +182,7 @@ impl LogPlace<'_> {
         let byte_limit = received.get() + file.size + GROWTH;
         while received.get() < byte_limit {
             let Some(output) = read_unless_idle(&mut stream).await? else { break };
+            // Error output counts towards the limit, too, but is no part of the file.
             let (Said::Out(bytes) | Said::Err(bytes)) = &output;
             received.set(received.get() + bytes.len() as u64);
             let is_file_content = matches!(output, Said::Out(_)) && !bytes.is_empty();
@@ -186,7 +190,7 @@ impl LogPlace<'_> {
                 return Ok(Some(end));
             }
         }
-        // An empty slice tells the scanner that the file has ended.
+        // The output has ended, stalled or reached the limit. An empty slice tells the scanner that nothing follows.
         let end = scanner.read(&[]).map_err(StorageError::Io)?;
         let has_succeeded = stream.status() == Some(0);
         Ok(if has_succeeded { end } else { None })
@@ -213,12 +217,14 @@ pub(super) fn create_scanner(copy: &NewSnapshot) -> Result<Scanner, TaskError> {
 
 /// Reads the entries in about the last `size` bytes of a running member's write-ahead log.
 pub(crate) async fn read_log_tail(fleet: &Fleet, host: &Host, size: usize) -> Result<Vec<LogEntry>, TaskError> {
+    /// etcd pads its records to a multiple of so many bytes, and the tail has to keep that alignment.
     const RECORD_ALIGNMENT: usize = 8;
     let call = format!("last_bytes {}", size.next_multiple_of(RECORD_ALIGNMENT));
     let script = LogPlace::of(host).build_script(fleet, &call).await?;
     let mut stream = fleet.connection(host).await?.stream_secrets("send the end of the log", &script).await?;
     let mut bytes = Vec::new();
     while bytes.len() <= size {
+        // The end of the output, a stall and an error message all end the reading. What has arrived is still used.
         let Some(Said::Out(part)) = read_unless_idle(&mut stream).await? else { break };
         bytes.extend_from_slice(&part);
     }
@@ -239,13 +245,19 @@ pub async fn download_log_since(
 ) -> Result<Option<Log>, TaskError> {
     let place = LogPlace::of(host);
     let all_files = place.list_files(fleet).await?;
+    // If the member has purged that entry already, all remaining files are read.
     let first_needed = all_files.iter().rposition(|file| file.first <= index).unwrap_or(0);
     let needed_files = &all_files[first_needed..];
     if size_of_all(needed_files) > max_size {
         return Ok(None);
     }
     let mut download = place.download_files(fleet, workspace, needed_files).await?;
-    Ok(if download.damage.is_empty() { download.logs.pop() } else { None })
+    if !download.damage.is_empty() {
+        return Ok(None);
+    }
+    // Even intact files have a gap where the member caught up by a snapshot.
+    let part_after_last_gap = download.logs.pop();
+    Ok(part_after_last_gap)
 }
 
 /// In bytes.

@@ -23,34 +23,39 @@ fn before_last_fall(revisions: &[Option<i64>]) -> usize {
     revisions.iter().rposition(falls).map_or(0, |at| at + 1)
 }
 
-/// Takes a snapshot of the running cluster for the old revisions in it, and keeps it in `logs`. Only the first call tries.
+/// Takes a snapshot of the running cluster for the old revisions in it, and caches it in `logs.history`. A failure is only noted.
 /// Call it at the first sign of a gap in the write-ahead log, since the next compaction drops those revisions.
-pub(super) async fn secure_live_history(logs: &mut Logs<'_>) {
-    if logs.history.is_some() {
+pub(super) async fn cache_live_history(logs: &mut Logs<'_>) {
+    let has_tried_already = logs.history.is_some();
+    if has_tried_already {
         return;
     }
     let fleet = logs.fleet;
+    // A witness is a member that has answered with a hash of its keys. Without one, there is no member to ask.
     let Some(answering) = logs.present.witnesses.first() else { return };
     let Some(host) = fleet.inventory.host(&answering.member) else { return };
     let result = if logs.present.has_quorum {
-        take_backup(fleet, logs.workspace, None).await
+        let from_any_member = None;
+        take_backup(fleet, logs.workspace, from_any_member).await
     } else {
+        // A regular backup needs a quorum, so the unconfirmed data of one member has to do.
         download_snapshot(fleet, logs.workspace, host).await
     };
     if let Err(error) = &result {
         logs.note(line(error));
     }
+    // A failure is cached as `Some(None)`, so that it is not repeated.
     logs.history = Some(result.ok());
 }
 
 /// Hands over the snapshot of the running cluster, and takes it first if needed. `None` if no member gives one.
 pub(super) async fn take_live_history(logs: &mut Logs<'_>) -> Option<Opened> {
-    secure_live_history(logs).await;
+    cache_live_history(logs).await;
     logs.history.take()?
 }
 
 /// Finds a snapshot in which `revision` is not compacted yet: the first backup after that revision, or else the members' data.
-/// `candidates` has the oldest backup first. `available` gets the revisions that were found instead, for the error message.
+/// `candidates` has the oldest backup first. `available` collects the revisions seen, for the error message after `None`.
 pub(super) async fn find_snapshot_with_revision(
     revision: i64,
     candidates: &mut [Candidate],
@@ -59,10 +64,10 @@ pub(super) async fn find_snapshot_with_revision(
 ) -> Option<Opened> {
     let mut revisions: Vec<Option<i64>> = candidates.iter().map(|candidate| candidate.revision).collect();
     revisions.push(Some(logs.present.last_revision()));
-    // If the revisions ever fell, the same number means other data in the backups before that.
+    // A restore by hand can set the revision back. In the backups before that, the same number means other data.
     let outdated_backups = before_last_fall(&revisions);
     for candidate in candidates.iter_mut().skip(outdated_backups) {
-        if candidate.revision < Some(revision) {
+        if candidate.revision.is_none_or(|newest| newest < revision) {
             continue;
         }
         let Some(backup) = candidate.open(logs).await else { continue };

@@ -25,11 +25,12 @@ fn oldest_within(backups: &[Stored], cluster_id: &str, indexes: &RangeInclusive<
     within.min().map(|(_, position)| position)
 }
 
-/// Returns the positions of the backups with which the replay of a saved write-ahead log would begin.
-/// Retention spares them, since earlier releases saved a log without a copy of that backup.
+/// Returns positions in `backups`: for each saved write-ahead log, that of the oldest backup on which it can be replayed, if any.
+/// Retention spares these backups, since earlier releases saved a log without a copy of its backup.
 pub(crate) fn find_bases_of_saved_logs(folder: &StateFolder, backups: &[Stored]) -> Vec<usize> {
     let mut positions = Vec::new();
     for log in list_saved_logs(folder) {
+        // A log with all writes is replayed on an empty database, and needs no backup.
         let has_all_writes = log.earliest_base == Some(0);
         if !has_all_writes {
             positions.extend(oldest_within(backups, &log.present.cluster_id, &log.base_indexes()));
@@ -42,6 +43,7 @@ pub(crate) fn find_bases_of_saved_logs(folder: &StateFolder, backups: &[Stored])
 /// The manifests decide, so this needs neither the private key nor a replay, which may both be missing.
 pub(super) async fn keep_oldest_bases(candidates: &mut [Candidate], logs: &Logs<'_>) {
     for Chain { log, .. } in logs.chains() {
+        // A log with all writes is replayed on an empty database, and needs no backup.
         let has_all_writes = log.earliest_base() == 0;
         if has_all_writes {
             continue;
@@ -56,7 +58,7 @@ pub(super) async fn keep_oldest_bases(candidates: &mut [Candidate], logs: &Logs<
 }
 
 /// Copies a base, the backup with which a replay begins, into the controller's folder for bases, where no retention deletes it.
-/// A failure is only a warning, since the replay can go on.
+/// Does nothing in a dry run, or if that folder has the backup. A failure is only a warning, since the replay can go on.
 #[boxed(?Send)]
 pub(super) async fn keep_base(candidate: &mut Candidate, logs: &Logs<'_>) {
     let Workspace { folder, notifier } = logs.workspace;
@@ -65,6 +67,7 @@ pub(super) async fn keep_base(candidate: &mut Candidate, logs: &Logs<'_>) {
     if logs.search.is_dry || is_kept_already {
         return;
     }
+    // The original manifest may lack the exact log index, by which the cleanup later matches the copy with saved logs.
     let manifest = Manifest { applied: candidate.index, ..candidate.manifest.clone() };
     match copy_to_base_folder(&logs.catalog(), source, manifest).await {
         Ok(copy) => {
@@ -79,7 +82,7 @@ pub(super) async fn keep_base(candidate: &mut Candidate, logs: &Logs<'_>) {
 
 /// Copies a backup as it is, also an encrypted one, into the controller's folder for the bases of replays. Returns the new copy.
 async fn copy_to_base_folder(catalog: &Catalog<'_>, source: &Stored, manifest: Manifest) -> Result<Stored, TaskError> {
-    /// This copy, and two more for the replay.
+    /// The disk must hold this copy, and still have room for the database and the snapshot of the replay.
     const COPIES: u64 = 3;
     let folder = &catalog.workspace.folder;
     folder.require_space("the copy", source.size.saturating_mul(COPIES))?;
@@ -87,7 +90,8 @@ async fn copy_to_base_folder(catalog: &Catalog<'_>, source: &Stored, manifest: M
     let mut destination = catalog.store_at(&folder.base_place());
     // A download is a copy already, so a hard link to it is enough.
     destination.may_link = file.temporary.is_some();
-    destination.put(&source.file, &file.path, &(manifest.size, manifest.sha256.clone())).await?;
+    let size_and_digest = (manifest.size, manifest.sha256.clone());
+    destination.put(&source.file, &file.path, &size_and_digest).await?;
     destination.write_manifest(&manifest).await?;
     Ok(Stored { place: folder.base_place(), manifest: Some(manifest), ..source.clone() })
 }
@@ -105,6 +109,7 @@ pub(super) async fn delete_unneeded_bases(catalog: &Catalog<'_>) {
             spared += 1;
             continue;
         }
+        // Without its log index, it is unknown whether a log needs this base, so it stays.
         let Some(Manifest { cluster_id, applied: Some(index), .. }) = &base.manifest else { continue };
         let is_continued =
             saved_logs.iter().any(|log| log.present.cluster_id == *cluster_id && log.base_indexes().contains(index));

@@ -25,39 +25,54 @@ struct Tail<'a> {
 }
 
 impl Tail<'_> {
-    /// Downloads files until it has all entries after this one. Returns false if the member lacks some.
+    /// Downloads older files of the member's write-ahead log until `self.log` has all entries after `index`, and notes which of
+    /// the new entries may delete selected keys. Returns false if the member has purged some entries, or its files have a gap.
     async fn extend_back_to(&mut self, index: u64, logs: &Logs<'_>, selection: &Selection) -> Result<bool, TaskError> {
-        if (1..=index + 1).contains(&self.log.first()) {
+        let first_needed = index + 1;
+        // A log that is still empty reports 0 as its first entry.
+        let is_downloaded = (1..=first_needed).contains(&self.log.first());
+        if is_downloaded {
             return Ok(true);
         }
-        let Some(oldest) = self.unread.iter().rposition(|file| file.first <= index + 1) else { return Ok(false) };
+        let Some(oldest) = self.unread.iter().rposition(|file| file.first <= first_needed) else { return Ok(false) };
         let files = self.unread.split_off(oldest);
         logs.workspace.folder.require_space("the log", size_of_all(&files))?;
         let mut download = self.place.download_files(logs.fleet, logs.workspace, &files).await?;
+        // Gaps split a download into parts, and only the last part can join the entries that are here already.
         let Some(earlier) = download.logs.pop() else { return Ok(false) };
-        let (mut next, last) = (earlier.first(), earlier.last().index);
+        self.note_deletions(&earlier, selection)?;
+        let Some(longer) = earlier.followed_by(self.log.clone()) else { return Ok(false) };
+        self.log = longer;
+        Ok(self.log.first() <= first_needed)
+    }
+
+    /// Adds the index of each entry of `log` that may delete a selected key to `self.deletions`.
+    fn note_deletions(&mut self, log: &Log, selection: &Selection) -> Result<(), TaskError> {
+        let mut next = log.first();
+        let last = log.last().index;
         while next <= last {
-            for entry in earlier.entries_from(next).map_err(StorageError::Io)? {
+            // Each read returns only a batch of entries.
+            for entry in log.entries_from(next).map_err(StorageError::Io)? {
                 next = entry.index + 1;
-                if selection.may_lose_to(&entry.request) {
+                let may_delete_selected_key = selection.may_lose_to(&entry.request);
+                if may_delete_selected_key {
                     self.deletions.push(entry.index);
                 }
             }
         }
-        let Some(longer) = earlier.followed_by(self.log.clone()) else { return Ok(false) };
-        self.log = longer;
-        Ok(self.log.first() <= index + 1)
+        Ok(())
     }
 
     /// Whether the last deletions come after this entry, and none that may belong to them before it.
-    fn has_burst_after(&mut self, index: u64) -> bool {
+    fn last_deletion_begins_after(&mut self, index: u64) -> bool {
         self.deletions.sort_unstable();
         self.deletions.chunk_by(|one, next| next - one <= GAP).next_back().is_some_and(|burst| burst[0] > index)
     }
 }
 
 /// Replays the end of one member's write-ahead log, from a backup before the last deletion of selected keys up to the present.
-/// That backup must also precede `before_revision` and `before_time`. `None` if one log and one backup are not enough.
+/// That backup must also precede `before_revision` and `before_time`. `None` if no host has a log, that log does not reach from
+/// such a backup to the present, or the result differs from the members' data. The caller then has to search all logs.
 #[boxed(?Send)]
 pub(crate) async fn replay_last_deletion(
     fleet: &Fleet,
@@ -70,11 +85,12 @@ pub(crate) async fn replay_last_deletion(
     let (mut logs, members) = Logs::empty(fleet, workspace, search).await?;
     let Some(place) = logs.unread_hosts.pop_front() else { return Ok(None) };
     let max_index = match before_time {
-        // A time mark says how far the log had come at a time.
+        // A time mark says how far the log had come at a time. Without one, no backup is known to be early enough.
         Some(time) => logs.marks.before(time).map_or(0, |mark| mark.index),
         None => u64::MAX,
     };
     let mut tail = Tail { unread: place.list_files(fleet).await?, place, log: Log::default(), deletions: Vec::new() };
+    // The members' hashes will verify the replay. Meanwhile, the search for the backup downloads the log into `tail`.
     let hashing = collect_hashes(workspace.notifier, members, logs.present.revision.unwrap_or_default());
     let choosing = find_base_before_deletion(&mut tail, &mut logs, selection, before_revision, max_index);
     let (base, member_hashes) = tokio::join!(choosing, hashing);
@@ -85,12 +101,13 @@ pub(crate) async fn replay_last_deletion(
     }
     logs.present.witnesses = member_hashes;
     let chain = Chain { log: tail.log, member: tail.place.host.name.clone(), present: logs.present.clone() };
-    Ok(replay_period(&chain, base, &logs, selection).await?.ok())
+    let period_or_mismatch = replay_period(&chain, base, &logs, selection).await?;
+    Ok(period_or_mismatch.ok())
 }
 
 /// Opens the newest backup from before the last deletion of selected keys, and downloads the log since then into `tail`.
 /// Only backups below `before_revision`, and up to the log entry `max_index`, count. Without one, an empty database will do if the
-/// log has all writes. `None` if the log does not reach back far enough.
+/// log has all writes. `None` if the log does not reach back far enough, or cannot be replayed on the chosen backup.
 async fn find_base_before_deletion(
     tail: &mut Tail<'_>,
     logs: &mut Logs<'_>,
@@ -100,6 +117,7 @@ async fn find_base_before_deletion(
 ) -> Result<Option<Base>, TaskError> {
     let mut oldest_first = find_candidates(logs).await;
     for backup in oldest_first.iter_mut().rev() {
+        // A manifest without a log index does not tell how much of the log to download.
         let Some(index) = backup.index else { continue };
         if backup.revision >= Some(before_revision) || index > max_index {
             continue;
@@ -107,8 +125,7 @@ async fn find_base_before_deletion(
         if !tail.extend_back_to(index, logs, selection).await? {
             return Ok(None);
         }
-        let precedes_deletion = tail.has_burst_after(index);
-        if precedes_deletion {
+        if tail.last_deletion_begins_after(index) {
             return Ok(backup.open_as_base(&tail.log, logs).await);
         }
     }

@@ -22,7 +22,7 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 /// Before this version, the index in a database does not show which entries it has.
-pub(super) const OLDEST: Version = Version::new(3, 5, 0);
+pub(super) const MIN_REWIND_VERSION: Version = Version::new(3, 5, 0);
 
 /// Where logs and backups come from.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +58,7 @@ pub(super) struct Logs<'a> {
     /// Whether no host has a member of this cluster any more.
     is_earlier: bool,
     /// Whether the log of a member was read up to the present without any gap.
-    pub has_whole: bool,
+    pub has_gapless_log: bool,
     /// What could not be used, for the message if nothing else works.
     pub problems: Vec<String>,
     /// Those of the problems that the user can correct on this machine.
@@ -122,7 +122,7 @@ impl<'a> Logs<'a> {
         }
         let mut present = Present::begin(fleet, cluster_id, &hosts).await;
         let clients = present.read_revision(fleet, notifier, &hosts).await;
-        if present.version < OLDEST {
+        if present.version < MIN_REWIND_VERSION {
             return Err(TaskError::refused(BackupObstacle::TooOldToRewind { version: present.version.to_string() }));
         }
         if present.has_quorum && !marks.is_empty() {
@@ -140,7 +140,7 @@ impl<'a> Logs<'a> {
             present,
             marks,
             is_earlier: hosts.is_empty(),
-            has_whole: false,
+            has_gapless_log: false,
             problems: Vec::new(),
             failures: Vec::new(),
             is_contradicted: false,
@@ -178,7 +178,7 @@ impl<'a> Logs<'a> {
 
     /// Whether another member's log from this entry on would add nothing.
     fn has_all_from(&self, index: u64) -> bool {
-        self.has_whole
+        self.has_gapless_log
             && self.present.has_quorum
             && self.ends.iter().any(|end| end.present == self.present && end.log.first() <= index.max(1))
     }
@@ -223,7 +223,7 @@ impl<'a> Logs<'a> {
             self.workspace.notifier.warn(format!("the log of {} is not saved: {}", host.name, line(&error)));
         }
         download.damage.into_iter().for_each(|problem| self.note(problem));
-        self.has_whole |= self.add(host.name.clone(), self.present.clone(), download.logs) && download.is_whole;
+        self.has_gapless_log |= self.add(host.name.clone(), self.present.clone(), download.logs) && download.is_whole;
     }
 
     /// Returns whether the copy reaches its present.
@@ -239,14 +239,14 @@ impl<'a> Logs<'a> {
     }
 
     /// Reads the log of another member. Returns false if there is none.
-    pub async fn read_member(&mut self) -> bool {
+    pub async fn read_next_member_log(&mut self) -> bool {
         let Some((host, download)) = self.download_next().await else { return false };
         self.add_download(host, download).await;
         true
     }
 
     /// Reads the next copy of an earlier run. Returns false if there is none.
-    pub async fn read_saved(&mut self) -> bool {
+    pub async fn read_next_saved_log(&mut self) -> bool {
         let is_unread = |Saved { present, file, .. }: &Saved| {
             present.cluster_id == self.present.cluster_id && *present != self.present && !self.read_files.contains(file)
         };
@@ -259,8 +259,9 @@ impl<'a> Logs<'a> {
         true
     }
 
-    /// Ends a rewind that has succeeded.
-    pub async fn expire(&self) {
+    /// After a successful rewind, deletes the old saved logs that it did not read, and the backups that were kept only for them.
+    /// A dry run deletes nothing.
+    pub async fn delete_unneeded_files(&self) {
         if !self.search.is_dry {
             delete_old_logs(self.workspace, &self.read_files);
             delete_unneeded_bases(&self.catalog()).await;

@@ -1,7 +1,7 @@
 //! Makes the backup of a past moment.
 
 use super::bases::{Base, Candidate, MAX_FAILURES, find_candidates};
-use super::history::{confirming_members, drop_changes_after, find_snapshot_with_revision, secure_live_history};
+use super::history::{cache_live_history, confirming_members, drop_changes_after, find_snapshot_with_revision};
 use super::logs::{Chain, Logs, Search};
 use super::marks::{Marks, shown};
 use super::out_of_reach::refuse_moment;
@@ -20,6 +20,10 @@ use model::desired::config::peer_url;
 use report::count;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
+
+/// Limits for [`Replay::advance`] that never stop it.
+const NO_REVISION_LIMIT: i64 = i64::MAX;
+const NO_INDEX_LIMIT: u64 = u64::MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
@@ -82,9 +86,10 @@ pub async fn rewind_to(
     let replay_error = match replay_any_log(goal, &mut backups, &mut logs).await {
         Ok(Some(data)) => return finish_rewind(data, &logs).await,
         Ok(None) => None,
-        // The other way needs no private etcd, so it may still work.
+        // The fallback below runs no etcd, so it may still work. This error is returned only if that finds no snapshot.
         Err(error) => Some(error),
     };
+    // The fallback cannot serve a time, since revisions have none. The search lists the revisions that it saw, for the refusal.
     let mut available_revisions = Vec::new();
     if let Goal::Revision(revision) = goal
         && let Some(later) =
@@ -119,7 +124,8 @@ fn find_goal_before_revision(revision: i64, present: &Present) -> Result<Goal, T
 }
 
 /// Returns the log entry at which a replay stops to show the data at `time`. Entries have no time, so the last mark before it
-/// decides: a mark is a member's note of how far its log had come at a time.
+/// decides: a mark is a member's note of how far its log had come at a time. Tells the user which mark is used.
+/// Fails if `time` is in the future, or no mark is close enough before it.
 fn find_goal_at_time(
     notifier: Notifier<'_>,
     time: OffsetDateTime,
@@ -167,9 +173,10 @@ async fn replay_any_log(
     backups: &mut [Candidate],
     logs: &mut Logs<'_>,
 ) -> Result<Option<PastData>, TaskError> {
-    // Of the cluster before a restore, only a saved log has the members' hashes.
-    if logs.search.cluster_id.is_some() {
-        logs.read_saved().await;
+    let is_cluster_before_restore = logs.search.cluster_id.is_some();
+    if is_cluster_before_restore {
+        // Its members are gone, so only a saved log has their hashes, which verify a replay.
+        logs.read_next_saved_log().await;
     }
     let mut tried_chains = BTreeSet::new();
     loop {
@@ -177,7 +184,9 @@ async fn replay_any_log(
         // Those that the members' hashes can confirm come first.
         chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
         for chain in chains {
-            let is_new = tried_chains.insert((chain.present.time, chain.log.first()));
+            // A chain that a further log has extended begins earlier, and so counts as new.
+            let chain_id = (chain.present.time, chain.log.first());
+            let is_new = tried_chains.insert(chain_id);
             if !is_new || goal.is_after(&chain) {
                 continue;
             }
@@ -185,18 +194,20 @@ async fn replay_any_log(
                 return Ok(Some(data));
             }
         }
-        // The members may still have the revision themselves, but only until the next compaction.
+        // Cache a snapshot of the members in `logs` for the caller's fallback, before a compaction drops the revision.
         if matches!(goal, Goal::Revision(_)) {
-            secure_live_history(logs).await;
+            cache_live_history(logs).await;
         }
-        let has_another_log = logs.read_member().await || logs.read_saved().await;
+        // Both calls add to what `logs.chains()` returns in the next round.
+        let has_another_log = logs.read_next_member_log().await || logs.read_next_saved_log().await;
         if !has_another_log {
             return Ok(None);
         }
     }
 }
 
-/// Replays a write-ahead log up to the goal: on the newest backups before the goal, and at last on an empty database.
+/// Replays a write-ahead log up to the goal, on the newest backup before the goal. If the result is not exact, it tries older
+/// backups, up to [`MAX_FAILURES`] replays in all, and at last an empty database if the log has all writes.
 /// `backups` has the oldest first. `None` if no replay is exact; `logs` then has the reasons.
 async fn replay_on_newest_base(
     chain: &Chain,
@@ -210,7 +221,7 @@ async fn replay_on_newest_base(
         if goal.is_before(backup) {
             continue;
         }
-        // Opening a backup shows its exact revision, which may be after the goal after all.
+        // Opening updates `backup` with its exact revision, which may be after the goal after all.
         if let Some(base) = backup.open_as_base(&chain.log, logs).await
             && !goal.is_before(backup)
         {
@@ -248,8 +259,8 @@ async fn replay_to_goal(
     let mut replay = Replay::start(controller, workspace, chain, &base).await?;
     let base_manifest = base.backup.and_then(|backup| backup.manifest);
     match goal {
-        Goal::Entry(index, _) => replay.advance(i64::MAX, index).await?,
-        Goal::Revision(revision) => replay.advance(revision, u64::MAX).await?,
+        Goal::Entry(index, _) => replay.advance(NO_REVISION_LIMIT, index).await?,
+        Goal::Revision(revision) => replay.advance(revision, NO_INDEX_LIMIT).await?,
     }
     let reached = replay.revision;
     if matches!(goal, Goal::Revision(revision) if revision != reached) {
@@ -266,7 +277,7 @@ async fn replay_to_goal(
     let mut snapshot = replay.snapshot().await?;
     let snapshot_index = replay.index;
     let compacted_reads = replay.doubtful;
-    // If that next write fails, further such changes may follow, which the snapshot has missed.
+    // A write that fails makes no revision, so changes of leases and users after it still belong into the snapshot.
     let mut last_missed_entry = None;
     if goes_to_next_write {
         last_missed_entry = replay.with_bar(async |replay| last_change_before_next(replay).await).await?;
@@ -278,14 +289,9 @@ async fn replay_to_goal(
         Err(reason) => return Ok(Err(reason)),
     };
     if let Some(index) = last_missed_entry {
-        snapshot = replay_up_to_entry(
-            controller,
-            workspace,
-            chain,
-            Base { backup: Some(snapshot), index: snapshot_index },
-            index,
-        )
-        .await?;
+        // The first replay has passed the goal, so a second one adds the missed changes to the snapshot.
+        let incomplete = Base { backup: Some(snapshot), index: snapshot_index };
+        snapshot = replay_up_to_entry(controller, workspace, chain, incomplete, index).await?;
     }
     warn_of_compacted_reads(workspace.notifier, compacted_reads);
     Ok(Ok(PastData { snapshot, confirmed_by, member: Some(chain.member.clone()), base: base_manifest }))
@@ -299,11 +305,10 @@ async fn replay_up_to_entry(
     base: Base,
     last_index: u64,
 ) -> Result<Opened, TaskError> {
-    const ANY_REVISION: i64 = i64::MAX;
     let mut replay = Replay::start(controller, workspace, chain, &base).await?;
     // etcd has its own copy now, so this frees disk space.
     drop(base);
-    replay.advance(ANY_REVISION, last_index).await?;
+    replay.advance(NO_REVISION_LIMIT, last_index).await?;
     let snapshot = replay.snapshot().await?;
     replay.end().await;
     Ok(snapshot)
@@ -319,7 +324,8 @@ fn warn_of_compacted_reads(notifier: Notifier<'_>, transactions: usize) {
     }
 }
 
-/// Gives the snapshot of a past moment its manifest, and deletes the old saved logs that this rewind did not need.
+/// Returns the snapshot of a past moment with a new manifest, and warns if no member has confirmed its data.
+/// Also deletes the old saved logs that this rewind did not need, and the backups that were kept only for them.
 async fn finish_rewind(mut data: PastData, logs: &Logs<'_>) -> Result<Opened, TaskError> {
     let notifier = logs.workspace.notifier;
     if data.confirmed_by.is_empty() {
@@ -327,7 +333,7 @@ async fn finish_rewind(mut data: PastData, logs: &Logs<'_>) -> Result<Opened, Ta
     }
     let hash = data.snapshot.hash_keys(notifier).await?;
     data.snapshot.manifest = Some(make_rewound_manifest(logs.fleet, &data, hash, &logs.present).await);
-    logs.expire().await;
+    logs.delete_unneeded_files().await;
     Ok(data.snapshot)
 }
 
@@ -335,10 +341,12 @@ async fn finish_rewind(mut data: PastData, logs: &Logs<'_>) -> Result<Opened, Ta
 async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, present: &Present) -> Manifest {
     let inventory = &fleet.inventory;
     let PastData { snapshot, confirmed_by, member: member_with_log, base } = data;
+    // The source is the member whose log was replayed. Without a replay, it is the member whose snapshot (`base`) had the keys.
     let member_of_base = base.as_ref().map(|base| base.member.as_str());
     let member = member_with_log.as_deref().or(member_of_base).unwrap_or_default();
     let revision = snapshot.contents.newest;
     let file = name_rewound_backup(&inventory.cluster, present.time, revision);
+    // The CA's digest is optional in a manifest, so a failure to read it does not fail the rewind.
     let ca = fleet.credentials.current_ca_digest().await.ok();
 
     let mut manifest = Manifest::new(file, &inventory.cluster, present.cluster_id.clone(), member, &snapshot.contents);
@@ -351,6 +359,7 @@ async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, presen
         peer_urls: inventory.hosts.iter().map(peer_url).collect(),
     });
     manifest.set_content(revision, snapshot.keys.count());
+    // A manifest carries the revoked certificates. If the source is not in the inventory, another host can tell them.
     if let Some(host) = inventory.host(member).or(inventory.hosts.first()) {
         manifest.revoked =
             find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await;

@@ -23,10 +23,12 @@ pub(super) async fn refuse_moment(
         Moment::At(time) => format!("{} cannot be reached", shown(time.unix_timestamp())),
     }];
     problems.extend(explain_missing_replay(&logs));
-    // If the members have contradicted a replay, no other moment of these logs is promised.
+    // Each chain (a stretch of log without a gap) offers the moments from its oldest backup to its end.
+    // But if a replay has differed from the members' data, none of them is promised.
     let trusted_chains = if logs.is_contradicted { Vec::new() } else { logs.chains() };
     for Chain { log, present, .. } in trusted_chains {
         let Some(base) = open_oldest_base(backups, &log, &mut logs).await else { continue };
+        // Without a backup, the replay begins with an empty database, which has revision 1.
         let first_revision = base.backup.as_ref().map_or(1, |backup| *revisions_in(backup).start());
         available.push(first_revision..=present.last_revision());
         let (_, time_after_base) = logs.marks.around(base.index);
@@ -37,15 +39,16 @@ pub(super) async fn refuse_moment(
         }
     }
     problems.append(&mut logs.problems);
-    problems.extend(logs.other_cluster().await);
+    let hint_at_log_before_restore = logs.other_cluster().await;
+    problems.extend(hint_at_log_before_restore);
     if !available.is_empty() {
-        problems.push(format!("`--before-revision` can be {}", reachable(available)));
+        problems.push(format!("`--before-revision` can be {}", describe_reachable(available)));
     }
     TaskError::refused(BackupObstacle::MomentOutOfReach { problems })
 }
 
-/// Says why no replay of the write-ahead log leads to a moment. `None` if the members have contradicted a replay, which is
-/// reported already.
+/// Says why no replay of the write-ahead log leads to a moment: no intact log, an upgrade within it, or no fitting backup.
+/// `None` if the cause is instead a replay that differed from the members' data, which `logs.problems` explains already.
 fn explain_missing_replay(logs: &Logs<'_>) -> Option<String> {
     let chains = logs.chains();
     let Some(newest) = chains.first() else { return Some("there is no intact log up to the present".to_owned()) };
@@ -64,7 +67,7 @@ pub(super) fn quote_searched_places(logs: &Logs<'_>) -> String {
 }
 
 /// The values of `--before-revision` that lead to these revisions.
-fn reachable(mut ranges: Vec<RangeInclusive<i64>>) -> String {
+fn describe_reachable(mut ranges: Vec<RangeInclusive<i64>>) -> String {
     ranges.sort_by_key(|range| *range.start());
     ranges.dedup_by(|later, kept| {
         let touches = *later.start() <= kept.end().saturating_add(1);
@@ -85,7 +88,7 @@ mod tests {
 
     #[test]
     fn reachable_revisions_are_joined_where_they_touch() {
-        assert_eq!(reachable(vec![20..=30, 1..=4, 22..=25, 5..=9, 12..=12]), "2 to 10, and 13, and 21 to 31");
-        assert_eq!(reachable(vec![7..=i64::MAX, 9..=9]), "8 to the end of the log");
+        assert_eq!(describe_reachable(vec![20..=30, 1..=4, 22..=25, 5..=9, 12..=12]), "2 to 10, and 13, and 21 to 31");
+        assert_eq!(describe_reachable(vec![7..=i64::MAX, 9..=9]), "8 to the end of the log");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::aside::{find_earlier_clusters, find_restored_revision};
 use super::bases::{Candidate, find_candidates};
-use super::history::{secure_live_history, take_live_history};
+use super::history::{cache_live_history, take_live_history};
 use super::logs::{Logs, Search};
 use super::out_of_reach::quote_searched_places;
 use super::periods::{Period, read_history_in_snapshot, replay_longest_period};
@@ -61,9 +61,11 @@ pub async fn read_past(
                 for period in &mut earlier.periods {
                     period.timeline.earlier_cluster = Some(earlier_id);
                 }
+                // The periods are sorted by time, so those of an earlier cluster go to the front.
                 past.periods.splice(..0, earlier.periods);
                 earlier.unseen
             }
+            // An unreadable earlier cluster is only a gap, since the newer history is still useful.
             Err(error) => Some(Unseen {
                 before: past.periods.first().map_or(0, |oldest| oldest.timeline.first),
                 causes: vec![format!("before a restore, {}", line(&error))],
@@ -78,7 +80,7 @@ pub async fn read_past(
 
 /// Reads the history of the selected keys under one cluster ID, as periods without gaps, the oldest first. Each chain (an unbroken
 /// stretch of write-ahead log) is replayed if it reaches further back than the newer ones. If no replay reaches the present, the
-/// revisions that the members have not compacted yet stand in.
+/// revisions that the members have not compacted yet stand in. Fails if neither yields a period.
 #[boxed(?Send)]
 async fn read_past_of_one_cluster(
     fleet: &Fleet,
@@ -92,6 +94,7 @@ async fn read_past_of_one_cluster(
     let mut periods = Vec::new();
     let mut oldest_replayed_entry = u64::MAX;
     let mut has_reached_present = false;
+    // The newest chain comes first.
     for chain in logs.chains() {
         let first_entry = chain.log.earliest_base();
         if first_entry >= oldest_replayed_entry {
@@ -105,6 +108,7 @@ async fn read_past_of_one_cluster(
                 periods.insert(0, period);
             }
             Ok(None) => {}
+            // Another chain or the snapshot may still work. The noted failure later explains what is missing.
             Err(error) => logs.note_failure(&error),
         }
     }
@@ -119,28 +123,29 @@ async fn read_past_of_one_cluster(
     Ok(Past { periods, unseen: explain_unseen_time(first_revision, logs).await })
 }
 
-/// Reads the write-ahead logs of further members until one has no gap, and then the logs that earlier runs have saved, until
-/// together they reach back to the cluster's first write, or none is left.
+/// Adds write-ahead logs to `logs` in two steps, each of which also ends when no log is left: those of further members, until one
+/// has no gap; then those that earlier runs have saved, until the logs together reach back to the cluster's first write.
 async fn read_further_logs(logs: &mut Logs<'_>) {
-    if !logs.has_whole {
-        // The members' old revisions may fill the gap, but only until the next compaction.
-        secure_live_history(logs).await;
+    if !logs.has_gapless_log {
+        // Cache a snapshot of the members now: its old revisions may fill the gap, and the next compaction drops them.
+        cache_live_history(logs).await;
     }
-    while !logs.has_whole {
-        if !logs.read_member().await {
+    // Reading a log updates this flag.
+    while !logs.has_gapless_log {
+        if !logs.read_next_member_log().await {
             break;
         }
     }
     loop {
         let has_all_writes = logs.chains().first().is_some_and(|newest| newest.log.earliest_base() == 0);
-        if has_all_writes || !logs.read_saved().await {
+        if has_all_writes || !logs.read_next_saved_log().await {
             break;
         }
     }
 }
 
-/// Returns the newest data of the cluster, for the old revisions in it: a snapshot of the members, which is also stored, since
-/// the next compaction drops those revisions. Of a cluster that a restore has replaced, it is the last backup.
+/// Returns the cluster's newest snapshot, for the old revisions in it. It comes from the running members or, for a cluster
+/// that a restore has replaced, from its last backup. `None` if that source is not available.
 async fn find_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -> Result<Option<Opened>, TaskError> {
     let workspace = logs.workspace;
     let Some(mut snapshot) = take_live_history(logs).await else {
@@ -150,6 +155,7 @@ async fn find_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) ->
         }
         return Ok(None);
     };
+    // Keep the snapshot on disk, since the next compaction drops its old revisions. It is usable even if that copy fails.
     if !logs.search.is_dry {
         for result in store_backup(logs.fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
             match result {
@@ -177,7 +183,12 @@ fn find_start_after_last_gap(periods: &[Period]) -> Option<i64> {
 async fn explain_unseen_time(first_revision: i64, logs: Logs<'_>) -> Option<Unseen> {
     let restored_revision = find_restored_revision(logs.fleet, &logs.present.cluster_id).await;
     let begins_with_restore = restored_revision.is_some_and(|restored| first_revision <= restored);
-    if first_revision <= 1 || (begins_with_restore && !find_earlier_clusters(logs.fleet).await.is_empty()) {
+    let begins_with_creation = first_revision <= 1;
+    if begins_with_creation {
+        return None;
+    }
+    // The time before a restore is read separately, from the logs of the earlier clusters.
+    if begins_with_restore && !find_earlier_clusters(logs.fleet).await.is_empty() {
         return None;
     }
     // These are failures on this machine, such as a missing key or a full disk.

@@ -1,7 +1,7 @@
 //! Reads a stretch of the past without a gap: by a replay of the log, or from the old revisions in a snapshot.
 
 use super::bases::{Base, Candidate, MAX_FAILURES, open_oldest_base};
-use super::history::{confirming_members, revisions_in, secure_live_history};
+use super::history::{cache_live_history, confirming_members, revisions_in};
 use super::last_deletion::GAP;
 use super::logs::{Chain, Logs, Search};
 use super::marks::Marks;
@@ -39,8 +39,9 @@ fn is_quiet_before(log: &etcd::wal::Log, index: u64, selection: &Selection) -> b
     true
 }
 
-/// Replays a write-ahead log on the oldest backup that it continues. If the members contradict the result, that backup is dropped
-/// from `backups`, and the next is tried. `None` if no replay leads to the members' data.
+/// Replays `chain`, an unbroken stretch of write-ahead log, on the oldest backup that it continues. If the result differs from
+/// the members' data, that backup is dropped from `backups`, and the next is tried. If none fits, the logs of further members
+/// are read to extend the chain. `None` after [`MAX_FAILURES`] differing results, or when nothing is left to try.
 pub(super) async fn replay_longest_period(
     mut chain: Chain,
     backups: &mut Vec<Candidate>,
@@ -50,11 +51,12 @@ pub(super) async fn replay_longest_period(
     let mut failures = 0;
     while failures < MAX_FAILURES {
         let Some(base) = open_oldest_base(backups, &chain.log, logs).await else {
-            // The log continues no backup. That of another member may reach further back.
-            secure_live_history(logs).await;
-            if !logs.read_member().await {
+            // Cache a snapshot of the members in `logs` for the caller's fallback, before a compaction drops its old revisions.
+            cache_live_history(logs).await;
+            if !logs.read_next_member_log().await {
                 break;
             }
+            // With the log that was just read, the chain with the same end may reach further back.
             chain = logs.chains().into_iter().find(|longer| longer.present == chain.present).unwrap_or(chain);
             continue;
         };
@@ -80,8 +82,8 @@ struct ColumnBorder {
     index: u64,
 }
 
-/// Divides the time from the log entry `first_index` to `now` into the columns of a chart.
-/// Empty if the time marks, which say how far the log had come at each time, do not cover any of it.
+/// Divides the time from the log entry `first_index` to `now` into the columns of a chart, and returns their borders.
+/// Only the part that the time marks cover counts; they say how far the log had come at each time. Empty if they cover nothing.
 fn divide_into_columns(marks: &Marks, first_index: u64, now: OffsetDateTime) -> Vec<ColumnBorder> {
     const MIN_COLUMN_SECONDS: i64 = 10;
     let (_, time_after_first) = marks.around(first_index);
@@ -101,6 +103,7 @@ fn make_columns(borders: &[ColumnBorder], replay_steps: &[Step], last_revision: 
     let mut columns = Vec::new();
     for border in borders {
         let step = replay_steps.iter().find(|step| step.index >= border.index);
+        // A border after the last step gets the revision at which the replay ended.
         let revision = step.map_or(last_revision, |step| step.revision);
         columns.push(Column { revision, time: Some(border.time), ..Column::default() });
     }
@@ -108,7 +111,7 @@ fn make_columns(borders: &[ColumnBorder], replay_steps: &[Step], last_revision: 
 }
 
 /// Replays a write-ahead log on `base` without its compactions, so that all revisions stay, and counts what happened to the
-/// selected keys. The inner error says how the members contradict the replay.
+/// selected keys. `base` is a backup or an empty database. The inner error says how the result differs from the members' data.
 pub(super) async fn replay_period(
     chain: &Chain,
     base: Base,
@@ -141,8 +144,9 @@ pub(super) async fn replay_period(
         count_changes(logs.workspace.notifier, timeline, Arc::new(keys), selection, replay_steps, logs.search).await?;
     let (_, time_after_base) = logs.marks.around(base.index);
     period.since = time_after_base;
-    // If the last `GAP` entries before the base delete no selected key, no deletion began just before the period.
+    // Deletions within `GAP` entries of each other may be one event, so note how long none occurred before the period.
     if is_quiet_before(&chain.log, base.index, selection) {
+        // The period includes the old revisions in the base, so only the rest of the `GAP` lies before it.
         let revisions_in_base = base_revision - period.timeline.first;
         period.quiet_before = (GAP as i64 - revisions_in_base).max(0);
     }
@@ -161,8 +165,9 @@ pub(crate) async fn read_history_in_snapshot(
     if let Some(manifest) = &snapshot.manifest {
         timeline.confirmed_by = confirming_members(&manifest.proof);
     }
-    // Without times, the columns of the chart divide the revisions.
-    timeline.set_columns(Vec::new());
+    // Given no columns by time, the timeline divides its chart by revisions.
+    let no_time_columns = Vec::new();
+    timeline.set_columns(no_time_columns);
     let no_replay_steps = Vec::new();
     count_changes(notifier, timeline, snapshot.keys.clone(), selection, no_replay_steps, search).await
 }
@@ -183,5 +188,6 @@ async fn count_changes(
     let counting = blocking(move || timeline.count(&thread_keys, &selection, &replay_steps, &search));
     let counted = notifier.show_reading("reading the history", &[keys.file()], counting).await?;
     let timeline = counted.map_err(|error| unreadable("the history", &error))?;
+    // Only a log tells when the period began and what preceded it, so a caller with a log sets the last two fields.
     Ok(Period { timeline, keys, quiet_before: 0, since: None })
 }

@@ -49,8 +49,10 @@ impl Present {
 
     /// Takes the cluster's present revision and log index from the first of `hosts` whose member answers.
     /// Returns the members that have reached this revision, and so can be asked for their hashes at it.
+    /// If the cluster's health cannot be read, it only warns: the revision stays unknown, and the result is empty.
     pub async fn read_revision(&mut self, fleet: &Fleet, notifier: Notifier<'_>, hosts: &[&Host]) -> Vec<NamedClient> {
-        let members = match fleet.standing_cluster(None).await {
+        let of_any_age = None;
+        let members = match fleet.standing_cluster(of_any_age).await {
             Ok(members) => members,
             Err(error) => {
                 notifier.warn(line(&error));
@@ -73,7 +75,7 @@ impl Present {
                 self.index = report.status.applied_index;
                 self.has_quorum = health.serves();
             }
-            if Some(revision) >= self.revision {
+            if self.revision.is_some_and(|first_answer| revision >= first_answer) {
                 up_to_date.push(NamedClient { member: host.name.clone(), client });
             }
         }
@@ -118,19 +120,22 @@ pub(super) struct LogHolders<'a> {
     pub hosts: Vec<&'a Host>,
 }
 
-/// Chooses the cluster whose log is read: the one that runs or, if the hosts are split into several, the side that a backup would save.
+/// Returns the ID of the running cluster, whose log is read. If the hosts are split into several clusters (sides), it warns,
+/// and chooses the first side that serves clients, or else the first of all. `None` if it finds neither a cluster nor a split.
 async fn choose_cluster_to_read(fleet: &Fleet, notifier: Notifier<'_>) -> Option<ClusterId> {
     if let Some(live) = identify_live_cluster(fleet).await {
         return Some(ClusterId(live.cluster));
     }
     let split = fleet.health_cache.find_split().await?;
-    let members = fleet.standing_cluster(None).await.ok();
+    let of_any_age = None;
+    let members = fleet.standing_cluster(of_any_age).await.ok();
     let side = members.and_then(|members| split.default_side(&members)).or(split.sides.first())?;
     notifier.warn(format!("{split}\n    only the log of {side} is read"));
     Some(side.cluster)
 }
 
 /// Finds the hosts that have the write-ahead log of the running cluster or, if none has that, of the cluster that most logs name.
+/// The best host to read comes first. A host that does not answer is skipped with a warning.
 pub(super) async fn find_log_holders<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> LogHolders<'a> {
     let running_cluster = choose_cluster_to_read(fleet, notifier).await;
     let mut host_clusters = Vec::new();
@@ -148,7 +153,8 @@ pub(super) async fn find_log_holders<'a>(fleet: &'a Fleet, notifier: Notifier<'_
     // A damaged file does not tell its cluster, so its host stays.
     host_clusters.retain(|(_, id)| id.is_none() || *id == cluster);
     let mut hosts: Vec<&Host> = host_clusters.into_iter().map(|(host, _)| host).collect();
-    if let Ok(members) = fleet.standing_cluster(None).await {
+    let of_any_age = None;
+    if let Ok(members) = fleet.standing_cluster(of_any_age).await {
         sort_for_reading(&mut hosts, &members);
     }
     LogHolders { cluster_id: cluster.map(|id| id.to_string()).unwrap_or_default(), hosts }
@@ -162,17 +168,20 @@ fn sort_for_reading(hosts: &mut [&Host], members: &ClusterHealth) {
         let serves = members.member(&host.name).is_some_and(MemberHealth::serves);
         let leads = status.is_some_and(|status| status.leader == Some(status.member));
         let applied_index = if serves { None } else { status.map(|status| status.applied_index) };
+        // `false` sorts before `true`.
         (!serves, leads, Reverse(applied_index))
     });
 }
 
 /// Finds the oldest etcd release that one of these hosts runs. If none tells, it is the inventory's.
 pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) -> Version {
-    let members = fleet.standing_cluster(None).await.ok();
+    let of_any_age = None;
+    let members = fleet.standing_cluster(of_any_age).await.ok();
     let all_facts = join_all(hosts.iter().map(|host| fleet.facts(host))).await;
     let mut versions: Vec<Version> = Vec::new();
     for (host, facts) in hosts.iter().zip(all_facts) {
         let Ok(facts) = facts else { continue };
+        // The member's own report is best. A silent member counts with the version that it started with, or the installed one.
         let status = members.as_ref().and_then(|members| reported_status(members, host));
         let reported: Option<Version> = status.and_then(|status| status.version.parse().ok());
         let started = facts.service.started.as_ref().and_then(|started| started.version.clone());
@@ -182,8 +191,8 @@ pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) 
     versions.into_iter().min().unwrap_or_else(|| fleet.inventory.version.clone())
 }
 
-/// Asks members for the hash of their keys at `revision`. It stops early if the first answers agree, and otherwise asks all.
-/// A hash delays the member's writes, so they are asked one after the other, with a pause.
+/// Asks members for the hash of their keys at `revision`. It stops if the first [`WITNESSES`] hashes agree, or else asks all.
+/// A member that fails is skipped with a warning. Hashing delays a member's writes, so they are asked in turn, with a pause.
 pub(super) async fn collect_hashes(notifier: Notifier<'_>, members: Vec<NamedClient>, revision: i64) -> Vec<Witness> {
     let mut witnesses = Vec::new();
     for NamedClient { member, client } in members {

@@ -74,7 +74,7 @@ impl Script {
     }
 
     /// Adds etcd's last words to an error.
-    async fn explain<T>(&mut self, result: io::Result<T>) -> Result<T, TaskError> {
+    async fn add_log_to_error<T>(&mut self, result: io::Result<T>) -> Result<T, TaskError> {
         let error = match result {
             Ok(done) => return Ok(done),
             Err(error) => error,
@@ -91,13 +91,15 @@ impl Script {
 
 impl PrivateEtcd {
     /// Starts the release in `archive` with the data of a verified snapshot, or without data, in a new folder below `parent`.
+    /// Fails if this machine has too little memory. If etcd does not start, the error has its last log message.
     pub async fn start(parent: &Path, archive: &Path, snapshot: Option<&Path>) -> Result<Self, TaskError> {
         let memory = memory_limit(&std::fs::read_to_string("/proc/meminfo").map_err(StorageError::Io)?)?;
         let work = parent.join(format!("rewind-{:016x}", rand::random::<u64>()));
         let mut script =
             Script::start(&work, &folder_for_programs(parent)?, archive, snapshot, memory).map_err(StorageError::Io)?;
+        // The follower is the connection through which etcd later gets the log entries.
         let connected = script.connect(&work).await;
-        let (process, follower) = script.explain(connected).await?;
+        let (process, follower) = script.add_log_to_error(connected).await?;
         Ok(Self { script, process, follower })
     }
 
@@ -107,7 +109,7 @@ impl PrivateEtcd {
             kill_process(self.process, Signal::CONT)?;
             self.follower.apply(requests).await
         };
-        self.script.explain(applied.await).await
+        self.script.add_log_to_error(applied.await).await
     }
 
     /// The database with all entries. The process is stopped until the next call, since a compaction would go on writing.
@@ -118,7 +120,7 @@ impl PrivateEtcd {
             kill_process(self.process, Signal::STOP)?;
             Reader::open_temporary(&self.follower.database())
         };
-        self.script.explain(stopped.await).await
+        self.script.add_log_to_error(stopped.await).await
     }
 
     /// Also waits until its data is deleted.

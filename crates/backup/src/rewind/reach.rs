@@ -2,7 +2,7 @@
 
 use super::bases::of_cluster;
 use super::download::LogPlace;
-use super::logs::OLDEST;
+use super::logs::MIN_REWIND_VERSION;
 use super::present::{LogHolders, find_log_holders, find_oldest_running_version};
 use crate::catalog::Catalog;
 use crate::catalog::member_folders::Unreachable;
@@ -60,7 +60,8 @@ pub async fn estimate_reach(fleet: &Fleet, catalog: &Catalog<'_>, limit: Duratio
     if estimate != Reach::Nothing {
         return estimate;
     }
-    // Asking the hosts for their earlier folders costs a round trip, so it is the last resort.
+    // No backup in the usual places fits the log. The hosts may have more in folders that the inventory no longer names.
+    // Asking for those costs a round trip, so it is the last resort.
     let asking_hosts = catalog.add_member_folders(usual_places.clone(), Unreachable::Skip);
     let Ok(all_places) = tokio::time::timeout(limit, asking_hosts).await else { return Reach::Unknown };
     if all_places == usual_places {
@@ -70,6 +71,7 @@ pub async fn estimate_reach(fleet: &Fleet, catalog: &Catalog<'_>, limit: Duratio
 }
 
 /// Estimates how far back a rewind reaches, from the beginning of the members' logs and the manifests at `places`.
+/// `Unknown` if the hosts do not answer within `limit`, or their etcd is too old for a rewind.
 async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Place], limit: Duration) -> Reach {
     let asking_hosts = tokio::time::timeout(limit, find_log_starts(fleet, catalog.workspace));
     let (log_starts, backups_by_place) = tokio::join!(asking_hosts, catalog.sample_within(places, limit));
@@ -84,11 +86,12 @@ async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Pl
     estimate
 }
 
-/// Finds out where each member's write-ahead log begins. `None` if their etcd is too old for a rewind.
+/// Finds out where each member's write-ahead log begins, and skips unreadable logs.
+/// `None` if the members' etcd is too old for a rewind.
 async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<LogStarts> {
     let LogHolders { cluster_id, hosts } = find_log_holders(fleet, workspace.notifier).await;
     let version = find_oldest_running_version(fleet, &hosts).await;
-    if version < OLDEST {
+    if version < MIN_REWIND_VERSION {
         return None;
     }
     let answers =
@@ -102,13 +105,14 @@ async fn find_log_start(fleet: &Fleet, folder: &StateFolder, host: &Host, runnin
     let place = LogPlace::of(host);
     let files = place.list_files(fleet).await.ok()?;
     let oldest_file = files.first()?;
+    // A file's name has the index of its first entry. Older files were purged, so a backup must have all entries before that.
     if oldest_file.first > 0 {
         return Some(Start { index: oldest_file.first - 1, time: oldest_file.modified });
     }
     // Each member's first file is named with index 0, so only its content shows whether it has all writes.
     let beginning = place.read_beginning(fleet, folder, oldest_file).await.ok()??;
     let mut index = beginning.earliest_base();
-    // A replay cannot cross an upgrade, so it needs a backup then.
+    // A replay cannot cross an upgrade, so a log that began under another version needs a backup: rule out index 0.
     if beginning.minor().is_some_and(|first_minor| first_minor != running_minor) {
         index = index.max(1);
     }

@@ -21,6 +21,8 @@ const BATCH: usize = 8 << 20;
 const OVERHEAD: usize = 32;
 /// The size of the unpacked release, and of the private etcd's first WAL files.
 const OWN_FILES: u64 = 256 << 20;
+/// The compacted revision of a database without any compaction.
+const NEVER_COMPACTED: i64 = -1;
 const NAME: &str = "the replayed data";
 
 pub(super) struct Replay<'a> {
@@ -43,7 +45,8 @@ pub(super) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    /// Starts a private etcd with the data of `base`, ready for the entries of `chain` after it.
+    /// Starts a private etcd, a temporary one on this machine, with the data of `base`: a backup, or an empty database.
+    /// The returned replay is ready to apply the later entries of the write-ahead log in `chain`.
     pub async fn start(
         controller: &Controller,
         workspace: &'a Workspace<'a>,
@@ -51,13 +54,14 @@ impl<'a> Replay<'a> {
         base: &Base,
     ) -> Result<Self, TaskError> {
         let arch = require_local_arch("run this on Linux")?;
-        let (backup, total) = (base.backup.as_ref(), chain.log.size_after(base.index));
-        // The database and its snapshot. Entries take more room there, and are also in the private etcd's own log.
-        workspace
-            .folder
-            .require_space("the replay", 2 * backup.map_or(0, |backup| backup.contents.size) + 4 * total + OWN_FILES)?;
+        let backup = base.backup.as_ref();
+        let backup_bytes = backup.map_or(0, |backup| backup.contents.size);
+        let log_bytes = chain.log.size_after(base.index);
+        // All data is stored twice: in the database and in its snapshot. Entries grow there, and are also in etcd's own log.
+        workspace.folder.require_space("the replay", 2 * backup_bytes + 4 * log_bytes + OWN_FILES)?;
         let archive = controller.archive_for_data_of(&chain.present.version, arch).await?;
-        let (folder, path) = (workspace.folder.scratch(), backup.map(|backup| backup.path.as_path()));
+        let folder = workspace.folder.scratch();
+        let backup_path = backup.map(|backup| backup.path.as_path());
         workspace.notifier.step(format!(
             "replaying the log from revision {} in a private etcd {}",
             base.revision(),
@@ -65,20 +69,22 @@ impl<'a> Replay<'a> {
         ));
         let mut etcd = workspace
             .notifier
-            .show_waiting("starting the private etcd", PrivateEtcd::start(&folder, &archive.path, path))
+            .show_waiting("starting the private etcd", PrivateEtcd::start(&folder, &archive.path, backup_path))
             .await?;
+        // An empty entry changes nothing, but makes etcd tell its revision.
+        let revision = etcd.apply(vec![Bytes::new()]).await?;
         Ok(Self {
             workspace,
             chain,
-            revision: etcd.apply(vec![Bytes::new()]).await?,
+            revision,
             etcd,
             ahead: VecDeque::new(),
             index: base.index,
             keeps_history: false,
-            compacted: backup.map_or(-1, |backup| backup.keys.compacted),
+            compacted: backup.map_or(NEVER_COMPACTED, |backup| backup.keys.compacted),
             doubtful: 0,
             done: Rc::default(),
-            total,
+            total: log_bytes,
         })
     }
 

@@ -58,7 +58,8 @@ impl Saved {
         ["", ".marks", ".json"].iter().try_for_each(|end| folder.delete(&format!("{}{end}", self.file)))
     }
 
-    /// Reads the description of a saved log from the file `name`. `None` for any other file, and for a newer format.
+    /// Reads the description of a saved log from the file `name`, which is the log's file name plus `.json`.
+    /// `None` if the file has another kind of name, is unreadable, has an unknown format, or describes another log.
     fn read_description(folder: &SnapshotStore, name: &str) -> Option<Self> {
         let log_file = name.strip_suffix(".json")?;
         let json = folder.head(name, MAX_SIZE).ok()?;
@@ -87,6 +88,7 @@ impl Saved {
     }
 
     /// Reads this saved write-ahead log, and decrypts it if needed. Returns its intact parts; damage is only a warning.
+    /// Fails if the log is encrypted and `private_key` is missing.
     pub async fn open(
         &self,
         workspace: &Workspace<'_>,
@@ -155,6 +157,7 @@ pub(super) async fn save_log(
     present: &Present,
     marks: String,
 ) -> Result<(), TaskError> {
+    // `download.logs` has the intact parts of the log. Without any, there is nothing to save.
     let Some(first) = download.logs.iter().map(Log::first).min() else { return Ok(()) };
     let Some(newest_part) = download.logs.last() else { return Ok(()) };
     let last = newest_part.last().index;
@@ -171,7 +174,8 @@ pub(super) async fn save_log(
 
     let encrypted = workspace.folder.create_temporary()?;
     let mut log_path = download.file.path().to_owned();
-    if !fleet.inventory.backup.recipients.is_empty() {
+    let are_backups_encrypted = !fleet.inventory.backup.recipients.is_empty();
+    if are_backups_encrypted {
         workspace
             .notifier
             .show_waiting(
@@ -183,6 +187,7 @@ pub(super) async fn save_log(
         saved.file += ENCRYPTED;
     }
 
+    // List them before the new copy exists, which would otherwise count as replaced by itself.
     let mut replaced_logs = list_saved_logs(&workspace.folder);
     replaced_logs.retain(|old| old.is_replaced_by(newest_part, present));
     let folder = workspace.folder.saved_logs();

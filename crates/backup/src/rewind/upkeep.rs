@@ -2,7 +2,7 @@
 
 use super::bases::find_candidates;
 use super::kept_bases::delete_unneeded_bases;
-use super::logs::{Logs, OLDEST, Search};
+use super::logs::{Logs, MIN_REWIND_VERSION, Search};
 use super::present::{find_log_holders, find_oldest_running_version};
 use crate::catalog::Catalog;
 use crate::catalog::name::name_as_base;
@@ -28,30 +28,33 @@ pub async fn save_log_before_upgrade(
     workspace: &Workspace<'_>,
     running: &Version,
 ) -> Result<(), TaskError> {
-    if *running < OLDEST {
+    if *running < MIN_REWIND_VERSION {
         return Ok(());
     }
     let search = Search::default();
     let mut logs = Logs::save(fleet, workspace, &search).await?;
-    // The search copies the backup to this machine.
+    // Called only for its side effect: it copies the oldest backup that the log continues to this machine.
     find_candidates(&mut logs).await;
     Ok(())
 }
 
 /// Takes a base: the backup with which later replays of the write-ahead log begin. A replay cannot cross a restore or an upgrade,
-/// so each needs a new one. Does nothing if etcd is too old for a rewind.
+/// so each needs a new one. Afterwards, it deletes the bases that are no longer needed.
+/// Does nothing if etcd is too old for a rewind.
 #[boxed(?Send)]
 pub async fn take_new_base(fleet: &Fleet, workspace: &Workspace<'_>) -> Result<(), TaskError> {
     let hosts = find_log_holders(fleet, workspace.notifier).await.hosts;
     let running = find_oldest_running_version(fleet, &hosts).await;
-    if running < OLDEST {
+    if running < MIN_REWIND_VERSION {
         return Ok(());
     }
     let member = LiveKeys::connect(fleet).await?.client;
+    // An upgrade ends with the change of the cluster version, so the snapshot has to come after that.
     wait_for_cluster_version(&member, running.minor).await;
     // The snapshot needs room once as a download, and once when it is stored.
     workspace.folder.require_space("the backup", 2 * member.size().await)?;
-    let mut snapshot = take_backup(fleet, workspace, None).await?;
+    let from_any_member = None;
+    let mut snapshot = take_backup(fleet, workspace, from_any_member).await?;
     if let Some(manifest) = &mut snapshot.manifest {
         manifest.file = name_as_base(&manifest.file);
     }

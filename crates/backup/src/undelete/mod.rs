@@ -276,8 +276,8 @@ impl Finder<'_> {
     }
 }
 
-/// Finds deletions of the selected keys: first in the members' recent history, which is cheap, and only then in all logs and
-/// backups. If there is none, [`Found::unseen`] says whether all of the past in question was read.
+/// Finds the deletions of selected keys that `pick` asks for. Cheap sources come first: the members' recent history, and the
+/// end of one log. Only if they leave a doubt, it searches all logs and backups. [`Found::unseen`] tells of any unread time.
 ///
 /// # Errors
 /// No member is up to date, or this machine has failed to read a time in which the deletion may lie.
@@ -290,9 +290,10 @@ pub async fn find_deleted(
     search: &Search,
 ) -> Result<Found, TaskError> {
     let live = LiveKeys::connect(fleet).await?;
+    // A timeline drops small and old deletions, but here any of them may be the wanted one.
     let search = Search { keeps_all_events: true, ..search.clone() };
     let finder = Finder { fleet, workspace, live: &live, selection, search: &search, pick };
-    // The members' own history has nothing of the cluster before a restore.
+    // A cluster ID names the cluster before a restore, of which the cheap sources have nothing.
     let is_before_restore = search.cluster_id.is_some();
     let first_result = if is_before_restore { finder.nothing_yet() } else { Box::pin(finder.cheaply()).await? };
     if finder.is_answered(&first_result) {
