@@ -5,6 +5,7 @@ use super::name::{BackupName, REWOUND, has_backup_extension, is_of_rewound_backu
 use super::store::Store;
 use super::stored::{Listing, Stored};
 use common::boxed;
+use common::error::NewerFormat;
 use etcd::snapshot::history::Break;
 use etcd::snapshot::manifest::{DamageKind, ENCRYPTED, Manifest, Proof, manifest_name};
 use futures::future::join_all;
@@ -40,6 +41,7 @@ impl Catalog<'_> {
                 Err(error) => listing.failures.push((place.clone(), error)),
             }
         }
+        // If a verification found that one copy differs from the members' data, its unconfirmed duplicates count as damaged, too.
         share_contradictions(&mut listing.backups);
         listing.backups.sort_by_key(Stored::order);
         listing
@@ -65,19 +67,22 @@ impl Catalog<'_> {
 
 impl Store<'_> {
     /// Lists those backups of the cluster at this place that `filter` asks for, with their manifests.
+    /// A rewound backup is a result of `backup rewind`. Its name begins with `REWOUND`, and that of an ordinary one with the
+    /// cluster.
     pub(crate) async fn list_backups(&self, filter: BackupFilter<'_>) -> Result<Vec<Stored>, TaskError> {
         let files = match filter {
             BackupFilter::Sample => return self.sample_backups().await,
             BackupFilter::Ordinary => self.list_ordinary_files().await?,
-            BackupFilter::NamedLike(file) => files_of(self, file).await?,
+            BackupFilter::NamedLike(file) => list_files_named_like(self, file).await?,
             BackupFilter::Rewound => {
                 let mut files = self.list(REWOUND).await?;
+                // Only a bucket filters by the prefix. A folder lists all its files.
                 files.retain(|name, _| is_of_rewound_backup(name));
                 files
             }
             BackupFilter::All => {
                 let mut files = self.list_ordinary_files().await?;
-                // This listing may fail: a bucket's policy may allow only the cluster's name as a prefix.
+                // A failure is ignored: a bucket's policy may allow only the cluster's name as a prefix.
                 files.extend(self.list(REWOUND).await.unwrap_or_default());
                 files
             }
@@ -96,17 +101,20 @@ impl Store<'_> {
     pub(super) async fn find_backups_among(&self, files: FileSizes) -> Result<Vec<Stored>, TaskError> {
         let cluster = self.catalog.inventory.cluster.as_str();
         // The controller's folders for snapshots belong to one cluster, so the names in them need not have its name.
-        let is_own_folder = self.catalog.workspace.folder.snapshot_places().contains(&self.place);
+        let is_snapshot_folder = self.catalog.workspace.folder.snapshot_places().contains(&self.place);
         let may_be_backup = |file: &str| {
             let begins_with_cluster = file.trim_start_matches(REWOUND).starts_with(&format!("{cluster}-"));
-            let is_own_snapshot = is_own_folder && BackupName::parse(file).is_some_and(|name| name.cluster.is_none());
-            has_backup_extension(file) && (begins_with_cluster || is_own_snapshot)
+            let is_snapshot_without_cluster =
+                is_snapshot_folder && BackupName::parse(file).is_some_and(|name| name.cluster.is_none());
+            has_backup_extension(file) && (begins_with_cluster || is_snapshot_without_cluster)
         };
-        let mut backups = with_manifests(self, files, may_be_backup).await?;
+        let mut backups = attach_manifests(self, files, may_be_backup).await?;
         // The beginning is not enough: the names of a cluster `prod-eu` also begin with `prod-`.
         backups.retain(|backup| match &backup.manifest {
             Some(manifest) => manifest.cluster == cluster,
-            None => is_own_folder || BackupName::parse(&backup.file).is_some_and(|name| name.cluster == Some(cluster)),
+            None => {
+                is_snapshot_folder || BackupName::parse(&backup.file).is_some_and(|name| name.cluster == Some(cluster))
+            }
         });
         backups.sort_by_key(Stored::order);
         Ok(backups)
@@ -114,7 +122,7 @@ impl Store<'_> {
 
     /// Finds the file with this name, whichever cluster it belongs to. Empty if the place lacks it.
     pub(crate) async fn find_file(&self, file: &str) -> Result<Vec<Stored>, TaskError> {
-        with_manifests(self, files_of(self, file).await?, |other| other == file).await
+        attach_manifests(self, list_files_named_like(self, file).await?, |other| other == file).await
     }
 }
 
@@ -131,7 +139,7 @@ fn share_contradictions(backups: &mut [Stored]) {
 }
 
 /// The files of a place that belong to the backup with this name, and perhaps others with a similar one.
-async fn files_of(store: &Store<'_>, file: &str) -> Result<BTreeMap<String, u64>, TaskError> {
+async fn list_files_named_like(store: &Store<'_>, file: &str) -> Result<BTreeMap<String, u64>, TaskError> {
     let manifest = manifest_name(file);
     let stem = manifest.trim_end_matches(".json");
     let mut listed = store.list(stem).await?;
@@ -146,42 +154,87 @@ pub(super) fn manifest_of(file: &str) -> String {
     manifest_name(file.trim_end_matches(".json"))
 }
 
-/// Some files of a listing, with their manifests. A file of which only the manifest is left counts as empty.
-async fn with_manifests(
+/// The manifests that were read at one place.
+#[derive(Default)]
+struct Manifests {
+    by_backup_file: BTreeMap<String, Manifest>,
+    /// Those that a newer release has written, by the name of the manifest itself.
+    too_new: BTreeMap<String, NewerFormat>,
+}
+
+/// Reads and parses the manifests with these names. A damaged one is skipped, and one of a newer release is only noted as such.
+async fn read_manifests(store: &Store<'_>, names: &[String]) -> Result<Manifests, TaskError> {
+    let mut manifests = Manifests::default();
+    for (name, json) in names.iter().zip(store.read(names).await?) {
+        match Manifest::parse(&store.place, name, &json) {
+            Ok(Some(manifest)) => {
+                manifests.by_backup_file.insert(manifest.file.clone(), manifest);
+            }
+            // The manifest is damaged, or describes another file.
+            Ok(None) => {}
+            Err(newer_format) => {
+                manifests.too_new.insert(name.clone(), newer_format);
+            }
+        }
+    }
+    Ok(manifests)
+}
+
+/// Returns the names of the manifests (`STEM.json`) among `files` that may describe a backup whose name `is_selected` accepts.
+fn select_manifest_names(files: &FileSizes, is_selected: &impl Fn(&str) -> bool) -> Vec<String> {
+    let backup_extensions = ["", ".db", ENCRYPTED, ".db.age"];
+    let mut names = Vec::new();
+    for name in files.keys() {
+        let Some(stem) = name.strip_suffix(".json") else { continue };
+        if backup_extensions.iter().any(|extension| is_selected(&format!("{stem}{extension}"))) {
+            names.push(name.clone());
+        }
+    }
+    names
+}
+
+/// Adds an empty file to `files` for each manifest whose backup is missing, so that the backup is still listed.
+fn add_missing_backups(files: &mut FileSizes, manifests: &Manifests) {
+    for file in manifests.by_backup_file.keys() {
+        files.entry(file.clone()).or_default();
+    }
+    // The manifest of a newer release cannot be parsed, so the name of its backup is a guess.
+    for name in manifests.too_new.keys() {
+        if !files.keys().any(|file| manifest_name(file) == *name) {
+            files.insert(format!("{}.db", name.trim_end_matches(".json")), 0);
+        }
+    }
+}
+
+/// Returns the `files` that `is_selected` accepts as backups, each with its manifest if that is readable.
+/// A backup that is missing, or has another size than its manifest says, is returned as damaged.
+async fn attach_manifests(
     store: &Store<'_>,
-    mut all: BTreeMap<String, u64>,
-    select: impl Fn(&str) -> bool,
+    mut files: FileSizes,
+    is_selected: impl Fn(&str) -> bool,
 ) -> Result<Vec<Stored>, TaskError> {
-    let is_selected = |stem: &str| ["", ".db", ENCRYPTED, ".db.age"].iter().any(|end| select(&format!("{stem}{end}")));
-    let names: Vec<String> =
-        all.keys().filter(|name| name.strip_suffix(".json").is_some_and(is_selected)).cloned().collect();
-    let mut newer = BTreeMap::new();
-    let parse = |(name, json): (&String, Vec<u8>)| {
-        let parsed = Manifest::parse(&store.place, name, &json).map_err(|error| newer.insert(name.clone(), error));
-        parsed.ok()?.map(|manifest| (manifest.file.clone(), manifest))
-    };
-    let mut manifests: BTreeMap<String, Manifest> =
-        names.iter().zip(store.read(&names).await?).filter_map(parse).collect();
-    for (file, manifest) in &mut manifests {
-        // The members' job leaves this mark.
-        if all.contains_key(&format!(".{file}.before-break")) {
+    let manifest_names = select_manifest_names(&files, &is_selected);
+    let mut manifests = read_manifests(store, &manifest_names).await?;
+    for (file, manifest) in &mut manifests.by_backup_file {
+        // The members' backup job puts this marker file beside the last backup before a break: a sign of lost data.
+        if files.contains_key(&format!(".{file}.before-break")) {
             manifest.before_break.get_or_insert(Break::Unknown);
         }
-        all.entry(file.clone()).or_default();
     }
-    for name in newer.keys() {
-        // A newer program may give the file another name.
-        if !all.keys().any(|file| manifest_name(file) == *name) {
-            all.insert(format!("{}.db", name.trim_end_matches(".json")), 0);
-        }
-    }
-    let stored = |(file, size): (String, u64)| {
-        let newer = newer.get(&manifest_name(&file)).cloned();
-        let mut stored = Stored { place: store.place.clone(), manifest: manifests.remove(&file), newer, file, size };
-        if let (Some(reason), Some(manifest)) = (stored.wrong_size(), &mut stored.manifest) {
+    add_missing_backups(&mut files, &manifests);
+    files.retain(|file, _size| is_selected(file));
+
+    let mut backups = Vec::new();
+    for (file, size) in files {
+        let manifest = manifests.by_backup_file.remove(&file);
+        let newer_format = manifests.too_new.get(&manifest_name(&file)).cloned();
+        let mut backup = Stored { place: store.place.clone(), manifest, newer: newer_format, file, size };
+        if let Some(reason) = backup.wrong_size()
+            && let Some(manifest) = &mut backup.manifest
+        {
             manifest.set_proof(Proof::Damaged { reason, kind: Some(DamageKind::Mismatch) });
         }
-        stored
-    };
-    Ok(all.into_iter().filter(|(name, _)| select(name)).map(stored).collect())
+        backups.push(backup);
+    }
+    Ok(backups)
 }

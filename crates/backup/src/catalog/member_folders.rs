@@ -15,16 +15,16 @@ use model::inventory::{Host, Inventory, Place};
 /// Each folder costs a round trip, so a host cannot name any number of them.
 const MAX_FOLDERS: usize = 32;
 
-/// `section` after the functions of `known.sh` and their parameters.
-fn script_for(cluster: &str, host: &Host, section: ScriptSection<MemberFoldersScript<'static>>) -> String {
+/// Assembles a script for `host`: the shell functions that find its folders with backups, and then `section`, which calls them.
+fn assemble_script(cluster: &str, host: &Host, section: ScriptSection<MemberFoldersScript<'static>>) -> String {
     let layout = HostLayout::of(host);
-    // Like the backups, the list outlasts the job and the member. So it is not in the config folder.
-    let list = format!("/etc/etcd-ha.d/{}.backup-folders", layout.unit);
+    // This file lists the folders. Like the backups, it must outlast the member, so it is not in the member's config folder.
+    let folder_list_file = format!("/etc/etcd-ha.d/{}.backup-folders", layout.unit);
     MemberFoldersScript {
         cluster: &cluster,
         job: &layout.backup_folder(),
         spec_file: &layout.spec_record(),
-        folder_list: &list,
+        folder_list: &folder_list_file,
     }
     .followed_by(section)
 }
@@ -32,14 +32,14 @@ fn script_for(cluster: &str, host: &Host, section: ScriptSection<MemberFoldersSc
 /// The script that notes the host's folders. It has to run before the backup job is replaced or removed.
 #[must_use]
 pub fn note_script(cluster: &str, host: &Host) -> String {
-    script_for(cluster, host, NoteFoldersScript.section())
+    assemble_script(cluster, host, NoteFoldersScript.section())
 }
 
 fn search_script(inventory: &Inventory, host: &Host) -> String {
     // Earlier releases kept no list, so the default folder is always tried.
     let default = quote(&format!("/var/backups/{}", host.service));
     let written = quote(&inventory.backup.member_folder);
-    script_for(
+    assemble_script(
         &inventory.cluster,
         host,
         ScriptSection::from_code(format!("{{ known_folders; echo {default}; echo {written}; }} | with_backups\n")),
@@ -57,7 +57,7 @@ pub enum Unreachable {
 
 impl Catalog<'_> {
     /// Returns `places`, and all other folders in which the hosts have backups of the cluster. The hosts are asked, since the
-    /// inventory only says where the next backups go.
+    /// inventory only says where the next backups go. `unreachable` says whether a host that does not answer is skipped.
     #[boxed(?Send)]
     pub async fn add_member_folders(&self, places: Vec<Place>, unreachable: Unreachable) -> Vec<Place> {
         let hosts = &self.inventory.hosts;
@@ -67,8 +67,11 @@ impl Catalog<'_> {
             let folders = match answer {
                 Some(folders) => folders,
                 None if unreachable == Unreachable::Skip => continue,
-                // Listing this folder fails later, which reports the host.
-                None => Vec::from_iter(Place::on_member(&host.name, &self.inventory.backup.member_folder)),
+                // Assume the inventory's folder. The caller will fail to list it, and so report the host.
+                None => match Place::on_member(&host.name, &self.inventory.backup.member_folder) {
+                    Some(configured_folder) => vec![configured_folder],
+                    None => continue,
+                },
             };
             for folder in folders {
                 if !all_places.contains(&folder) {
@@ -84,20 +87,16 @@ impl Catalog<'_> {
         self.add_member_folders(self.places.searched(), Unreachable::Skip).await
     }
 
-    /// Asks a host in which folders it has backups. `None` if the host cannot be asked.
+    /// Asks a host in which folders it has backups. `None` if the host cannot be reached or, with a warning, if the search fails.
     async fn ask_for_folders(&self, host: &Host) -> Option<Vec<Place>> {
         let connection = self.connections.get(host).await.ok()?;
         let script = search_script(self.inventory, host);
         match connection.run(Script::read_only("find folders with backups", &script)).await {
             Ok(answer) => {
                 let answer = String::from_utf8_lossy(&answer);
-                Some(
-                    answer
-                        .lines()
-                        .filter_map(|folder| Place::on_member(&host.name, folder))
-                        .take(MAX_FOLDERS)
-                        .collect(),
-                )
+                let valid_folders = answer.lines().filter_map(|folder| Place::on_member(&host.name, folder));
+                // Listing a folder costs a round trip, so their number is limited.
+                Some(valid_folders.take(MAX_FOLDERS).collect())
             }
             Err(error) => {
                 self.workspace.notifier.warn(format!("{}; the host may have backups in earlier folders", line(&error)));

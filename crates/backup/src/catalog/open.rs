@@ -38,11 +38,13 @@ impl Store<'_> {
         if backup.is_encrypted()
             && let Some(private_key) = &self.catalog.inventory.backup.identity
         {
+            // The manifest has the SHA-256 of the encrypted file, so the check comes before the decryption.
             check_digest(workspace.notifier, backup, &file.path).await?;
             file = decrypt_backup(workspace, backup, file.path.clone(), private_key.clone()).await?;
         }
         let mut opened = match &backup.manifest {
             None => open_without_manifest(workspace, backup.to_string(), file).await?,
+            // Its SHA-256 was checked above.
             Some(_) if backup.is_encrypted() => open_snapshot(workspace.notifier, backup.to_string(), file).await?,
             Some(manifest) => open_and_check_digest(workspace.notifier, backup, file, &manifest.sha256).await?,
         };
@@ -110,21 +112,22 @@ async fn decrypt_backup(
     }
 }
 
-/// Opens the local copy of an unencrypted backup, which must have the SHA-256 `expected_digest`.
-/// Opening a file hashes it. Only one that fails is hashed again, so that the error says whether the file was changed.
+/// Opens the local copy of an unencrypted backup. Fails unless it has `expected_digest`, the SHA-256 in the backup's manifest.
 async fn open_and_check_digest(
     notifier: Notifier<'_>,
     backup: &Stored,
     file: LocalFile,
     expected_digest: &str,
 ) -> Result<Opened, VerifyError> {
-    // A temporary file has to outlive a failure, so the snapshot owns it only at the end.
+    // `open_snapshot` would delete a temporary file on failure, so it gets a handle that deletes nothing.
     let borrowed_file = LocalFile::permanent(file.path.clone());
     let opened = open_snapshot(notifier, backup.to_string(), borrowed_file).await;
     let is_unchanged = opened.as_ref().is_ok_and(|opened| opened.contents.sha256 == expected_digest);
     if !is_unchanged {
+        // This hashes the file again, and fails with "it was changed", which says more than an error from opening it.
         check_digest(notifier, backup, &file.path).await?;
     }
+    // From here on, the snapshot owns the temporary file.
     Ok(opened?.in_file(file.temporary))
 }
 

@@ -66,14 +66,15 @@ impl BackupPlaces<'_> {
         places
     }
 
-    /// The folder of the inventory file, as a further place to search. `None` if the inventory has targets for its backups, or the
-    /// folder is unreadable, or is the current one, which is searched anyway.
+    /// Returns the folder of the inventory file, if it has to be searched for backups. Without targets in the inventory, backups
+    /// go to the current folder, and an earlier command may have run in this one.
     fn inventory_folder(&self) -> Option<Place> {
         if !self.inventory.backup.targets.is_empty() {
             return None;
         }
         let folder = self.inventory.path.parent()?;
         let is_current = folder.canonicalize().ok()? == std::env::current_dir().ok()?;
+        // The current folder is searched anyway, and an unreadable one would only make the search fail.
         if is_current || folder.read_dir().is_err() {
             return None;
         }
@@ -87,6 +88,7 @@ impl BackupPlaces<'_> {
         {
             return Ok(Place::Member { host: host.into(), folder: folder.into() });
         }
+        // The caller has cut off `/FILE`. Without the slash, the root folder would be an empty text.
         let place = Place::parse(&format!("{text}/"))?;
         Ok(self.complete_settings(place))
     }
@@ -100,7 +102,8 @@ impl BackupPlaces<'_> {
     /// Adds the connection settings that a URL on the command line lacks. They come from the inventory's entry for that place.
     /// Without one, a bucket uses the environment, and an SSH server the settings of the first host.
     fn complete_settings(&self, mut place: Place) -> Place {
-        if let Some(configured) = self.searched().into_iter().find(|known| known.to_string() == place.to_string()) {
+        let inventory_places = self.searched();
+        if let Some(configured) = inventory_places.into_iter().find(|known| known.to_string() == place.to_string()) {
             return configured;
         }
         if let Place::S3(bucket) = &mut place {

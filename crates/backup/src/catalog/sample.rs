@@ -23,7 +23,7 @@ const NEWEST: usize = 4;
 ///
 /// After the newest ones, the distances double. A loss of data shows however long ago it was, unless the data existed only between two
 /// samples. A bisection then finds the last backup before it.
-fn to_read(length: usize, known: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
+fn choose_next_samples(length: usize, known: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
     if known.is_empty() {
         let is_sample = |at: &usize| length <= MAX_READ || *at < NEWEST || at.is_power_of_two() || at + 1 == length;
         return (0..length).filter(is_sample).collect();
@@ -50,7 +50,8 @@ struct GroupedFiles {
     undated: FileSizes,
 }
 
-/// Groups each backup of `cluster` with its manifest, and sorts the groups by the time in their names.
+/// Groups each backup of `cluster` with its manifest, and sorts the groups by the time in their names, the newest first.
+/// Files without a time in their names are returned separately. Those with the name of another cluster are dropped.
 fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
     let mut dated = BTreeMap::<_, FileSizes>::new();
     let mut undated = FileSizes::new();
@@ -59,6 +60,7 @@ fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
         if !file.ends_with(".json") && !has_backup_extension(&file) {
             continue;
         }
+        // `STEM.db`, `STEM.db.age` and `STEM.json` all lead to `STEM.json`, which identifies the group.
         let manifest = manifest_of(&file);
         let backup_file = format!("{}.db", manifest.trim_end_matches(".json"));
         let Some(name) = BackupName::parse(&backup_file) else {
@@ -87,7 +89,7 @@ impl Store<'_> {
         // The revision and the number of keys of each sample decide which backups are read next.
         let mut content_by_position = BTreeMap::new();
         loop {
-            let next_positions = to_read(newest_first.len(), &content_by_position);
+            let next_positions = choose_next_samples(newest_first.len(), &content_by_position);
             if next_positions.is_empty() {
                 return Ok(backups);
             }
@@ -96,6 +98,7 @@ impl Store<'_> {
             for position in next_positions {
                 let sample =
                     samples.iter().find(|backup| manifest_name(&backup.file) == newest_first[position].manifest);
+                // A missing sample is recorded with unknown content, so that it is not chosen again.
                 let content = sample.map(|backup| backup.entry().point).unwrap_or_default();
                 content_by_position.insert(position, content);
             }
@@ -124,7 +127,7 @@ mod tests {
     fn read(length: usize, keys: impl Fn(usize) -> Option<u64>) -> Vec<usize> {
         let mut known = BTreeMap::new();
         loop {
-            let next = to_read(length, &known);
+            let next = choose_next_samples(length, &known);
             if next.is_empty() {
                 return known.into_keys().collect();
             }

@@ -54,9 +54,11 @@ impl Store<'_> {
     /// Names have whole seconds, and another backup of the same second may have other data.
     async fn find_free_name(&self, desired: &str) -> String {
         let (stem, extension) = desired.split_at(desired.rfind(".db").unwrap_or_default());
+        // If the listing fails, the name counts as free. The upload that follows reports a place that does not work.
         let existing_files = self.list(stem).await.unwrap_or_default();
         let mut name = desired.to_owned();
         let mut number = 1;
+        // The manifest decides, since an encrypted and an unencrypted backup would share it.
         while existing_files.contains_key(&manifest_name(&name)) {
             number += 1;
             name = format!("{stem}-{number}{extension}");
@@ -72,10 +74,10 @@ impl Store<'_> {
         self.put(&manifest_name(&manifest.file), file.path(), &(json.len() as u64, sha256(&json))).await
     }
 
-    /// Deletes a backup. Its manifest goes last, so that the next run finishes an interrupted deletion.
+    /// Deletes a backup, and its manifest if it has one. The manifest goes last, so that an interrupted deletion is still listed.
     pub(crate) async fn delete_backup(&self, backup: &Stored) -> Result<(), TaskError> {
         self.delete(&backup.file).await?;
-        // The manifest beside a file that was decrypted by hand belongs to the encrypted one.
+        // A manifest with the matching name may still exist: that of the encrypted original, if the user has decrypted this file.
         if backup.manifest.is_none() {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! Finds the backup that `latest` means, and refuses it if a restore of it may be a mistake.
 
 use super::doubt::{Doubt, doubt};
-use super::{LAST_REWOUND, LATEST, Purpose, require_answer};
+use super::{LAST_REWOUND, LATEST, Purpose, fail_if_search_is_inconclusive};
 use crate::catalog::listing::BackupFilter;
 use crate::catalog::member_folders::Unreachable;
 use crate::catalog::{Catalog, Listing, Stored};
@@ -24,7 +24,7 @@ const MAX_BYTES_READ: u64 = 2 << 30;
 /// Finds all copies of the newest backup. Empty if there is no backup.
 ///
 /// The newest backup may have been taken after the accident, or from another cluster. Such doubts refuse a restore, and are
-/// mostly warnings for a reader.
+/// mostly warnings if the backup is only read.
 pub(super) async fn find_latest(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
@@ -36,22 +36,26 @@ pub(super) async fn find_latest(
     let listing = catalog.list(&places, BackupFilter::Sample).await;
     check_unread_places(notifier, &fleet.inventory, &listing)?;
 
+    // One copy of each backup, the newest first.
     let mut backups = distinct(&listing.backups);
+    // `latest` never means a result of `backup rewind`, which may be what the user is looking for.
     if is_restore || backups.is_empty() {
         warn_of_newer_rewound_backup(catalog, backups.first()).await;
     }
     let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
     newest.require_known_format()?;
     if is_restore {
+        // This fills in the revisions and numbers of keys in `backups`, which the checks below compare.
         read_backups_of_unknown_content(catalog, &mut backups).await;
         mention_newer_snapshot(catalog, &newest).await;
     }
 
-    // Reading the controller's own backups of a single cluster needs no member.
+    // The members are asked which cluster runs, unless the user only reads backups that this tool took of a single cluster.
     let needs_members =
         is_restore || do_members_take_backups(&fleet.inventory, &listing) || has_several_clusters(&backups);
     if !needs_members {
-        check_newest(notifier, &backups, None, purpose)?;
+        let unknown_live_cluster = None;
+        check_newest(notifier, &backups, unknown_live_cluster, purpose)?;
     } else if let Some(split) = fleet.health_cache.find_split().await {
         // The hosts form several clusters, each with a newest backup of its own.
         let candidates = with_newest_of_each_side(&split, &backups);
@@ -76,18 +80,21 @@ fn check_unread_places(notifier: Notifier<'_>, inventory: &Inventory, listing: &
     for (place, error) in &listing.failures {
         if !matches!(place, Place::Member { .. }) {
             let problem = format!("it is not known which backup is the latest: {}", line(error));
-            let problem = with_candidates(&problem, &distinct(&listing.backups), None);
+            let no_alternative = None;
+            let problem = with_candidates(&problem, &distinct(&listing.backups), no_alternative);
             return Err(TaskError::problem(ExitStatus::Failed, problem, NAME_THE_BACKUP));
         }
+        // If the members take no backups, their folders are worth a warning only when no other place has one.
         if do_members_take_backups(inventory, listing) || listing.backups.is_empty() {
             notifier.warn(format!("{}; a newer backup may be there", line(error)));
         }
     }
-    require_answer(LATEST, listing.backups.len(), &listing.failures)
+    // This fails if there were failures, and no backup was found.
+    fail_if_search_is_inconclusive(LATEST, listing.backups.len(), &listing.failures)
 }
 
-/// Refuses the newest backup, or tells the user, if something speaks against it. `backups` has the newest first, and `live` is
-/// the cluster that runs now, if that is known.
+/// Acts on any doubt about the first of `backups`, which is the newest. A backup of the wrong cluster is always refused. Other
+/// doubts refuse a restore unless they are settled, and are otherwise only shown. `live` is the cluster that runs now, if known.
 fn check_newest(
     notifier: Notifier<'_>,
     backups: &[Stored],
@@ -135,11 +142,12 @@ async fn warn_of_newer_rewound_backup(catalog: &Catalog<'_>, newest: Option<&Sto
     }
 }
 
-/// Tells the user if another command, such as an upgrade, has taken a snapshot after the `newest` backup.
+/// Tells the user if another command, such as an upgrade, has taken a snapshot after the `newest` backup, since `latest` ignores
+/// it.
 async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: &Stored) {
     let Workspace { folder, notifier } = catalog.workspace;
     let mut snapshots = catalog.list(&folder.snapshot_places(), BackupFilter::Ordinary).await.backups;
-    // The snapshots in that folder are kept only for replays of the log.
+    // Bases are internal snapshots, kept only as starting points for replays of the write-ahead log.
     snapshots.retain(|snapshot| snapshot.place != folder.base_place());
     if let Some(newest_snapshot) = snapshots.first()
         && newest_snapshot.taken() > newest.taken()
@@ -162,7 +170,7 @@ async fn read_backups_of_unknown_content(catalog: &Catalog<'_>, backups: &mut [S
         if already_read >= MIN_BACKUPS_READ && total_bytes > MAX_BYTES_READ {
             break;
         }
-        // After an error it stays unknown, which the warning below says.
+        // Opening writes the numbers into `backup.manifest`. After an error they stay unknown, which the warning below says.
         let _ = catalog.open_copy(backup).await;
     }
     let still_unknown = backups.iter().filter(|backup| has_unknown_content(backup)).count();

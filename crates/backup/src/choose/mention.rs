@@ -47,7 +47,8 @@ pub async fn find_backup_with_data(
     }
     backups.retain(|backup| backup.taken() < Some(before) && may_have_data(backup));
     drop_backups_before_adoption(&mut backups, inventory);
-    let best = pick_best_backup(distinct(&backups));
+    let one_copy_of_each = distinct(&backups);
+    let best = pick_best_backup(one_copy_of_each);
     if best.is_none()
         && let Some(place) = silent_place
     {
@@ -63,20 +64,23 @@ fn may_have_data(backup: &Stored) -> bool {
     content.keys != Some(0) && content.revision != Some(REVISION_OF_NEW_CLUSTER)
 }
 
-/// If the inventory has adopted an existing cluster, drops all that is older than the first backup with that cluster's ID.
-/// Until then, the cluster's name was that of another one.
+/// If `etcd-ha adopt` has taken an existing cluster into the inventory, drops all backups older than the first one with that
+/// cluster's ID. They are from an earlier cluster with the same name.
 fn drop_backups_before_adoption(backups: &mut Vec<Stored>, inventory: &Inventory) {
     let Some(adopted) = inventory.adopted() else { return };
     let adopted_id = adopted.cluster_id.to_string();
     let manifests = backups.iter().filter_map(|backup| backup.manifest.as_ref());
     let first_taken =
         manifests.filter(|manifest| manifest.cluster_id == adopted_id).map(|manifest| manifest.taken).min();
+    // If no backup has that ID, `first_taken` is `None`, which is less than any time, so all backups stay.
     backups.retain(|backup| backup.taken() >= first_taken);
 }
 
-/// Picks the newest backup or, if that one is in doubt because it is damaged or has lost data, the best alternative.
+/// Picks the newest backup or, if that one is in doubt because it is damaged or has lost data, the best alternative, if any.
 fn pick_best_backup(newest_first: Vec<Stored>) -> Option<Stored> {
-    if let Some((objection, Some(alternative_position))) = doubt(&newest_first, None)
+    let unknown_live_cluster = None;
+    // A settled doubt does not count: a restore has caused the loss, or the data is back.
+    if let Some((objection, Some(alternative_position))) = doubt(&newest_first, unknown_live_cluster)
         && !matches!(objection, Doubt::Settled(_))
     {
         return newest_first.into_iter().nth(alternative_position);

@@ -51,7 +51,8 @@ pub async fn open_to_restore(fleet: &Fleet, catalog: &Catalog<'_>, name: &str) -
     open_first_intact_copy(fleet, catalog, name, Purpose::Restore).await
 }
 
-/// Opens the backup that the user wants to look into. That changes nothing, so most doubts about the backup are only warnings.
+/// Opens the backup that the user wants to look into. Reading changes nothing, so it is only a warning if an earlier verification
+/// has found that the backup differs from the members' data.
 ///
 /// # Errors
 /// There is no such backup, or no copy can be used.
@@ -88,6 +89,7 @@ async fn open_first_intact_copy(
             Err(error) => last_error = Some(error),
         }
     }
+    // Without an error, there was no copy to try.
     let Some(error) = last_error else { return Err(no_such_backup(name, &catalog.places.searched())) };
     let is_latest_damaged = name == LATEST && matches!(error, TaskError::BadBackup { .. });
     if is_latest_damaged && let Some(older) = find_backup_before_latest(catalog).await {
@@ -116,7 +118,8 @@ async fn resolve_name(
         return catalog.store_at(&Place::Folder(folder.into())).find_file(&file.to_string_lossy()).await;
     }
     if name == LAST_REWOUND {
-        return Ok(Vec::from_iter(find_last_rewound(catalog).await?));
+        let Some(rewound) = find_last_rewound(catalog).await? else { return Ok(Vec::new()) };
+        return Ok(vec![rewound]);
     }
     if let Some((folder, file)) = name.rsplit_once('/') {
         let place = catalog.places.parse_folder(folder)?;
@@ -125,21 +128,23 @@ async fn resolve_name(
     find_by_file_name(catalog, name).await
 }
 
-/// Finds the newest result of `backup rewind`. Fails if there is none, but a place that could not be read may have one.
+/// Finds the newest result of `backup rewind`, or `None`. A place that cannot be listed is a warning. It is an error if nothing
+/// was found elsewhere, since the backup may be there.
 async fn find_last_rewound(catalog: &Catalog<'_>) -> Result<Option<Stored>, TaskError> {
     let Listing { backups, failures } = catalog.list_rewound().await;
     for (_place, error) in &failures {
         catalog.workspace.notifier.warn(format!("{}; a newer backup may be there", line(error)));
     }
-    require_answer(LAST_REWOUND, backups.len(), &failures)?;
+    fail_if_search_is_inconclusive(LAST_REWOUND, backups.len(), &failures)?;
     Ok(backups.into_iter().max_by_key(Stored::taken))
 }
 
-/// Finds the copies of the backup with this file name. Fails if there is none, but a place that could not be read may have one.
+/// Finds the copies of the backup with this file name. A place that cannot be listed is a warning. It is an error if no copy was
+/// found elsewhere, since the backup may be there.
 async fn find_by_file_name(catalog: &Catalog<'_>, file: &str) -> Result<Vec<Stored>, TaskError> {
     let usual_places = catalog.places.searched_with_snapshots();
     let mut listing = catalog.list_copies(&usual_places, file).await;
-    // The hosts are asked only now, so that a backup at one of the inventory's places can be read without them.
+    // Search again, with any further folders that the hosts name. They are asked only now, since they may be down.
     if listing.backups.is_empty() {
         let all_places = catalog.add_member_folders(usual_places, Unreachable::Report).await;
         listing = catalog.list_copies(&all_places, file).await;
@@ -147,7 +152,7 @@ async fn find_by_file_name(catalog: &Catalog<'_>, file: &str) -> Result<Vec<Stor
     for (_place, error) in &listing.failures {
         catalog.workspace.notifier.warn(line(error));
     }
-    require_answer(file, listing.backups.len(), &listing.failures)?;
+    fail_if_search_is_inconclusive(file, listing.backups.len(), &listing.failures)?;
     Ok(listing.backups)
 }
 
@@ -179,7 +184,7 @@ fn local_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
 }
 
 /// Fails if nothing was found, and a place that could not be read may have the backup.
-fn require_answer(name: &str, found: usize, failures: &[(Place, TaskError)]) -> Result<(), TaskError> {
+fn fail_if_search_is_inconclusive(name: &str, found: usize, failures: &[(Place, TaskError)]) -> Result<(), TaskError> {
     if found > 0 || failures.is_empty() {
         return Ok(());
     }
@@ -198,7 +203,11 @@ mod tests {
         let place = Place::Member { host: "node01".into(), folder: "/backups".into() };
         let failed = [(place, TaskError::Unobserved { host: "node01".into() })];
         for (found, failures, is_answer) in [(0, &[][..], true), (1, &failed, true), (0, &failed, false)] {
-            assert_eq!(require_answer(LATEST, found, failures).is_ok(), is_answer, "{found} {failures:?}");
+            assert_eq!(
+                fail_if_search_is_inconclusive(LATEST, found, failures).is_ok(),
+                is_answer,
+                "{found} {failures:?}"
+            );
         }
     }
 }

@@ -23,9 +23,11 @@ pub(crate) struct Live {
 /// otherwise that of most members. `None` if only the user can tell.
 pub(crate) async fn identify_live_cluster(fleet: &Fleet) -> Option<Live> {
     let observing = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host)));
-    let (facts, members) = tokio::join!(observing, fleet.standing_cluster(None));
+    let (facts, members) = tokio::join!(observing, fleet.health_cache.get());
+    // The members may be down. The files on their hosts can still tell the cluster.
     let members = members.ok();
     if let Some(restore) = LastRestore::on(facts.iter().flatten().map(Arc::as_ref)) {
+        // The restore has finished, and no rollback of it has begun.
         let is_in_effect = restore.reached(Stage::Verified) && !restore.reached(Stage::Undoing);
         let is_abandoned = members.as_ref().is_some_and(|members| have_all_left(members, restore.record.cluster_id));
         if is_in_effect && !is_abandoned {
@@ -33,9 +35,15 @@ pub(crate) async fn identify_live_cluster(fleet: &Fleet) -> Option<Live> {
         }
     }
     let data_on_hosts = fleet.health_cache.look_for_second_cluster().await;
+    // A split is two clusters with an equal claim. A stray is a host that has the data of another cluster than it should.
     let has_second_cluster = Split::among(&data_on_hosts).is_some() || !strays(&data_on_hosts).is_empty();
-    let ClusterId(cluster) =
-        if has_second_cluster { live_cluster(&data_on_hosts)? } else { main_cluster(members.as_ref()?)? };
+    let ClusterId(cluster) = if has_second_cluster {
+        // The members that answer may be the wrong ones, so the data on the hosts decides.
+        live_cluster(&data_on_hosts)?
+    } else {
+        // The cluster that most members report.
+        main_cluster(members.as_ref()?)?
+    };
     Some(Live { cluster, restored: None })
 }
 

@@ -41,7 +41,10 @@ impl<'a> LiveKeys<'a> {
     pub async fn connect(fleet: &'a Fleet) -> Result<Self, TaskError> {
         let members = fleet.health_cache.get_unless_split().await?;
         require_access(&members)?;
-        let member = choose_source(&members, None, &[]).ok();
+        let named_host = None;
+        let excluded_hosts: &[String] = &[];
+        // The error of `choose_source` is about taking a backup, so it is replaced below.
+        let member = choose_source(&members, named_host, excluded_hosts).ok();
         let Some(host) = member.and_then(|member| fleet.inventory.host(&member.probe.host)) else {
             let hint = "`etcd-ha explain` says what to repair";
             return Err(TaskError::problem(ExitStatus::Unhealthy, "no member is known to be up to date", hint));
@@ -49,6 +52,7 @@ impl<'a> LiveKeys<'a> {
         let client = fleet.member(host).await?;
         let revision = client.acknowledged_revision().await;
         let revision = revision.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
+        // The number of keys that the members accept in one transaction.
         let max_operations = limits(&fleet.inventory).keys.max(1);
         Ok(Self { host, client, revision, max_operations })
     }

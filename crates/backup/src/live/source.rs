@@ -29,6 +29,7 @@ pub(crate) fn choose_source<'a>(
 ) -> Result<&'a MemberHealth, TaskError> {
     let majority_cluster = main_cluster(members);
     let has_answers = members.reports().next().is_some();
+    // The members answer for several clusters, and none has the majority, so the user has to name a host.
     if named_host.is_none() && majority_cluster.is_none() && has_answers {
         return Err(TaskError::refused(BackupObstacle::SeveralClusters { clusters: describe_clusters(members) }));
     }
@@ -42,13 +43,14 @@ pub(crate) fn choose_source<'a>(
         let is_usable = if Some(status.cluster) == majority_cluster {
             member.serves()
         } else {
-            // The user may want to save the data of the other cluster, too.
+            // A member outside the majority's cluster is used only if the user names its host.
             named_host.is_some() && status.leader.is_some() && !status.learner
         };
         if !is_usable {
             continue;
         }
-        if status.leader != Some(status.member) {
+        let is_follower = status.leader != Some(status.member);
+        if is_follower {
             return Ok(member);
         }
         leader.get_or_insert(member);

@@ -38,8 +38,9 @@ pub async fn explain_foreign_backup(fleet: &Fleet, backup: &Opened) -> Result<Op
     Ok(foreign(backup.manifest.as_ref(), backup.peer_urls(), &fleet.inventory, &own_cas))
 }
 
-/// Returns the manifest of a backup and, if the hosts have lost their certificates, those of the cluster's later backups.
-/// They are then the only record of later revocations, and of a new CA.
+/// Returns the manifests from which a restore learns of revoked certificates and of a new CA. `first`, that of the restored
+/// backup, is enough unless the hosts of a TLS cluster have lost their certificates. Those of later backups are then the only
+/// record.
 pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, first: &Manifest) -> Vec<Manifest> {
     let mut manifests = vec![first.clone()];
     if !fleet.inventory.serves_https() || has_certificates_on_hosts(&fleet.inventory, &fleet.facts_cache).await {
@@ -59,10 +60,11 @@ pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, first
 
 /// Reads the users and roles of the running cluster. `None` if no member serves, or a call fails.
 pub async fn read_live_auth(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<Auth> {
-    let members = fleet.standing_cluster(None).await.ok()?;
+    let members = fleet.health_cache.get().await.ok()?;
     let serving_host =
         fleet.inventory.hosts.iter().find(|host| members.member(&host.name).is_some_and(MemberHealth::serves))?;
     let member = fleet.member(serving_host).await.ok()?;
+    // Without users, authentication is not in use, which saves the download.
     if member.users().await.ok()?.is_empty() {
         return Some(Auth::default());
     }
@@ -71,15 +73,18 @@ pub async fn read_live_auth(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<
     Some(snapshot.keys.auth.clone())
 }
 
-/// Compares a backup with the members before its data is used, and tells the user the result.
+/// Compares a backup with the members before its data is used, and tells the user the result. Also warns if it is only partly
+/// rewound.
 ///
 /// # Errors
 /// Members contradict the backup, or an earlier verification has marked it as damaged.
 pub async fn refuse_damaged_backup(fleet: &Fleet, notifier: Notifier<'_>, backup: &Opened) -> Result<(), TaskError> {
+    // This fails if members contradict the backup now. Damage that was found earlier comes back as `Proof::Damaged`.
     let proof = renew_proof(fleet, notifier, backup).await?;
     if let Proof::Damaged { reason, .. } = proof {
         return Err(TaskError::refused(RestoreObstacle::MarkedDamaged { backup: backup.name.clone(), reason }));
     }
+    // A result of `backup rewind` shows a past moment, but perhaps not in all its parts.
     let rewound = backup.manifest.as_ref().and_then(|manifest| manifest.rewound.as_ref());
     if rewound.is_some_and(|rewound| rewound.keys_only) {
         let warning = "only the keys of this backup are rewound; its leases, users and roles are of a later moment";
@@ -89,8 +94,9 @@ pub async fn refuse_damaged_backup(fleet: &Fleet, notifier: Notifier<'_>, backup
     Ok(())
 }
 
-/// Describes the backup with the highest revision, if the member on `host` is behind it: a recovery from that member would lose
-/// writes. `None` also if that cannot be told. `known_revision` is the member's revision with its log applied, once that was done.
+/// Returns a warning if a backup has a higher revision than the member on `host`: a recovery from that member would lose writes.
+/// `None` if no backup has, or that cannot be told.
+/// `known_revision` is the member's revision including its write-ahead log. Without it, the revision of its database is read.
 pub async fn describe_newer_backup(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
@@ -106,7 +112,8 @@ pub async fn describe_newer_backup(
         if manifest.cluster_id != cluster_id || matches!(manifest.proof, Proof::Damaged { .. }) {
             continue;
         }
-        // The member's own log has the writes of such a copy, although its database may not show them yet.
+        // An unconfirmed backup from this host may be a copy of its files with the log applied. It would look newer than the
+        // database alone, although the member has all its writes.
         let is_copy_of_member = manifest.member == host.name && !manifest.proof.is_confirmed();
         if is_copy_of_member && known_revision.is_none() {
             continue;

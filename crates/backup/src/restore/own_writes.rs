@@ -22,7 +22,7 @@ use std::time::Duration;
 const QUICK_SIZE: u64 = 128 << 20;
 const QUICK_TIME: Duration = Duration::from_secs(8);
 
-fn side(host: &Host, data: &Opened) -> Side {
+fn summarize_data(host: &Host, data: &Opened) -> Side {
     Side { host: host.name.clone(), keys: data.keys.count(), revision: data.contents.newest }
 }
 
@@ -60,7 +60,7 @@ struct KeyComparison {
 
 impl OwnWritesCheck<'_> {
     /// Finds out whether the suspect, a member whose data would be dropped, has writes that the other member lacks.
-    /// A failure becomes `Unknown`, with its cause.
+    /// A failure becomes `Unknown`, with its cause. A quick check that runs out of time becomes `NotCompared`.
     #[boxed(?Send)]
     pub async fn find_own_writes(&self) -> OwnWrites {
         let comparing = self.compare_members();
@@ -78,15 +78,18 @@ impl OwnWritesCheck<'_> {
         })
     }
 
-    /// Looks for writes that only the suspect member has. The logs are compared first, since that is cheap. The databases are
-    /// downloaded only if the logs leave the question open.
+    /// Looks for writes that only the suspect has: the member whose data would be dropped. The write-ahead logs are compared
+    /// first, since that is cheap. The databases are downloaded only if that leaves the question open and, in a quick check, they
+    /// are small.
     async fn compare_members(&self) -> Result<OwnWrites, TaskError> {
         let Suspect { host, other, suspicion } = self.suspect;
+        // `None` means that the suspect has no data at stake.
         let Some(logs) = self.compare_logs().await? else { return Ok(OwnWrites::None) };
         if !suspicion.needs_databases(logs.relation) {
             return Ok(OwnWrites::None);
         }
         let suspect_size = read_database_size(self.suspect_fleet, host).await?;
+        // The suspect has no database file.
         if suspect_size == 0 {
             return Ok(OwnWrites::None);
         }
@@ -105,8 +108,8 @@ impl OwnWritesCheck<'_> {
         }
     }
 
-    /// Compares the write-ahead log of the suspect member with that of the member that stays. `None` if nothing is at stake: the
-    /// suspect is unreachable, has no database, or has another cluster's data and is not suspected of differing.
+    /// Compares the write-ahead log of the suspect, the member whose data would be dropped, with that of the member that stays.
+    /// `None` if the suspect has no data at stake. If a log cannot be read, the relation is `Unknown`.
     async fn compare_logs(&self) -> Result<Option<LogComparison>, TaskError> {
         let Suspect { host, other, suspicion } = self.suspect;
         // No command changes the data on a host that it cannot reach.
@@ -117,6 +120,8 @@ impl OwnWritesCheck<'_> {
         let other_facts = self.fleet.facts(other).await?;
         let log_headers = wal_head(&facts).zip(wal_head(&other_facts));
         let is_other_cluster = log_headers.is_some_and(|(own, other)| own.cluster != other.cluster);
+        // Another cluster's data is examined only if the suspect is known to differ or to be rejected, not if it just gave no
+        // hash.
         if is_other_cluster && *suspicion != Suspicion::Differs {
             return Ok(None);
         }
@@ -144,6 +149,7 @@ impl OwnWritesCheck<'_> {
         let must_save = self.effort == Effort::CompareAndSave;
         let KeyComparison { other_side, unshared } = match self.compare_keys(&database).await {
             Ok(comparison) => comparison,
+            // The data may have unique writes, so it is saved to be safe.
             Err(error) if must_save => {
                 let path = self.save_once(database).await?;
                 let cause = format!("{}; the database of {} is saved as {path}", line(&error), host.name);
@@ -151,16 +157,20 @@ impl OwnWritesCheck<'_> {
             }
             Err(error) => return Err(error),
         };
+        // The number of keys whose last change only the suspect may have.
         let unshared_keys = keys_at_risk(unshared, logs.relation);
         let has_own_entries = matches!(logs.relation, LogRelation::Conflict | LogRelation::Ahead);
         let has_own_writes_in_log = has_own_entries && logs.has_writes_beyond(&database);
         if unshared_keys == 0 && !has_own_writes_in_log {
             return Ok(OwnWrites::None);
         }
-        let mut sides = Sides { own: side(host, &database), other: other_side, unshared_keys, ..Sides::default() };
+        let mut sides =
+            Sides { own: summarize_data(host, &database), other: other_side, unshared_keys, ..Sides::default() };
         if must_save {
             let data = self.add_writes_from_log(database, logs).await;
+            // This is true only if the log's writes could not be added.
             sides.backup_lacks_log = logs.has_writes_beyond(&data);
+            // A failure to save is part of the result, so that the user still learns of the writes.
             sides.backup = Some(self.save_once(data).await.map_err(|error| line(&error)));
         }
         Ok(OwnWrites::Found(sides))
@@ -174,6 +184,7 @@ impl OwnWritesCheck<'_> {
         if !logs.has_writes_beyond(&database) || !self.suspect_fleet.connections.holds_lock(host).await {
             return database;
         }
+        // This makes a new snapshot from the host's files, with the log applied.
         copy_member_data(self.suspect_fleet, self.workspace, host).await.unwrap_or(database)
     }
 
@@ -185,7 +196,7 @@ impl OwnWritesCheck<'_> {
         let notifier = self.workspace.notifier;
         let unshared =
             suspect_database.read_keys(notifier, "comparing the keys", move |keys| keys.unshared(&other_keys)).await?;
-        Ok(KeyComparison { other_side: side(other_host, &other_database), unshared })
+        Ok(KeyComparison { other_side: summarize_data(other_host, &other_database), unshared })
     }
 
     /// Stores the suspect member's data on the controller, unless an earlier run has stored the same. Returns the backup's path.
@@ -201,10 +212,11 @@ impl OwnWritesCheck<'_> {
                 return Ok(earlier.to_string());
             }
         }
-        // With the cluster's ID, a verification would let the majority declare this backup damaged.
+        // This data differs from the cluster's. With the cluster's ID, a verification would compare the two, and report damage.
         let no_cluster_id = String::new();
         data.manifest = Some(make_manifest(self.fleet, &data, host, no_cluster_id, proof).await?);
         let mut results = store_backup(self.fleet, self.workspace, &data, &places).await?;
+        // There is one result for the one place, so this error does not occur.
         let stored = results.pop().ok_or_else(|| TaskError::unobserved(host))?;
         Ok(stored?.to_string())
     }

@@ -35,8 +35,9 @@ impl Stakes {
         let mut age = None;
         let mut has_same_id = false;
         if let Some(manifest) = &backup.manifest {
+            // The two revisions can be compared only if they are of the same cluster ID.
             has_same_id = live.as_ref().is_some_and(|live| live.cluster_id == manifest.cluster_id);
-            // A rewound backup was made later than the moment that it shows, so the age of its data is unknown.
+            // A result of `backup rewind` was made later than the moment that it shows, so the age of its data is unknown.
             if manifest.rewound.is_none() {
                 age = Some(OffsetDateTime::now_utc() - manifest.taken);
             }
@@ -47,6 +48,7 @@ impl Stakes {
             backup: Content { keys: backup.keys.count() as usize, revision: backup.contents.newest },
             cluster: live.map(|live| live.content),
             has_same_id,
+            // `add_searched_places` fills this in.
             searched: Vec::new(),
         }
     }
@@ -64,7 +66,7 @@ struct LiveContent {
 
 /// Asks a serving member for the cluster's ID, revision and number of keys. `None` if no member serves, or a call fails.
 async fn read_live_content(fleet: &Fleet) -> Option<LiveContent> {
-    let members = fleet.standing_cluster(None).await.ok()?;
+    let members = fleet.health_cache.get().await.ok()?;
     let serving = members.members.iter().find(|member| member.serves())?;
     let report = serving.probe.report.as_ref().ok()?;
     let host = fleet.inventory.host(&serving.probe.host)?;

@@ -24,7 +24,8 @@ fn has_writes_beyond(log: &Wal, database: &Opened) -> bool {
     is_intact(log) && log.has_write_after(database.keys.index)
 }
 
-/// Makes a snapshot of everything in a member's write-ahead log, whether the member runs or not, and stores it on the controller.
+/// Makes a snapshot of a member's database with its write-ahead log applied, whether the member runs or not, and stores it on the
+/// controller. If the log cannot be applied, takes the database alone, unless that is known to lose writes.
 ///
 /// # Errors
 /// The member's data is damaged, or cannot be copied.
@@ -35,10 +36,11 @@ pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &H
         Err(log_error) => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
     };
     snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
-    // A private key that could not decrypt the stored copy must not stop the recovery.
+    // Check that the inventory's private key could decrypt the stored copy. The recovery does not need that, so it only warns.
     if let Err(error) = check_backup_identity(&fleet.inventory.backup).await {
         workspace.notifier.warn(line(&error));
     }
+    // There is one place, and so one result. Later messages call the snapshot by its stored path.
     for stored in store_backup(fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
         snapshot.name = stored?.to_string();
     }
@@ -60,9 +62,11 @@ async fn fall_back_to_database(
                     intact: `etcd-ha restore latest` loses the writes since the last backup";
         TaskError::problem(ExitStatus::Failed, problem, hint)
     })?;
+    // An unreadable log proves no loss, so it only leads to the warning at the end.
     let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten();
     // A member that serves has applied all that it knows to be committed.
-    if !facts.unit.ready() && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database)) {
+    let is_serving = facts.unit.ready();
+    if !is_serving && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database)) {
         let hint = format!(
             "its log has writes that its database lacks, so remove the cause, and run this again. To do without them, restore \
              the file from `etcd-ha backup --unconfirmed --from {}`",
@@ -74,8 +78,8 @@ async fn fall_back_to_database(
     Ok(database)
 }
 
-/// Attaches a warning to a database whose write-ahead log could not be applied, unless the log has nothing to add.
-/// After a power cut, the database can even be ahead of the log.
+/// Attaches a warning to a database whose write-ahead log could not be applied. If the log is intact and has nothing to add, only
+/// tells the user so. `log` is `None` if it could not be read.
 fn note_unapplied_log(
     notifier: Notifier<'_>,
     database: &mut Opened,
@@ -119,7 +123,7 @@ pub async fn salvage_data_before_restore(
         Ok(snapshot) => return Ok(snapshot),
         Err(error) => error,
     };
-    // The database alone will do, unless it is known to lack writes.
+    // The log could not be applied. The database alone will do, unless it is unreadable or known to lack writes.
     let Ok(mut database) = download_database_file(&fleet.connections, workspace, files).await else {
         return Err(log_error);
     };
@@ -138,7 +142,8 @@ pub async fn delete_working_copies(fleet: &Fleet) -> Result<(), TaskError> {
     for host in &fleet.inventory.hosts {
         let facts = fleet.facts(host).await?;
         // The script runs as the owner of the data. A host that was never set up lacks that account, and has no copy.
-        let owner_exists = facts.system.has_etcd_user || facts.data_user(host) != USER;
+        let is_owned_by_etcd_user = facts.data_user(host) == USER;
+        let owner_exists = facts.system.has_etcd_user || !is_owned_by_etcd_user;
         if owner_exists {
             delete_working_copy(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
         }

@@ -13,7 +13,7 @@ use hosts::fleet::{Fleet, TaskError};
 /// Deletes the expired backups of a place under the hosts' lock. Returns those that are gone.
 ///
 /// # Errors
-/// The search for them has failed, or another run holds the lock.
+/// `expired` holds the error of the search for them, or another run holds the lock.
 #[boxed(?Send)]
 pub async fn delete_expired(
     fleet: &Fleet,
@@ -83,7 +83,7 @@ pub async fn find_copies_to_delete(fleet: &Fleet, catalog: &Catalog<'_>, name: &
         list_copies_everywhere(catalog, name).await
     };
     listing.backups.retain(|backup| belongs_to_cluster(backup, cluster));
-    // The word `latest` is no file name, so no place can have it.
+    // If a place could not be listed, the caller reports that instead of a wrong name. But `latest` is never a file's name.
     let may_be_at_unread_place = !listing.failures.is_empty() && name != LATEST;
     if listing.backups.is_empty() && !may_be_at_unread_place {
         let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
@@ -93,8 +93,8 @@ pub async fn find_copies_to_delete(fleet: &Fleet, catalog: &Catalog<'_>, name: &
     Ok(listing)
 }
 
-/// Lists the copies of a backup at all places, also in the members' earlier folders. A host that cannot be asked for its folders
-/// is reported as a failure only if no copy was found, since it may have the only one.
+/// Lists the copies of a backup at all places, also in the folders that the members used for backups earlier.
+/// An unreachable host is added to the failures only if no copy was found, since it may have the only one.
 async fn list_copies_everywhere(catalog: &Catalog<'_>, file: &str) -> Listing {
     let reachable_places =
         catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Skip).await;
@@ -102,6 +102,7 @@ async fn list_copies_everywhere(catalog: &Catalog<'_>, file: &str) -> Listing {
     if !listing.backups.is_empty() {
         return listing;
     }
+    // Search again, now with the folders of unreachable hosts. Listing those fails, which puts them among the failures.
     let all_places = catalog.add_member_folders(reachable_places, Unreachable::Report).await;
     catalog.list_copies(&all_places, file).await
 }

@@ -28,7 +28,8 @@ pub struct ExpiredBackups {
 pub async fn find_expired(fleet: &Fleet, workspace: &Workspace<'_>, updates: ManifestUpdates) -> Vec<ExpiredBackups> {
     let catalog = Catalog::new(fleet, workspace);
     let mut expired = Vec::new();
-    for place in catalog.places.written() {
+    let backup_destinations = catalog.places.written();
+    for place in backup_destinations {
         let review = PlaceReview { fleet, workspace, store: catalog.store_at(&place), updates };
         expired.push(ExpiredBackups { place, backups: review.find_expired().await });
     }
@@ -51,7 +52,7 @@ impl PlaceReview<'_> {
         // The members prune their folders themselves.
         let is_on_member = matches!(self.store.place, Place::Member { .. });
         let keep_rules = if is_on_member { None } else { self.fleet.inventory.backup.keep };
-        // Backups from a stray member must not displace those of the cluster that runs.
+        // If the backups are of several cluster IDs, the rules need that of the running cluster, so that its backups stay.
         let mut live_cluster_id = None;
         if keep_rules.is_some() && has_several_clusters(&backups) {
             live_cluster_id = identify_live_cluster(self.fleet).await.map(|live| live.cluster);
@@ -65,9 +66,11 @@ impl PlaceReview<'_> {
             }
         };
         if keep_rules.is_some() {
+            // Protect the last backup before each sign of lost data from later runs, too.
             self.mark_breaks(&mut backups, &states).await?;
             self.warn_of_unknown_content(&states);
         }
+        // A backup also stays if a saved write-ahead log needs it for a replay.
         Ok(spare_bases_of_saved_logs(self.workspace, &backups, expired_positions))
     }
 
@@ -89,13 +92,14 @@ impl PlaceReview<'_> {
     async fn verify_backup(&self, backup: &mut Stored) -> Result<Entry, TaskError> {
         let notifier = self.workspace.notifier;
         let result = verify_in_store(self.fleet, notifier, &self.store, backup, self.updates).await;
-        // This note stays in the manifest until the right key decrypts the backup, even if its checksum is right.
+        // A verification sets this flag in the manifest if the private key does not fit. It stays until a decryption succeeds.
         let has_wrong_key = backup.manifest.as_ref().is_some_and(|manifest| manifest.wrong_key);
         let condition = match result.map(|verification| verification.proof) {
             Ok(proof @ Proof::Damaged { .. }) => {
                 notifier.warn(format!("{backup}: {proof}"));
                 Condition::Damaged
             }
+            // This run had no key, and checked only the checksum. The flag is from an earlier run.
             Ok(_) if has_wrong_key => {
                 notifier.warn(format!("{backup}: {}", backup.state()));
                 Condition::Unreadable
@@ -117,6 +121,7 @@ impl PlaceReview<'_> {
             let Some(kind) = following_break else { continue };
             let name = backup.summary();
             let Some(manifest) = &mut backup.manifest else { continue };
+            // An earlier run has marked this backup already.
             if manifest.before_break.is_some() {
                 continue;
             }
@@ -124,6 +129,7 @@ impl PlaceReview<'_> {
                 "{name} is the last backup before {kind}; it stays until you name it to `etcd-ha backup delete`"
             ));
             manifest.before_break = Some(kind);
+            // A dry run changes the manifest only in memory.
             if self.updates == ManifestUpdates::Write {
                 self.store.write_manifest(manifest).await?;
             }

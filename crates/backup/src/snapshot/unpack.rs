@@ -10,13 +10,15 @@ use hosts::fleet::{TaskError, blocking};
 const MAX_UNPACKED_BYTES: u64 = 16 << 30;
 
 /// Opens a file of unknown origin: a snapshot, a copy of a database, or an archive with one of them.
+/// All but a plain snapshot are first converted into one. A copy of a database has no checksum, and causes a warning.
 pub(crate) async fn open_without_manifest(
     workspace: &Workspace<'_>,
     name: String,
     file: LocalFile,
 ) -> Result<Opened, TaskError> {
-    let is_packed = needs_unpacking(&file.path).map_err(|source| TaskError::Local { path: name.clone(), source })?;
-    if !is_packed {
+    let needs_conversion =
+        needs_unpacking(&file.path).map_err(|source| TaskError::Local { path: name.clone(), source })?;
+    if !needs_conversion {
         return open_snapshot(workspace.notifier, name, file).await;
     }
     let snapshot = workspace.folder.create_temporary()?;

@@ -37,6 +37,7 @@ pub async fn take_backup(fleet: &Fleet, workspace: &Workspace<'_>, from: Option<
     let mut bad_hosts = Vec::new();
     let mut member = sources.choose_except(&bad_hosts)?;
     loop {
+        // Only bad data is a reason to try another member. Success and all other errors end the loop.
         let problem = match take_from_member(fleet, workspace, &sources, member).await {
             Err(error @ TaskError::BadBackup { .. }) => line(&error),
             result => return result,
@@ -50,7 +51,8 @@ pub async fn take_backup(fleet: &Fleet, workspace: &Workspace<'_>, from: Option<
     }
 }
 
-/// Takes a snapshot of one member, compares it with the other members, and gives it its manifest.
+/// Takes a snapshot of one member, compares it with the other members, and gives it its manifest. Fails if they contradict it.
+/// Warns if none confirms it, if it may be of the wrong cluster, or if it lacks keys of the v2 API.
 async fn take_from_member(
     fleet: &Fleet,
     workspace: &Workspace<'_>,
@@ -58,16 +60,16 @@ async fn take_from_member(
     member: &MemberHealth,
 ) -> Result<Opened, TaskError> {
     let notifier = workspace.notifier;
-    let unobserved = || TaskError::Unobserved { host: member.probe.host.clone() };
-    let host = fleet.inventory.host(&member.probe.host).ok_or_else(unobserved)?;
-    let Ok(report) = &member.probe.report else { return Err(unobserved()) };
+    let unobserved_error = || TaskError::Unobserved { host: member.probe.host.clone() };
+    let host = fleet.inventory.host(&member.probe.host).ok_or_else(unobserved_error)?;
+    let Ok(report) = &member.probe.report else { return Err(unobserved_error()) };
     sources.warn_of_other_clusters(notifier, &host.name, report.status.cluster);
     warn_unless_adopted_cluster(fleet, notifier, host, report.status.cluster).await;
 
     let cluster_id = report.status.cluster.to_string();
     let check = MemberCheck { fleet, notifier, source: &host.name, cluster_id: &cluster_id };
     let revisions_before = check.read_revisions().await;
-    // The time of the data, so that a timer's backup during the download counts as the later one.
+    // The data is from the start of the download. A scheduled backup that is taken meanwhile must count as newer.
     let taken = OffsetDateTime::now_utc();
     let ProvenSnapshot { mut snapshot, proof } = download_and_prove(workspace, host, &check, &revisions_before).await?;
     if !proof.is_confirmed() {
@@ -103,6 +105,7 @@ async fn download_and_prove(
         Ok::<_, TaskError>((snapshot, hash))
     });
     let asking_members = Box::pin(async {
+        // Once data arrives, the snapshot's revision is fixed, and the members can compute their hashes for it.
         first_bytes.notified().await;
         check.read_early_hashes(host, revisions_before).await
     });
@@ -143,14 +146,14 @@ async fn download_and_signal(
     open_checked_snapshot(notifier, format!("snapshot of {}", host.name), LocalFile::temporary(draft), contents).await
 }
 
-/// Warns if `host` serves another cluster than the one that `etcd-ha adopt` has recorded in the inventory.
-/// If the adopted cluster's hosts are down, nothing else shows that the backup has the wrong data.
+/// Warns if `host` serves another cluster than the one that `etcd-ha adopt` has recorded in the inventory: the backup may then
+/// have the wrong data. This applies only while other tools still manage the member.
 async fn warn_unless_adopted_cluster(fleet: &Fleet, notifier: Notifier<'_>, host: &Host, served: ClusterId) {
     let Some(adopted) = host.adopted else { return };
     if adopted.cluster_id == served {
         return;
     }
-    // Once etcd-ha manages the member, each restore changes the ID, and the member's own files have the right one.
+    // Once etcd-ha has its own configuration on the host, a restore may have changed the ID, so a difference means nothing.
     let is_managed = fleet.facts(host).await.is_ok_and(|facts| facts.config.active.is_some());
     if !is_managed {
         notifier

@@ -30,7 +30,8 @@ pub struct NewBackup {
     pub is_copy: bool,
 }
 
-/// Takes a backup or, if no member can give one and a copy is allowed, copies the best data folder.
+/// Takes a backup from a member. If that fails and a copy is allowed instead, copies a host's data folder, which no member
+/// confirms. The hosts are tried in turn, the one with the newest data first.
 ///
 /// # Errors
 /// No member can give a backup, and no data folder may or can be read.
@@ -81,16 +82,19 @@ pub async fn preview_source(
 
 /// Returns the observed cluster if a copy of a data folder may replace the backup that has failed with `error`, and else `None`.
 ///
-/// The user has to allow that, since jobs rely on the failure. The exception is an adopted cluster without a quorum whose members
-/// other tools have installed.
+/// That needs `--unconfirmed`, since scripts rely on the failure. The exception is a cluster that other tools
+/// have installed, and that has lost its quorum.
 async fn observe_if_copy_is_allowed<'a>(
     fleet: &'a Fleet,
     error: &TaskError,
     options: &SourceOptions<'_>,
 ) -> Result<Option<Cluster<'a>>, TaskError> {
+    // Observing the hosts is slow, so first rule out what the error and the inventory can.
+    let may_be_installed_by_others = fleet.inventory.adopted().is_some();
     let may_be_allowed = match error.exit() {
-        ExitStatus::Unhealthy => options.allows_unconfirmed || fleet.inventory.adopted().is_some(),
+        ExitStatus::Unhealthy => options.allows_unconfirmed || may_be_installed_by_others,
         ExitStatus::Failed => options.allows_unconfirmed,
+        // A copy is no remedy for other errors, such as wrong usage.
         _ => false,
     };
     if !may_be_allowed {
@@ -115,9 +119,10 @@ async fn rank_hosts_to_copy(
 ) -> Vec<Host> {
     let data_on_hosts: Vec<_> = cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect();
     let stray_hosts = strays(&data_on_hosts);
-    let MemberWals { by_host: wals, refusal } = read_all_wals(&fleet.connections, &fleet.facts_cache).await;
-    if let Some(refusal) = refusal {
-        notifier.warn(format!("the member with the newest data is unknown: {}", line(&refusal)));
+    let MemberWals { by_host: wals, refusal: read_error } = read_all_wals(&fleet.connections, &fleet.facts_cache).await;
+    // Without the logs the order is a guess, but any copy is better than none.
+    if let Some(error) = read_error {
+        notifier.warn(format!("the member with the newest data is unknown: {}", line(&error)));
     }
     let mut newest_first: Vec<Host> =
         survivors(cluster, &wals).into_iter().map(|survivor| survivor.host.clone()).collect();

@@ -22,7 +22,7 @@ use model::inventory::Host;
 use std::time::Duration;
 
 /// The time limit for copying the data, and again for applying the log. No database is much larger than its quota.
-fn limit(host: &Host) -> Duration {
+fn salvage_time_limit(host: &Host) -> Duration {
     Duration::from_secs(300) + 2 * disk_time(quota_in_settings(&host.settings))
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct MemberFiles<'a> {
     /// The user who can read them.
     user: String,
     /// Whether something else has installed the program, which may be older than the option `logger`.
-    is_found: bool,
+    is_installed_by_others: bool,
 }
 
 impl<'a> MemberFiles<'a> {
@@ -53,7 +53,7 @@ impl<'a> MemberFiles<'a> {
             member: format!("{}/member", host.paths.data),
             etcd: etcd.unwrap_or_else(|| format!("{}/bin/etcd", layout.active())),
             user: facts.data_user(host),
-            is_found: facts.installation().is_foreign(),
+            is_installed_by_others: facts.installation().is_foreign(),
             wal: layout.wal,
         }
     }
@@ -63,13 +63,17 @@ impl<'a> MemberFiles<'a> {
         let member = old(&host.paths.data);
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
         let etcd = format!("{}/releases/{release}/etcd", host.paths.install);
-        Self { host, member, wal, etcd, user: USER.to_owned(), is_found: release.ends_with("+found") }
+        Self { host, member, wal, etcd, user: USER.to_owned(), is_installed_by_others: release.ends_with("+found") }
     }
 }
 
-/// A call of a function in `salvage.sh`.
+/// Builds a shell script that defines the functions of `salvage.sh` for a member's `files`, and then runs `call`: the name of one
+/// of those functions, with its arguments.
 fn script(files: &MemberFiles<'_>, call: &str) -> String {
-    let (host, layout) = (files.host, HostLayout::of(files.host));
+    let host = files.host;
+    let layout = HostLayout::of(host);
+    // An etcd that other tools have installed may be too old for `--logger`. An empty value omits the option.
+    let logger = if files.is_installed_by_others { "" } else { "zap" };
     let functions = SalvageScript {
         account: &files.user,
         unit: &layout.unit,
@@ -79,8 +83,8 @@ fn script(files: &MemberFiles<'_>, call: &str) -> String {
         wal: &files.wal,
         copy: &copy_folder(host),
         quota: &quota_in_settings(&host.settings),
-        logger: &if files.is_found { "" } else { "zap" },
-        limit: &limit(host).as_secs(),
+        logger: &logger,
+        limit: &salvage_time_limit(host).as_secs(),
     };
     functions.text() + call + "\n"
 }
@@ -95,6 +99,7 @@ pub(crate) async fn copy_member_data(
     let notifier = workspace.notifier;
     let facts = fleet.facts(host).await?;
     let mut with_log = None;
+    // Applying the log writes a working copy on the host, which the inventory forbids for a read-only one.
     if !host.is_read_only() {
         match apply_current_log(fleet, workspace, host, &facts).await {
             Ok(snapshot) => with_log = Some(snapshot),
@@ -124,6 +129,7 @@ pub(crate) async fn make_unconfirmed_manifest(
 ) -> Result<Manifest, TaskError> {
     let facts = fleet.facts(host).await?;
     let data_on_host = Found::on(host, &facts);
+    // An empty ID stands for an unknown cluster.
     let cluster_id = data_on_host.cluster().map(|id| id.to_string()).unwrap_or_default();
     let proof = prove_without_members(notifier, snapshot).await?;
     make_manifest(fleet, snapshot, host, cluster_id, proof).await
@@ -151,8 +157,10 @@ pub(crate) async fn download_database_file(
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
 ) -> Result<Opened, TaskError> {
+    // The size limits the download. An unknown one counts as 0, so the download fails.
     let size = measure_database(connections, files).await?.unwrap_or_default();
-    receive_database(connections, workspace, files, "send_database", size).await
+    let shell_function = "send_database";
+    receive_database(connections, workspace, files, shell_function, size).await
 }
 
 /// Asks the host for the size of the database file in bytes. `None` if the answer is no number.
@@ -195,7 +203,10 @@ pub(crate) async fn read_member_revision(fleet: &Fleet, host: &Host) -> Option<i
     }
     let text = script(&MemberFiles::current(host, &facts), "revision");
     let connection = fleet.connection(host).await.ok()?;
-    let answer = connection.run(Script::read_only("read the revision", &text).extend_limit(limit(host))).await.ok()?;
+    let answer = connection
+        .run(Script::read_only("read the revision", &text).extend_limit(salvage_time_limit(host)))
+        .await
+        .ok()?;
     parse_number(&answer)
 }
 
@@ -207,6 +218,7 @@ pub(crate) async fn delete_working_copy(connections: &Connections, files: &Membe
 }
 
 /// Makes a snapshot with all writes in the log of the member on `host`, by running the host's etcd on a copy of the data.
+/// Refuses if that etcd is newer than the data, and would upgrade it.
 pub(crate) async fn apply_current_log(
     fleet: &Fleet,
     workspace: &Workspace<'_>,
@@ -220,7 +232,8 @@ pub(crate) async fn apply_current_log(
 /// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
 /// Running that program would raise the version of the data. Unknown versions pass.
 async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
-    if !facts.installation().is_foreign() {
+    let is_installed_by_others = facts.installation().is_foreign();
+    if !is_installed_by_others {
         return Ok(());
     }
     let Some(program_version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) else {
@@ -248,7 +261,7 @@ pub(crate) async fn apply_log_to_copy(
     files: &MemberFiles<'_>,
 ) -> Result<Opened, TaskError> {
     let host = files.host;
-    let time_limit = limit(host);
+    let time_limit = salvage_time_limit(host);
     workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
     let connection = fleet.connection(host).await?;
     connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(time_limit)).await?;
@@ -259,6 +272,8 @@ pub(crate) async fn apply_log_to_copy(
     let commit_record = BASE64.encode(&log_end.commit_record());
     let replay = script(files, &format!("replay {} {commit_record}", log_end.length));
     let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
+    // The script prints the size of the resulting database. Without that number, the download fails as too large.
     let database_size = parse_number(&answer).unwrap_or_default();
-    receive_database(&fleet.connections, workspace, files, "send", database_size).await
+    let shell_function = "send";
+    receive_database(&fleet.connections, workspace, files, shell_function, database_size).await
 }

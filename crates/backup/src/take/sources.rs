@@ -20,14 +20,14 @@ pub(super) struct BackupSources<'a> {
 }
 
 impl<'a> BackupSources<'a> {
-    /// Asks the members for their health, and warns of those that cannot give a backup. Unless the user has named a host, members
-    /// of a cluster that a restore has replaced (strays) are left out, even if they are the majority.
+    /// Asks the members for their health, and warns of those that cannot give a backup. Fails if this machine lacks certificates
+    /// for the members, or they deny it access.
     pub async fn observe(
         fleet: &Fleet,
         notifier: Notifier<'_>,
         named_host: Option<&'a str>,
     ) -> Result<Self, TaskError> {
-        let mut members = match fleet.standing_cluster(None).await {
+        let mut members = match fleet.health_cache.get().await {
             Err(TaskError::Pki(cause)) if matches!(*cause, pki::PkiError::NoCertificates(_)) => {
                 return Err(explain_missing_certificates(fleet, &TaskError::Pki(cause)).await);
             }
@@ -38,6 +38,7 @@ impl<'a> BackupSources<'a> {
             notifier.warn(warning);
         }
         if named_host.is_none() {
+            // Assess the members again without the strays: those with another cluster's data, which only the user may choose.
             members = fleet.health_cache.get_without_strays().await?;
             for member in members.with_wrong_data() {
                 notifier.warn(member.line());
@@ -54,6 +55,7 @@ impl<'a> BackupSources<'a> {
 
     /// Warns if the members belong to several clusters, since a backup from `host` saves only its own `cluster`.
     pub fn warn_of_other_clusters(&self, notifier: Notifier<'_>, host: &str, cluster: ClusterId) {
+        // If it is unclear which cluster is the right one (a split), the warning also says how to save the others.
         if let Some(warning) = side_warning(self.split.as_ref(), host, Some(&self.members)) {
             notifier.warn(warning);
         } else if self.members.reports().any(|(_, report)| report.status.cluster != cluster) {
@@ -70,7 +72,8 @@ pub(super) async fn find_first_source(
     named_host: Option<&str>,
 ) -> Result<String, TaskError> {
     let sources = BackupSources::observe(fleet, notifier, named_host).await?;
-    let host = &sources.choose_except(&[])?.probe.host;
+    let excluded_hosts: &[String] = &[];
+    let host = &sources.choose_except(excluded_hosts)?.probe.host;
     if let Some(warning) = side_warning(sources.split.as_ref(), host, Some(&sources.members)) {
         notifier.warn(warning);
     }
@@ -81,14 +84,14 @@ pub(super) async fn find_first_source(
 async fn explain_missing_certificates(fleet: &Fleet, error: &TaskError) -> TaskError {
     let hosts = &fleet.inventory.hosts;
     let facts = join_all(hosts.iter().map(async |host| fleet.facts(host).await.ok())).await;
-    // No certificate helps while no host can be reached, so that is the error to show.
+    // No certificate helps while no host can be reached. The first host's facts are requested again only to get that error.
     if facts.iter().all(Option::is_none)
         && let Some(first_host) = hosts.first()
         && let Err(host_error) = fleet.facts(first_host).await
     {
         return host_error;
     }
-    without_certificates(error, &fleet.inventory.cluster, &facts)
+    advise_on_missing_certificates(error, &fleet.inventory.cluster, &facts)
 }
 
 /// The host to take a backup from if the hosts are split, and the user names none.
@@ -110,7 +113,7 @@ pub(super) fn side_warning(split: Option<&Split>, host: &str, members: Option<&C
 
 /// Replaces the advice to deploy, which cannot make new certificates for members that run. `hosts` has `None` for a host that was
 /// not observed.
-fn without_certificates(error: &TaskError, cluster: &str, hosts: &[Option<Arc<HostFacts>>]) -> TaskError {
+fn advise_on_missing_certificates(error: &TaskError, cluster: &str, hosts: &[Option<Arc<HostFacts>>]) -> TaskError {
     let is_empty = |facts: &HostFacts| {
         facts.service.unit_text.is_none()
             && !facts.unit.runs()
@@ -136,7 +139,7 @@ mod tests {
         let mut deployed = HostFacts::default();
         deployed.service.unit_text = Some(String::new());
         for (second, want) in [(empty.clone(), true), (None, false), (Some(Arc::new(deployed)), false)] {
-            let error = without_certificates(&TaskError::Interrupted, "prod", &[empty.clone(), second]);
+            let error = advise_on_missing_certificates(&TaskError::Interrupted, "prod", &[empty.clone(), second]);
             assert_eq!(line(&error) == "cluster prod is not deployed yet", want, "{error}");
         }
     }

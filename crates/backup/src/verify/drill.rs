@@ -60,14 +60,17 @@ async fn restore_and_compare(
     backup: &Opened,
 ) -> Result<u64, TaskError> {
     let arch = require_local_arch("run the drill on Linux")?;
+    // etcd cannot read data that a newer minor version has written.
     check_version(&backup.name, backup.keys.version.as_ref(), &inventory.version)?;
+    // If the inventory names no version, any release that can read the data will do.
     let archive = if inventory.is_unversioned() {
         controller.archive_for_data_of(&inventory.version, arch).await?
     } else {
         controller.archive(arch).await?
     };
     workspace.notifier.step(format!("restoring it into a private etcd {}", archive.version));
-    let expected = (backup.hash_keys(workspace.notifier).await?, backup.keys.count());
+    let expected_hash = backup.hash_keys(workspace.notifier).await?;
+    let expected = (expected_hash, backup.keys.count());
     let pki = issue_throwaway_pki(&workspace.folder, &inventory.pki)?;
     let served = serve_backup(workspace, &pki, &archive.path, backup).await?;
     if served != expected {
@@ -79,14 +82,16 @@ async fn restore_and_compare(
 
 /// Issues certificates for the temporary etcd of a trial restore. A CA of its own keeps all other clients out.
 fn issue_throwaway_pki(folder: &StateFolder, cluster_settings: &Settings) -> Result<Pki, TaskError> {
-    // This creates the folder for temporary files.
+    // Called only for its side effect: it creates `folder.scratch()`. The temporary file is deleted at once.
     folder.create_temporary()?;
-    // Nothing writes this folder: the certificates stay in memory.
+    // `load_or_issue` finds nothing at this random path, and so issues new certificates. They stay in memory.
     let dir = folder.scratch().join(format!("{:016x}.pki", rand::random::<u64>()));
     let settings =
         Settings { dir, external_ca: None, key_is_optional: false, encrypt_ca_key: false, ..cluster_settings.clone() };
     let member = Member { name: "drill".to_owned(), names: Vec::new() };
-    Ok(Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?)
+    let cluster_name = "drill";
+    let no_passphrase = None;
+    Ok(Pki::load_or_issue(&settings, cluster_name, &[member], no_passphrase, OffsetDateTime::now_utc())?)
 }
 
 /// Starts the etcd in `archive` with the data of a backup, and stops it again. Returns the hash and the number of the keys it served.
@@ -100,11 +105,15 @@ async fn serve_backup(
     const DISK_PASSES: u32 = 4;
     let scratch = workspace.folder.scratch();
     let programs = folder_for_programs(&scratch)?;
-    let (mut etcd, port) = start(&scratch, &programs, pki, archive, &backup.path).await.map_err(StorageError::Io)?;
+    let (mut etcd, port) =
+        start_private_etcd(&scratch, &programs, pki, archive, &backup.path).await.map_err(StorageError::Io)?;
+    // `etcd` is a wrapper script that runs until its input closes. `wait` would close the input, so it is taken out first.
     let input = etcd.stdin.take();
-    let asking =
-        workspace.notifier.show_waiting("waiting for the private etcd", ask(pki, port, backup.contents.newest));
+    let asking = workspace
+        .notifier
+        .show_waiting("waiting for the private etcd", read_hash_and_key_count(pki, port, backup.contents.newest));
     let time_limit = LIMIT + DISK_PASSES * disk_time(backup.contents.size);
+    // `None` if the time runs out, or the script ends before etcd answers.
     let answer = tokio::select! {
         answer = tokio::time::timeout(time_limit, asking) => answer.ok(),
         _exit = etcd.wait() => None,
@@ -115,33 +124,39 @@ async fn serve_backup(
     if let Some(answer) = answer {
         return answer;
     }
-    // The script prints the process ID of etcd before the last line of its log.
+    // etcd never answered. The script's output ends with the last line of etcd's log, which says why.
     let printed = String::from_utf8_lossy(&output.stdout);
     let cause = etcd::journal::summary(printed.lines().last().unwrap_or_default().trim());
     let hint = format!("the drill needs space in `{}`, and a release that runs on this machine", scratch.display());
     Err(TaskError::problem(ExitStatus::Failed, format!("the private etcd did not start: {cause}"), hint))
 }
 
-/// Starts the script, which makes its own folder below `parent`. Returns it with etcd's client port.
-async fn start(
+/// Starts a script that restores `snapshot` in a new folder below `parent`, and serves it on the loopback address with the etcd
+/// from `archive`, unpacked below `programs`. Returns the script's process and etcd's client port. Closing its input stops etcd.
+async fn start_private_etcd(
     parent: &Path,
     programs: &Path,
     pki: &Pki,
     archive: &Path,
     snapshot: &Path,
 ) -> std::io::Result<(Child, u16)> {
-    let own = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
-    let files = [("ca.pem", pki.ca_pem()), ("cert.pem", &own.certificate), ("key.pem", own.key.expose())];
-    let free = [TcpListener::bind((LOOPBACK, 0))?, TcpListener::bind((LOOPBACK, 0))?];
-    let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
-    drop(free);
-    let memory_kib = choose_drill_memory(&std::fs::read_to_string("/proc/meminfo")?) >> 10;
+    let server = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
+    let tls_files = [("ca.pem", pki.ca_pem()), ("cert.pem", &server.certificate), ("key.pem", server.key.expose())];
+    // Binding port 0 makes the system choose free ports, which are then released for etcd.
+    let client_listener = TcpListener::bind((LOOPBACK, 0))?;
+    let peer_listener = TcpListener::bind((LOOPBACK, 0))?;
+    let client = client_listener.local_addr()?;
+    let peer = peer_listener.local_addr()?;
+    drop(client_listener);
+    drop(peer_listener);
+    let memory_kib = choose_drill_memory(&std::fs::read_to_string("/proc/meminfo")?) / 1024;
     let text = PrivateEtcdScript {
         work: &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display(),
         programs: &programs.display(),
         archive: &absolute(archive)?.display(),
         snapshot: &absolute(snapshot)?.display(),
-        files: &files.map(|(name, text)| format!("{}:{name}", text.len())).join(" "),
+        // Only `LENGTH:NAME` of each file. The contents follow on the script's input, which keeps the key out of `ps`.
+        files: &tls_files.map(|(name, text)| format!("{}:{name}", text.len())).join(" "),
         memory: &memory_kib,
         // The output is read only after the script has ended, so it must fit into the pipe.
         log_lines: &1,
@@ -161,14 +176,14 @@ async fn start(
     command.args(["-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).process_group(0);
     let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     let input = script.stdin.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
-    for (_, text) in files {
+    for (_name, text) in tls_files {
         input.write_all(text.as_bytes()).await?;
     }
     Ok((script, client.port()))
 }
 
 /// Waits until etcd serves. Returns its hash at once, before a lease can expire, and its number of keys at a revision.
-async fn ask(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskError> {
+async fn read_hash_and_key_count(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskError> {
     let address = MemberAddress::new("drill", LOOPBACK, port);
     let access = admin_access(pki);
     let member = loop {

@@ -50,6 +50,7 @@ pub(crate) async fn verify_in_store(
     updates: ManifestUpdates,
 ) -> Result<Verification, TaskError> {
     let manifest_before = backup.manifest.clone();
+    // This also changes `backup.manifest`: it fills in the revision, the number of keys, and whether the private key fits.
     let result = examine_backup(fleet, notifier, store, backup).await;
     let Some(manifest) = &mut backup.manifest else { return result };
     if let Ok(Verification { proof, .. }) = &result {
@@ -59,7 +60,7 @@ pub(crate) async fn verify_in_store(
             manifest.set_proof(proof.clone());
         }
     }
-    // A failure can change the manifest, too: it notes a private key that does not fit.
+    // The manifest is written after a failure, too. The result holds even if that is not possible, so that is only a warning.
     let has_changed = manifest_before.as_ref() != Some(&*manifest);
     if has_changed
         && updates == ManifestUpdates::Write
@@ -79,8 +80,9 @@ async fn examine_backup(
     backup: &mut Stored,
 ) -> Result<Verification, TaskError> {
     if backup.manifest.is_some() && store.lacks_key_for(backup) {
+        let is_marked_damaged = !backup.entry().is_usable();
         let proof = match store.fetch_unchanged(backup).await {
-            Ok(_) if backup.entry().is_usable() => Proof::Checksum,
+            Ok(_) if !is_marked_damaged => Proof::Checksum,
             // The right checksum does not refute the damage that a verification with the key has found.
             Ok(_) => backup.proof(),
             Err(error) => accept_damage_as_result(error)?,
@@ -103,9 +105,10 @@ fn accept_damage_as_result(error: VerifyError) -> Result<Proof, TaskError> {
     }
 }
 
-/// Compares a stored backup with the members, as far as they still have its revision. Returns the proof, which is the result of
-/// verification that its manifest should have now.
+/// Returns the proof, the result of verification, that a stored backup's manifest should have now. Unless members have confirmed
+/// the backup before, it is compared with those that still have its revision. Fails if they contradict it.
 pub(crate) async fn renew_proof(fleet: &Fleet, notifier: Notifier<'_>, backup: &Opened) -> Result<Proof, VerifyError> {
+    // Without a manifest the backup's cluster is unknown, so no member can be asked.
     let Some(manifest) = &backup.manifest else { return Ok(prove_without_members(notifier, backup).await?) };
     let old_proof = &manifest.proof;
     // The file is unchanged, so an earlier comparison still holds. A difference now would be damage on the members' side.

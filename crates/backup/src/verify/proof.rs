@@ -12,7 +12,7 @@ use model::inventory::Host;
 use std::collections::BTreeMap;
 
 /// The number of members that have to confirm a backup, if there are so many.
-const WITNESSES: usize = 2;
+const NEEDED_CONFIRMATIONS: usize = 2;
 
 /// The revisions that members had acknowledged just before a snapshot, by host.
 pub(crate) type Revisions = BTreeMap<String, i64>;
@@ -96,18 +96,19 @@ impl MemberCheck<'_> {
     /// Saves time by asking other members for their hashes while `source` still sends its snapshot. Errors are ignored, since
     /// the comparison asks again for what is missing.
     ///
-    /// A hash delays the member's writes, so the members compute one after the other, and not for a guessed revision.
+    /// A hash delays the member's writes, so only as many as must confirm a backup are asked, one after the other.
     pub async fn read_early_hashes(&self, source: &Host, revisions_before: &Revisions) -> EarlyHashes {
         let Ok(source_member) = self.fleet.member(source).await else { return EarlyHashes::default() };
         let Ok(revision) = source_member.revision().await else { return EarlyHashes::default() };
-        // The snapshot's revision is known only if nothing was written since just before it began.
+        // `revisions_before` has the members' revisions just before the snapshot. After any write since, the snapshot's own
+        // revision is unknown, and no hash is requested.
         if revisions_before.values().any(|before| *before != revision) {
             return EarlyHashes::default();
         }
         let mut witnesses = self.find_witnesses().await;
         witnesses.retain(|host| revisions_before.contains_key(&host.name));
         let mut by_host = BTreeMap::new();
-        for host in witnesses.into_iter().take(WITNESSES) {
+        for host in witnesses.into_iter().take(NEEDED_CONFIRMATIONS) {
             let Ok(member) = self.fleet.member(host).await else { break };
             let Ok(hash) = member.hash_kv(revision).await else { break };
             by_host.insert(host.name.clone(), hash);
@@ -141,46 +142,58 @@ impl MemberCheck<'_> {
                 Ok(Vote::Confirms) => confirming.push(host.name.clone()),
                 Ok(Vote::Differs) => differing.push(host.name.clone()),
                 Ok(Vote::Abstains) => {}
+                // A failed call to a member says nothing about the snapshot.
                 Err(TaskError::Member { source, .. }) => {
                     self.notifier.warn(format!("the backup was not compared with {}: {source}", host.name))
                 }
                 Err(error) => return Err(error.into()),
             }
-            if confirming.len() == WITNESSES && differing.is_empty() {
+            // Once a member differs, all are asked, so that the majority can decide.
+            if confirming.len() == NEEDED_CONFIRMATIONS && differing.is_empty() {
                 break;
             }
         }
         if !differing.is_empty() {
-            let source = self.source;
-            let revision = snapshot.contents.newest;
-            let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {}", differing.join(" and "));
             let is_stored = revisions_before.is_empty();
-            if is_undecided(is_stored, confirming.len(), differing.len()) {
-                self.notifier.warn(format!("{reason}, and no other member can say which is right"));
-            } else if is_outvoted(confirming.len(), differing.len()) {
-                return Err(VerifyError::Damaged {
-                    name: snapshot.name.clone(),
-                    reason,
-                    kind: DamageKind::Contradicted,
-                });
-            } else {
-                self.notifier.warn(format!(
-                    "{reason}, which is stale or damaged: {} confirms {source}",
-                    confirming.join(" and ")
-                ));
-            }
+            self.judge_disagreement(snapshot, &confirming, &differing, is_stored)?;
         }
         Ok(make_proof(snapshot, hash, confirming))
+    }
+
+    /// Judges a snapshot that the `differing` members contradict: fails if they outnumber the `confirming` ones, else warns.
+    /// If the snapshot `is_stored`, not just taken, one member alone cannot fail it: that member may have been damaged since.
+    fn judge_disagreement(
+        &self,
+        snapshot: &Opened,
+        confirming: &[String],
+        differing: &[String],
+        is_stored: bool,
+    ) -> Result<(), VerifyError> {
+        let source = self.source;
+        let revision = snapshot.contents.newest;
+        let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {}", differing.join(" and "));
+        if is_undecided(is_stored, confirming.len(), differing.len()) {
+            self.notifier.warn(format!("{reason}, and no other member can say which is right"));
+            return Ok(());
+        }
+        if is_outvoted(confirming.len(), differing.len()) {
+            return Err(VerifyError::Damaged { name: snapshot.name.clone(), reason, kind: DamageKind::Contradicted });
+        }
+        self.notifier
+            .warn(format!("{reason}, which is stale or damaged: {} confirms {source}", confirming.join(" and ")));
+        Ok(())
     }
 
     /// Finds the members to compare a snapshot with: the voters of its cluster that have a leader. The snapshot's own source counts
     /// only in a cluster of one. The leader comes last, since computing a hash delays a member's writes.
     async fn find_witnesses(&self) -> Vec<&Host> {
         let hosts = &self.fleet.inventory.hosts;
+        // An empty ID means that the snapshot's cluster is unknown.
         if self.cluster_id.is_empty() || hosts.is_empty() {
             return Vec::new();
         }
-        let Ok(members) = self.fleet.standing_cluster(None).await else { return Vec::new() };
+        // A backup must be usable while the cluster is down. It then just stays unconfirmed.
+        let Ok(members) = self.fleet.health_cache.get().await else { return Vec::new() };
         let mut followers = Vec::new();
         let mut leaders = Vec::new();
         for host in hosts {
@@ -202,6 +215,7 @@ impl MemberCheck<'_> {
 
     /// Finds out whether the member on `host` has the snapshot's data at the snapshot's revision, by the hash of all keys.
     /// For a new snapshot, `revision_before` is the member's revision just before it, and `early_hashes` may have its hash already.
+    /// A member that cannot be reached abstains.
     async fn compare_with_member(
         &self,
         host: &Host,
@@ -229,6 +243,7 @@ impl MemberCheck<'_> {
                 .await
                 .map_err(call_error)?;
         }
+        // The member no longer has that revision.
         let Some(answer) = answer else { return Ok(Vote::Abstains) };
         // A compaction since the snapshot changes the member's hash.
         let expected_hash = if answer.compacted == compacted {

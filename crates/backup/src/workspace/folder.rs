@@ -62,6 +62,7 @@ impl StateFolder {
 
     /// Fails unless the disk has room for `bytes` of temporary files, and a reserve. `what` names those files in the error.
     pub(crate) fn require_space(&self, what: &str, bytes: u64) -> Result<(), TaskError> {
+        // Creating a file also creates the folder, and gives `statvfs` a path on the right disk.
         let probe = self.create_temporary()?;
         let disk = rustix::fs::statvfs(probe.path()).map_err(|error| StorageError::Io(error.into()))?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);

@@ -62,6 +62,7 @@ impl Notifier<'_> {
         work: impl Future<Output = T>,
     ) -> T {
         let draw_forever = async {
+            // Work that ends quickly shows no bar.
             tokio::time::sleep(DELAY_OF_BAR).await;
             let _removes_bar = BarGuard { tell: self.tell };
             loop {

@@ -16,14 +16,16 @@ use tokio::io::AsyncWriteExt as _;
 /// The number of files that one script reads. In Base64, they stay below its maximum output.
 const AT_ONCE: usize = 500;
 
+/// Lists the files in a host's folder, with their sizes in bytes. Empty if the folder does not exist.
 pub(super) async fn list(connection: &Connection, folder: &str) -> Result<BTreeMap<String, u64>, TaskError> {
     let text = ListBackupsScript { folder: &folder }.text();
     let answer = connection.run(Script::read_only("list backups", &text)).await?;
-    let file = |line: &str| {
+    // The script prints `SIZE ./NAME` for each file. Other lines are skipped.
+    let parse_line = |line: &str| {
         let (size, name) = line.split_once(" ./").filter(|(_, name)| !name.contains('/'))?;
         Some((name.to_owned(), size.parse().ok()?))
     };
-    Ok(String::from_utf8_lossy(&answer).lines().filter_map(file).collect())
+    Ok(String::from_utf8_lossy(&answer).lines().filter_map(parse_line).collect())
 }
 
 /// The first bytes of each file.
@@ -44,6 +46,7 @@ pub(super) async fn heads(
     Ok(heads)
 }
 
+/// Uploads the local file `from` to a host as `folder/name`, replacing any such file. The host checks that it has this SHA-256.
 pub(super) async fn put(
     connection: &Connection,
     folder: &str,
@@ -53,8 +56,10 @@ pub(super) async fn put(
     progress: Progress,
 ) -> Result<(), TaskError> {
     let text = StoreBackupScript { folder: &folder, name: &name, sha256: &sha256, replace: &"yes" }.text();
-    let checking = disk_time(from.metadata().map_or(0, |file| file.len()));
-    connection.run(Script::new("store a backup", &text).with_file(from, progress).extend_limit(2 * checking)).await?;
+    // The host needs longer to store and hash a large file. The size only sets that time limit, so an unknown one is no error.
+    let size = from.metadata().map_or(0, |file| file.len());
+    let extra_time = 2 * disk_time(size);
+    connection.run(Script::new("store a backup", &text).with_file(from, progress).extend_limit(extra_time)).await?;
     Ok(())
 }
 
