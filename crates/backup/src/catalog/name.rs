@@ -15,7 +15,7 @@ const BASE_LABEL: &str = "-base";
 /// What has made a backup, as far as its name tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BackupKind {
-    /// `etcd-ha backup`. The name ends with the time.
+    /// `etcd-ha backup`, or a command that rescues data. The name ends with the time.
     Manual,
     /// A restore or an upgrade, as the start for later replays of the log.
     Base,
