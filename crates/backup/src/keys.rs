@@ -2,7 +2,8 @@
 
 use crate::snapshot::{Opened, unreadable};
 use crate::workspace::Notifier;
-use etcd::snapshot::{KeyValue, Location, SnapshotError, Sorted};
+use common::boxed;
+use etcd::snapshot::{Amount, KeyValue, Location, SnapshotError, Sorted, Usage};
 use hosts::fleet::{TaskError, blocking};
 use model::kubernetes::{Group, Registry};
 use std::cmp::Ordering;
@@ -61,6 +62,7 @@ impl KeyStream {
     ///
     /// # Errors
     /// The file cannot be read any more.
+    #[boxed(?Send)]
     pub async fn next_batch(&mut self) -> Result<Vec<KeyValue>, TaskError> {
         let mut rest = std::mem::replace(&mut self.rest, Box::new(std::iter::empty()));
         let read = move || {
@@ -138,14 +140,31 @@ fn compare<L: Copy, E>(
     }
 }
 
+/// Adds up the space that a snapshot's keys take: by prefix, and by Kubernetes' namespace and kind.
+///
+/// # Errors
+/// The file cannot be read any more.
+#[boxed(?Send)]
+pub async fn measure_usage<'a>(
+    notifier: Notifier<'a>,
+    snapshot: &'a Opened,
+) -> Result<(Usage, BTreeMap<Group, Amount>), TaskError> {
+    let registry = Registry::default();
+    snapshot.read_keys(notifier, "adding up the keys", move |keys| keys.usage_by(|key| registry.group(key))).await
+}
+
+/// Says whether a key is selected.
+pub type KeyFilter = Box<dyn Fn(&[u8]) -> bool + Send>;
+
 /// Returns the keys of a snapshot that `is_selected` accepts, sorted, with their values.
 ///
 /// # Errors
 /// The file cannot be read any more.
-pub async fn select_keys(
-    notifier: Notifier<'_>,
-    snapshot: &Opened,
-    is_selected: impl Fn(&[u8]) -> bool + Send + 'static,
+#[boxed(?Send)]
+pub async fn select_keys<'a>(
+    notifier: Notifier<'a>,
+    snapshot: &'a Opened,
+    is_selected: KeyFilter,
 ) -> Result<KeyStream, TaskError> {
     let sorted = snapshot.read_keys(notifier, "sorting the keys", move |keys| keys.sorted(is_selected)).await?;
     let key_values = sorted.map(|entry| entry.map(|(key_value, _location)| key_value));
@@ -156,10 +175,11 @@ pub async fn select_keys(
 ///
 /// # Errors
 /// A file cannot be read any more.
-pub async fn find_differences(
-    notifier: Notifier<'_>,
-    old: &Opened,
-    new: &Opened,
+#[boxed(?Send)]
+pub async fn find_differences<'a>(
+    notifier: Notifier<'a>,
+    old: &'a Opened,
+    new: &'a Opened,
     selection: &Selection,
 ) -> Result<Differences, TaskError> {
     let mut old_keys = SortedKeys::select(notifier, old, selection.clone()).await?;

@@ -1,6 +1,7 @@
 //! Measures what fills the database of a member or a backup.
 
 use super::handle::Hosts;
+use backup::keys::measure_usage;
 use backup::take::download_snapshot;
 use backup::{Notice, Notifier, Opened, Workspace};
 use common::error::{Error, ExitStatus};
@@ -10,7 +11,6 @@ use etcd::options::DEFAULT_QUOTA_BYTES;
 use hosts::fleet::{TaskError, main_cluster};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
-use model::kubernetes::Registry;
 use std::cmp::Reverse;
 use tokio::sync::watch;
 
@@ -33,10 +33,7 @@ impl Hosts {
     async fn space_in(&self, notifier: Notifier<'_>, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
         let auto_compaction = settings().next().is_some() && settings().all(has_auto_compaction);
-        let registry = Registry::default();
-        let (usage, objects) = opened
-            .read_keys(notifier, "adding up the keys", move |keys| keys.usage_by(|key| registry.group(key)))
-            .await?;
+        let (usage, objects) = measure_usage(notifier, opened).await?;
         let revisions = opened.contents.newest - opened.keys.compacted.max(1);
         let is_short = revisions < 2 * KEPT;
         Ok(Space {

@@ -63,7 +63,7 @@ impl Get {
         let select = move |key: &[u8]| key == start || (!exact && key.starts_with(&start));
         with_backups(self.query, context, inventory, async |backups| {
             let opened = backups.open_to_read(&self.file).await?;
-            let mut found = select_keys(backups.workspace.notifier, &opened, select).await?;
+            let mut found = select_keys(backups.workspace.notifier, &opened, Box::new(select)).await?;
             let mut batch = found.next_batch().await?;
             if batch.is_empty() {
                 let which = if exact { "" } else { "that begins with " };

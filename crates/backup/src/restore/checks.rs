@@ -7,6 +7,7 @@ use crate::take::download_snapshot;
 use crate::take::salvage::read_member_revision;
 use crate::verify::renew_proof;
 use crate::workspace::{Notifier, Workspace};
+use common::boxed;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::snapshot::manifest::{Manifest, Proof};
@@ -78,7 +79,12 @@ pub async fn read_live_auth(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<
 ///
 /// # Errors
 /// Members contradict the backup, or an earlier verification has marked it as damaged.
-pub async fn refuse_damaged_backup(fleet: &Fleet, notifier: Notifier<'_>, backup: &Opened) -> Result<(), TaskError> {
+#[boxed(?Send)]
+pub async fn refuse_damaged_backup<'a>(
+    fleet: &Fleet,
+    notifier: Notifier<'a>,
+    backup: &'a Opened,
+) -> Result<(), TaskError> {
     // This fails if members contradict the backup now. Damage that was found earlier comes back as `Proof::Damaged`.
     let proof = renew_proof(fleet, notifier, backup).await?;
     if let Proof::Damaged { reason, .. } = proof {

@@ -3,6 +3,7 @@
 use super::marks::Mark;
 use crate::scripts::DownloadLogScript;
 use crate::workspace::{ByteProgress, Notifier, StateFolder, Workspace};
+use common::boxed;
 use common::shell::quote;
 use data_encoding::BASE64;
 use etcd::snapshot::NewSnapshot;
@@ -236,6 +237,7 @@ pub(crate) async fn read_log_tail(fleet: &Fleet, host: &Host, size: usize) -> Re
 ///
 /// # Errors
 /// The files cannot be downloaded.
+#[boxed(?Send)]
 pub async fn download_log_since(
     fleet: &Fleet,
     workspace: &Workspace<'_>,

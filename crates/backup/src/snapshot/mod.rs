@@ -3,6 +3,7 @@
 pub(crate) mod unpack;
 
 use crate::workspace::{ByteProgress, Notifier};
+use common::boxed;
 use common::error::line;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::manifest::Manifest;
@@ -68,7 +69,12 @@ impl Opened {
     }
 
     /// The hash of a member that is restored from this snapshot. `bumped_to` is the revision to which the restore raises the data, if any.
-    pub async fn hash_after_restore(&self, notifier: Notifier<'_>, bumped_to: Option<i64>) -> Result<u32, TaskError> {
+    #[boxed(?Send)]
+    pub async fn hash_after_restore<'a>(
+        &'a self,
+        notifier: Notifier<'a>,
+        bumped_to: Option<i64>,
+    ) -> Result<u32, TaskError> {
         match bumped_to {
             Some(revision) => self.read_keys(notifier, HASHING, move |keys| keys.hash_after_bump(revision)).await,
             None => self.hash_keys(notifier).await,
@@ -76,7 +82,7 @@ impl Opened {
     }
 
     /// Runs `work` on the snapshot's keys, on a thread that may block. `label` is the text of its progress bar.
-    pub async fn read_keys<T: Send + 'static>(
+    pub(crate) async fn read_keys<T: Send + 'static>(
         &self,
         notifier: Notifier<'_>,
         label: &str,

@@ -4,6 +4,7 @@ use crate::catalog::name::name_manual_backup;
 use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use crate::workspace::Workspace;
+use common::boxed;
 use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
 use hosts::fleet::{Fleet, TaskError, encrypt_backup_file, find_longest_revocation_list};
 use model::inventory::{Host, Place};
@@ -37,6 +38,7 @@ pub(crate) async fn make_manifest(
 ///
 /// # Errors
 /// The snapshot cannot be encrypted.
+#[boxed(?Send)]
 pub async fn store_backup(
     fleet: &Fleet,
     workspace: &Workspace<'_>,

@@ -122,6 +122,7 @@ async fn download_and_prove(
 }
 
 /// Downloads a member's snapshot into a temporary file. No other member confirms it.
+#[boxed(?Send)]
 pub async fn download_snapshot(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Opened, TaskError> {
     download_and_signal(fleet, workspace, host, &Notify::new()).await
 }

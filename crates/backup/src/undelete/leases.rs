@@ -4,6 +4,7 @@ use crate::live::keys::LiveKeys;
 use crate::rewind::is_churn;
 use crate::snapshot::unreadable;
 use crate::workspace::StateFolder;
+use common::boxed;
 use etcd::snapshot::KeyFile;
 use hosts::fleet::{Fleet, TaskError};
 use model::kubernetes::Registry;
@@ -19,6 +20,7 @@ pub fn may_outlive_lease(registry: &Registry, key: &[u8]) -> bool {
 ///
 /// # Errors
 /// No member is up to date, or the copy cannot be written.
+#[boxed(?Send)]
 pub async fn drop_ended_leases(
     fleet: &Fleet,
     folder: &StateFolder,

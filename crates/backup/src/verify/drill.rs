@@ -7,6 +7,7 @@ use crate::rewind::room::choose_drill_memory;
 use crate::scripts::PrivateEtcdScript;
 use crate::snapshot::{Opened, check_version};
 use crate::workspace::{StateFolder, Workspace};
+use common::boxed;
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
@@ -36,6 +37,7 @@ const TLS_OPTIONS: &str = "--cert-file cert.pem --key-file key.pem --trusted-ca-
 ///
 /// # Errors
 /// The backup cannot be opened, or etcd cannot run here, does not start with the data, or serves other data.
+#[boxed(?Send)]
 pub async fn run_drill(
     fleet: &Fleet,
     workspace: &Workspace<'_>,

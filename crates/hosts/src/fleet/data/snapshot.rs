@@ -3,6 +3,7 @@
 use super::compressed_snapshot::CompressedSnapshot;
 use crate::fleet::{FactsCache, Fleet, MemberCredentials, TaskError, blocking};
 use crate::host::Connection;
+use common::boxed;
 use common::error::line;
 use etcd::api::CallError;
 use etcd::identity::ClusterId;
@@ -38,6 +39,7 @@ pub fn main_cluster(members: &ClusterHealth) -> Option<ClusterId> {
 /// compressed; if that fails, an uncompressed download follows.
 /// If backups are encrypted, the temporary file has no name, so that no unencrypted data stays on the disk.
 /// `progress` receives the number of bytes that have arrived, and of all bytes.
+#[boxed(?Send)]
 pub async fn download_snapshot(
     fleet: &Fleet,
     host: &Host,

@@ -3,6 +3,7 @@
 use crate::fleet::scripts::ExcerptScript;
 use crate::fleet::{Connections, TaskError};
 use crate::host::{Lines, Stream};
+use common::boxed;
 use common::error::ExitStatus;
 use etcd::symptom::{Event, WORDS};
 use flate2::write::GzDecoder;
@@ -74,6 +75,7 @@ fn seconds(text: &str) -> Option<f64> {
 
 /// Searches the log of the host's member for known symptoms, and passes each to `on_excerpt` as it arrives.
 /// `period` is in seconds since 1970, by the host's clock. A log file, unlike the journal, may also yield lines outside of it.
+#[boxed(?Send)]
 pub async fn read_log_excerpts(
     connections: &Connections,
     host: &Host,
