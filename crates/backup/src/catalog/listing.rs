@@ -100,22 +100,11 @@ impl Store<'_> {
     /// Picks the cluster's backups from some files of this place, and reads their manifests. Returns the newest first.
     pub(super) async fn find_backups_among(&self, files: FileSizes) -> Result<Vec<Stored>, TaskError> {
         let cluster = self.catalog.inventory.cluster.as_str();
-        // The controller's folders for snapshots belong to one cluster, so the names in them need not have its name.
-        let is_snapshot_folder = self.catalog.workspace.folder.snapshot_places().contains(&self.place);
-        let may_be_backup = |file: &str| {
-            let begins_with_cluster = file.trim_start_matches(REWOUND).starts_with(&format!("{cluster}-"));
-            let is_snapshot_without_cluster =
-                is_snapshot_folder && BackupName::parse(file).is_some_and(|name| name.cluster.is_none());
-            has_backup_extension(file) && (begins_with_cluster || is_snapshot_without_cluster)
-        };
-        let mut backups = attach_manifests(self, files, may_be_backup).await?;
-        // The beginning is not enough: the names of a cluster `prod-eu` also begin with `prod-`.
-        backups.retain(|backup| match &backup.manifest {
-            Some(manifest) => manifest.cluster == cluster,
-            None => {
-                is_snapshot_folder || BackupName::parse(&backup.file).is_some_and(|name| name.cluster == Some(cluster))
-            }
-        });
+        let is_cluster_folder = self.catalog.workspace.folder.snapshot_places().contains(&self.place);
+        let filter = ClusterFilter { cluster, is_cluster_folder };
+        // The names narrow the search, so that fewer manifests are read. The manifests then tell the cluster for certain.
+        let mut backups = attach_manifests(self, files, |file| filter.accepts_name(file)).await?;
+        backups.retain(|backup| filter.accepts_backup(backup));
         backups.sort_by_key(Stored::order);
         Ok(backups)
     }
@@ -123,6 +112,35 @@ impl Store<'_> {
     /// Finds the file with this name, whichever cluster it belongs to. Empty if the place lacks it.
     pub(crate) async fn find_file(&self, file: &str) -> Result<Vec<Stored>, TaskError> {
         attach_manifests(self, list_files_named_like(self, file).await?, |other| other == file).await
+    }
+}
+
+/// Tells the backups of one cluster from the other files at a place.
+struct ClusterFilter<'a> {
+    cluster: &'a str,
+    /// Whether the place is one of the controller's folders for this cluster alone.
+    is_cluster_folder: bool,
+}
+
+impl ClusterFilter<'_> {
+    /// Whether a file may be a backup of the cluster, judging by its name. For a cluster `prod`, those of `prod-eu` pass, too.
+    fn accepts_name(&self, file: &str) -> bool {
+        if !has_backup_extension(file) {
+            return false;
+        }
+        if file.trim_start_matches(REWOUND).starts_with(&format!("{}-", self.cluster)) {
+            return true;
+        }
+        // In a folder for this cluster alone, a name may omit the cluster.
+        self.is_cluster_folder && BackupName::parse(file).is_some_and(|name| name.cluster.is_none())
+    }
+
+    /// Whether a backup belongs to the cluster. Its manifest decides. Without one, its folder or its name has to show that.
+    fn accepts_backup(&self, backup: &Stored) -> bool {
+        if let Some(manifest) = &backup.manifest {
+            return manifest.cluster == self.cluster;
+        }
+        self.is_cluster_folder || BackupName::parse(&backup.file).is_some_and(|name| name.cluster == Some(self.cluster))
     }
 }
 
@@ -138,15 +156,16 @@ fn share_contradictions(backups: &mut [Stored]) {
     }
 }
 
-/// The files of a place that belong to the backup with this name, and perhaps others with a similar one.
-async fn list_files_named_like(store: &Store<'_>, file: &str) -> Result<BTreeMap<String, u64>, TaskError> {
+/// Lists the files whose names begin like that of the backup `file`, without its extension. Among them are the backup, its
+/// manifest (`STEM.json`), and hidden marker files about it (`.STEM.db.before-break`).
+async fn list_files_named_like(store: &Store<'_>, file: &str) -> Result<FileSizes, TaskError> {
     let manifest = manifest_name(file);
     let stem = manifest.trim_end_matches(".json");
-    let mut listed = store.list(stem).await?;
-    // The marks of the members' job begin with a dot.
-    listed
-        .retain(|name, _| name.starts_with(stem) || name.strip_prefix('.').is_some_and(|name| name.starts_with(stem)));
-    Ok(listed)
+    let hidden_stem = format!(".{stem}");
+    let mut files = store.list(stem).await?;
+    // Only a bucket filters by the prefix. A folder lists all its files.
+    files.retain(|name, _size| name.starts_with(stem) || name.starts_with(&hidden_stem));
+    Ok(files)
 }
 
 /// The name of the manifest that a file is, or that belongs to it.
@@ -215,12 +234,7 @@ async fn attach_manifests(
 ) -> Result<Vec<Stored>, TaskError> {
     let manifest_names = select_manifest_names(&files, &is_selected);
     let mut manifests = read_manifests(store, &manifest_names).await?;
-    for (file, manifest) in &mut manifests.by_backup_file {
-        // The members' backup job puts this marker file beside the last backup before a break: a sign of lost data.
-        if files.contains_key(&format!(".{file}.before-break")) {
-            manifest.before_break.get_or_insert(Break::Unknown);
-        }
-    }
+    apply_marker_files(&mut manifests, &files);
     add_missing_backups(&mut files, &manifests);
     files.retain(|file, _size| is_selected(file));
 
@@ -229,12 +243,27 @@ async fn attach_manifests(
         let manifest = manifests.by_backup_file.remove(&file);
         let newer_format = manifests.too_new.get(&manifest_name(&file)).cloned();
         let mut backup = Stored { place: store.place.clone(), manifest, newer: newer_format, file, size };
-        if let Some(reason) = backup.wrong_size()
-            && let Some(manifest) = &mut backup.manifest
-        {
-            manifest.set_proof(Proof::Damaged { reason, kind: Some(DamageKind::Mismatch) });
-        }
+        mark_damaged_if_size_differs(&mut backup);
         backups.push(backup);
     }
     Ok(backups)
+}
+
+/// Notes in each manifest whether its backup is the last one before a break in the cluster's history, such as a loss of keys.
+/// The scheduled job on the hosts records this with a marker file, which does not say what kind of break it was.
+fn apply_marker_files(manifests: &mut Manifests, files: &FileSizes) {
+    for (backup_file, manifest) in &mut manifests.by_backup_file {
+        if files.contains_key(&format!(".{backup_file}.before-break")) {
+            manifest.before_break.get_or_insert(Break::Unknown);
+        }
+    }
+}
+
+/// Marks a backup as damaged, in memory only, if its file has another size than its manifest says.
+fn mark_damaged_if_size_differs(backup: &mut Stored) {
+    if let Some(reason) = backup.wrong_size()
+        && let Some(manifest) = &mut backup.manifest
+    {
+        manifest.set_proof(Proof::Damaged { reason, kind: Some(DamageKind::Mismatch) });
+    }
 }

@@ -64,14 +64,14 @@ impl Catalog<'_> {
         let answers = join_all(hosts.iter().map(|host| self.ask_for_folders(host))).await;
         let mut all_places = places;
         for (host, answer) in hosts.iter().zip(answers) {
-            let folders = match answer {
-                Some(folders) => folders,
-                None if unreachable == Unreachable::Skip => continue,
-                // Assume the inventory's folder. The caller will fail to list it, and so report the host.
-                None => match Place::on_member(&host.name, &self.inventory.backup.member_folder) {
-                    Some(configured_folder) => vec![configured_folder],
-                    None => continue,
-                },
+            let folders = match (answer, unreachable) {
+                (Some(folders), _) => folders,
+                (None, Unreachable::Skip) => continue,
+                (None, Unreachable::Report) => {
+                    // The caller will try to list this folder, and report the host when that fails.
+                    let configured_folder = Place::on_member(&host.name, &self.inventory.backup.member_folder);
+                    configured_folder.into_iter().collect()
+                }
             };
             for folder in folders {
                 if !all_places.contains(&folder) {

@@ -119,16 +119,23 @@ async fn open_and_check_digest(
     file: LocalFile,
     expected_digest: &str,
 ) -> Result<Opened, VerifyError> {
-    // `open_snapshot` would delete a temporary file on failure, so it gets a handle that deletes nothing.
+    // The file is still needed if opening fails, so `open_snapshot` gets a handle that does not delete it.
     let borrowed_file = LocalFile::permanent(file.path.clone());
-    let opened = open_snapshot(notifier, backup.to_string(), borrowed_file).await;
-    let is_unchanged = opened.as_ref().is_ok_and(|opened| opened.contents.sha256 == expected_digest);
-    if !is_unchanged {
-        // This hashes the file again, and fails with "it was changed", which says more than an error from opening it.
-        check_digest(notifier, backup, &file.path).await?;
+    match open_snapshot(notifier, backup.to_string(), borrowed_file).await {
+        Ok(opened) => {
+            if opened.contents.sha256 != expected_digest {
+                // This hashes the whole file again, and reports the mismatch.
+                check_digest(notifier, backup, &file.path).await?;
+            }
+            // The result takes over the temporary file, and deletes it when dropped.
+            Ok(opened.in_file(file.temporary))
+        }
+        Err(open_error) => {
+            // A changed file is reported first, since that explains why it does not open.
+            check_digest(notifier, backup, &file.path).await?;
+            Err(open_error.into())
+        }
     }
-    // From here on, the snapshot owns the temporary file.
-    Ok(opened?.in_file(file.temporary))
 }
 
 /// Fails unless the file at `path` has the SHA-256 in the backup's manifest. A backup without a manifest passes.

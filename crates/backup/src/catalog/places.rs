@@ -46,7 +46,7 @@ impl BackupPlaces<'_> {
     #[must_use]
     pub fn searched(&self) -> Vec<Place> {
         let mut places = self.written();
-        places.extend(self.inventory_folder());
+        places.extend(self.inventory_folder_to_search());
         places
     }
 
@@ -61,14 +61,14 @@ impl BackupPlaces<'_> {
     /// Where a rewind may have stored its result.
     pub(super) fn of_rewound_backups(&self) -> Vec<Place> {
         let mut places = self.targets();
-        places.extend(self.inventory_folder());
+        places.extend(self.inventory_folder_to_search());
         places.push(self.folder.spare_place());
         places
     }
 
-    /// Returns the folder of the inventory file, if it has to be searched for backups. Without targets in the inventory, backups
-    /// go to the current folder, and an earlier command may have run in this one.
-    fn inventory_folder(&self) -> Option<Place> {
+    /// Returns the folder of the inventory file as a further place to search for backups. `None` if there is no use in that.
+    /// If the inventory names no targets, a backup goes to the folder in which the command runs, which is often the inventory's.
+    fn inventory_folder_to_search(&self) -> Option<Place> {
         if !self.inventory.backup.targets.is_empty() {
             return None;
         }

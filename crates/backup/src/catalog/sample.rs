@@ -19,22 +19,48 @@ const MAX_READ: usize = 32;
 /// How many of the newest are always read.
 const NEWEST: usize = 4;
 
-/// The positions to read next in a series of `length` backups, the newest first.
-///
-/// After the newest ones, the distances double. A loss of data shows however long ago it was, unless the data existed only between two
-/// samples. A bisection then finds the last backup before it.
-fn choose_next_samples(length: usize, known: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
-    if known.is_empty() {
-        let is_sample = |at: &usize| length <= MAX_READ || *at < NEWEST || at.is_power_of_two() || at + 1 == length;
-        return (0..length).filter(is_sample).collect();
+/// Chooses which of `length` backups to read next, in search of a loss of data. Position 0 is the newest backup.
+/// `samples` has the backups that were read so far, by position. An empty result ends the search.
+fn choose_next_samples(length: usize, samples: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
+    if samples.is_empty() {
+        return choose_first_samples(length);
     }
-    let comparable: Vec<(&usize, &Point)> = known.iter().filter(|(_, point)| point.is_known()).collect();
-    let unread_between = |pair: &[(&usize, &Point)]| {
-        let [(newer, now), (older, before)] = *pair else { return None };
-        before.break_to(*now).filter(|kind| *kind != Break::Cluster)?;
-        (*newer..*older).filter(|at| !known.contains_key(at)).min_by_key(|at| at.abs_diff(newer.midpoint(*older)))
-    };
-    comparable.windows(2).find_map(unread_between).filter(|_| known.len() < MAX_READ).into_iter().collect()
+    if samples.len() >= MAX_READ {
+        return BTreeSet::new();
+    }
+    bisect_data_loss(samples).into_iter().collect()
+}
+
+/// Chooses which of `length` backups to read first. Position 0 is the newest backup. A short series is read completely.
+/// In a long one the distances double, so that a few samples reach back to the oldest backup.
+fn choose_first_samples(length: usize) -> BTreeSet<usize> {
+    if length <= MAX_READ {
+        return (0..length).collect();
+    }
+    let oldest = length - 1;
+    (0..length).filter(|&position| position < NEWEST || position.is_power_of_two() || position == oldest).collect()
+}
+
+/// Finds two adjacent samples between which data was lost, and returns the unread position nearest to their middle.
+/// `samples` has the backups that were read, by position; 0 is the newest. `None` if no loss is left to narrow down.
+fn bisect_data_loss(samples: &BTreeMap<usize, Point>) -> Option<usize> {
+    let comparable: Vec<usize> = samples.keys().copied().filter(|position| samples[position].is_known()).collect();
+    for (&newer, &older) in comparable.iter().zip(comparable.iter().skip(1)) {
+        if !was_data_lost(samples[&older], samples[&newer]) {
+            continue;
+        }
+        let middle = newer.midpoint(older);
+        let unread = (newer..older).filter(|position| !samples.contains_key(position));
+        if let Some(position) = unread.min_by_key(|position| position.abs_diff(middle)) {
+            return Some(position);
+        }
+    }
+    None
+}
+
+/// Whether most keys disappeared, or the revision went back, between two backups. A new cluster ID alone is no loss.
+fn was_data_lost(older: Point, newer: Point) -> bool {
+    matches!(older.break_to(newer), Some(Break::Keys | Break::Revision))
 }
 
 /// The files of one backup.
@@ -75,6 +101,13 @@ fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
     GroupedFiles { newest_first, undated }
 }
 
+/// Returns the cluster ID, revision and number of keys of the backup whose manifest is named `manifest_file`.
+/// All three are unknown if `backups` lacks that backup.
+fn look_up_content(backups: &[Stored], manifest_file: &str) -> Point {
+    let backup = backups.iter().find(|backup| manifest_name(&backup.file) == manifest_file);
+    backup.map(|backup| backup.entry().point).unwrap_or_default()
+}
+
 impl Store<'_> {
     /// Lists enough of the cluster's backups to find the newest one, and to notice a loss of data before it.
     /// In a bucket each manifest costs a request, so only samples are read. A folder is read completely.
@@ -96,10 +129,8 @@ impl Store<'_> {
             let next_files = next_positions.iter().flat_map(|position| newest_first[*position].files.clone()).collect();
             let samples = self.find_backups_among(next_files).await?;
             for position in next_positions {
-                let sample =
-                    samples.iter().find(|backup| manifest_name(&backup.file) == newest_first[position].manifest);
-                // A missing sample is recorded with unknown content, so that it is not chosen again.
-                let content = sample.map(|backup| backup.entry().point).unwrap_or_default();
+                // A missing backup is recorded, too, so that it is not chosen again.
+                let content = look_up_content(&samples, &newest_first[position].manifest);
                 content_by_position.insert(position, content);
             }
             backups.extend(samples);

@@ -34,7 +34,7 @@ pub(super) async fn find_latest(
     let is_restore = purpose == Purpose::Restore;
     let places = catalog.add_member_folders(catalog.places.searched(), Unreachable::Report).await;
     let listing = catalog.list(&places, BackupFilter::Sample).await;
-    check_unread_places(notifier, &fleet.inventory, &listing)?;
+    check_listing_failures(notifier, &fleet.inventory, &listing)?;
 
     // One copy of each backup, the newest first.
     let mut backups = distinct(&listing.backups);
@@ -50,23 +50,35 @@ pub(super) async fn find_latest(
         mention_newer_snapshot(catalog, &newest).await;
     }
 
-    // The members are asked which cluster runs, unless the user only reads backups that this tool took of a single cluster.
-    let needs_members =
-        is_restore || do_members_take_backups(&fleet.inventory, &listing) || has_several_clusters(&backups);
-    if !needs_members {
+    // Asking the members takes time. A read skips it unless the backups may be from different clusters.
+    let may_mix_clusters = do_members_take_backups(&fleet.inventory, &listing) || has_several_clusters(&backups);
+    if is_restore || may_mix_clusters {
+        check_newest_against_hosts(fleet, notifier, &newest, &backups, purpose).await?;
+    } else {
         let unknown_live_cluster = None;
         check_newest(notifier, &backups, unknown_live_cluster, purpose)?;
-    } else if let Some(split) = fleet.health_cache.find_split().await {
-        // The hosts form several clusters, each with a newest backup of its own.
-        let candidates = with_newest_of_each_side(&split, &backups);
-        if is_restore {
-            return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
-        }
-        notifier.warn(format!("{candidates}\n    `latest` takes {newest}"));
-    } else {
-        check_newest(notifier, &backups, identify_live_cluster(fleet).await, purpose)?;
     }
     Ok(listing.backups.into_iter().filter(|copy| copy.file == newest.file).collect())
+}
+
+/// Checks the `newest` of `backups` against the cluster that the hosts run. If the hosts are split into several clusters, each
+/// has its own newest backup, and `latest` is ambiguous: a restore is refused, and a read gets a warning.
+async fn check_newest_against_hosts(
+    fleet: &Fleet,
+    notifier: Notifier<'_>,
+    newest: &Stored,
+    backups: &[Stored],
+    purpose: Purpose,
+) -> Result<(), TaskError> {
+    let Some(split) = fleet.health_cache.find_split().await else {
+        return check_newest(notifier, backups, identify_live_cluster(fleet).await, purpose);
+    };
+    let candidates = with_newest_of_each_side(&split, backups);
+    if purpose == Purpose::Restore {
+        return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
+    }
+    notifier.warn(format!("{candidates}\n    `latest` takes {newest}"));
+    Ok(())
 }
 
 /// Whether the members have a schedule for backups, or backups from an earlier one.
@@ -74,9 +86,9 @@ fn do_members_take_backups(inventory: &Inventory, listing: &Listing) -> bool {
     inventory.backup.schedule.is_some() || listing.backups.iter().any(|copy| matches!(copy.place, Place::Member { .. }))
 }
 
-/// Fails if the newest backup is unknown because a place could not be listed. As long as any backup was found, a folder on a
-/// member's host is at most a warning: hosts are often down when a backup is needed.
-fn check_unread_places(notifier: Notifier<'_>, inventory: &Inventory, listing: &Listing) -> Result<(), TaskError> {
+/// Fails if a place could not be listed, since the newest backup may be there. Folders on the members' hosts are an exception,
+/// since hosts are often down when a backup is needed: they fail the search only if no backup was found anywhere.
+fn check_listing_failures(notifier: Notifier<'_>, inventory: &Inventory, listing: &Listing) -> Result<(), TaskError> {
     for (place, error) in &listing.failures {
         if !matches!(place, Place::Member { .. }) {
             let problem = format!("it is not known which backup is the latest: {}", line(error));
@@ -93,8 +105,8 @@ fn check_unread_places(notifier: Notifier<'_>, inventory: &Inventory, listing: &
     fail_if_search_is_inconclusive(LATEST, listing.backups.len(), &listing.failures)
 }
 
-/// Acts on any doubt about the first of `backups`, which is the newest. A backup of the wrong cluster is always refused. Other
-/// doubts refuse a restore unless they are settled, and are otherwise only shown. `live` is the cluster that runs now, if known.
+/// Looks for a reason to distrust the newest backup, which is the first of `backups`. If there is one, refuses the backup or
+/// tells the user, with a list of other candidates. `live` is the cluster that runs now, if known.
 fn check_newest(
     notifier: Notifier<'_>,
     backups: &[Stored],
@@ -104,19 +116,37 @@ fn check_newest(
     let Some((objection, alternative)) = doubt(backups, live) else { return Ok(()) };
     let problem = format!("the newest backup {}; the candidates are:", describe_doubt(objection));
     let candidates = with_candidates(&problem, backups, alternative);
-    // An earlier loss of data is settled if a restore has caused it, or the data is back.
-    let is_settled = matches!(objection, Doubt::Settled(_));
-    let is_of_wrong_cluster = objection == Doubt::Abandoned;
-    if is_of_wrong_cluster || (purpose == Purpose::Restore && !is_settled) {
-        return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
-    }
     let message = format!("{candidates}\n    `latest` takes the first one");
-    if is_settled && purpose == Purpose::Read {
-        notifier.step(message);
-    } else {
-        notifier.warn(message);
+    match choose_reaction(objection, purpose) {
+        DoubtReaction::Refuse => return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates })),
+        DoubtReaction::Warn => notifier.warn(message),
+        DoubtReaction::Mention => notifier.step(message),
     }
     Ok(())
+}
+
+/// What a command does about a doubt about the newest backup.
+enum DoubtReaction {
+    Refuse,
+    Warn,
+    Mention,
+}
+
+/// Decides how serious a doubt about the newest backup is. A restore changes the cluster's data, so it is stricter than a read.
+fn choose_reaction(doubt: Doubt, purpose: Purpose) -> DoubtReaction {
+    match doubt {
+        // The backup is from another cluster than the one that runs, so even reading it would mislead.
+        Doubt::Abandoned => DoubtReaction::Refuse,
+        Doubt::Damaged | Doubt::Undescribed | Doubt::Empty | Doubt::Lost(_) => match purpose {
+            Purpose::Restore => DoubtReaction::Refuse,
+            Purpose::Read => DoubtReaction::Warn,
+        },
+        // Older backups show a loss of data, but a restore has caused it, or the data is back.
+        Doubt::Settled(_) => match purpose {
+            Purpose::Restore => DoubtReaction::Warn,
+            Purpose::Read => DoubtReaction::Mention,
+        },
+    }
 }
 
 /// Completes the sentence "the newest backup ...".

@@ -45,7 +45,7 @@ pub async fn find_backup_with_data(
             None => silent_place = Some(place),
         }
     }
-    backups.retain(|backup| backup.taken() < Some(before) && may_have_data(backup));
+    backups.retain(|backup| backup.taken().is_none_or(|taken| taken < before) && may_have_data(backup));
     drop_backups_before_adoption(&mut backups, inventory);
     let one_copy_of_each = distinct(&backups);
     let best = pick_best_backup(one_copy_of_each);
@@ -72,8 +72,9 @@ fn drop_backups_before_adoption(backups: &mut Vec<Stored>, inventory: &Inventory
     let manifests = backups.iter().filter_map(|backup| backup.manifest.as_ref());
     let first_taken =
         manifests.filter(|manifest| manifest.cluster_id == adopted_id).map(|manifest| manifest.taken).min();
-    // If no backup has that ID, `first_taken` is `None`, which is less than any time, so all backups stay.
-    backups.retain(|backup| backup.taken() >= first_taken);
+    if let Some(first_taken) = first_taken {
+        backups.retain(|backup| backup.taken().is_some_and(|taken| taken >= first_taken));
+    }
 }
 
 /// Picks the newest backup or, if that one is in doubt because it is damaged or has lost data, the best alternative, if any.

@@ -19,32 +19,39 @@ pub(crate) struct Live {
     pub restored: Option<OffsetDateTime>,
 }
 
-/// Finds the cluster that the hosts are meant to run: the one that the last restore created, unless the members have left it;
-/// otherwise that of most members. `None` if only the user can tell.
+/// Finds the ID of the cluster that the hosts are meant to run. Each restore creates a new ID, so the last restore decides if it
+/// is still in effect. `None` if only the user can tell.
 pub(crate) async fn identify_live_cluster(fleet: &Fleet) -> Option<Live> {
     let observing = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host)));
     let (facts, members) = tokio::join!(observing, fleet.health_cache.get());
     // The members may be down. The files on their hosts can still tell the cluster.
     let members = members.ok();
-    if let Some(restore) = LastRestore::on(facts.iter().flatten().map(Arc::as_ref)) {
-        // The restore has finished, and no rollback of it has begun.
-        let is_in_effect = restore.reached(Stage::Verified) && !restore.reached(Stage::Undoing);
-        let is_abandoned = members.as_ref().is_some_and(|members| have_all_left(members, restore.record.cluster_id));
-        if is_in_effect && !is_abandoned {
-            return Some(Live { cluster: restore.record.cluster_id, restored: Some(restore.record.begun) });
-        }
+    if let Some(restore) = LastRestore::on(facts.iter().flatten().map(Arc::as_ref))
+        && is_in_effect(&restore, members.as_deref())
+    {
+        return Some(Live { cluster: restore.record.cluster_id, restored: Some(restore.record.begun) });
     }
-    let data_on_hosts = fleet.health_cache.look_for_second_cluster().await;
-    // A split is two clusters with an equal claim. A stray is a host that has the data of another cluster than it should.
-    let has_second_cluster = Split::among(&data_on_hosts).is_some() || !strays(&data_on_hosts).is_empty();
-    let ClusterId(cluster) = if has_second_cluster {
-        // The members that answer may be the wrong ones, so the data on the hosts decides.
-        live_cluster(&data_on_hosts)?
-    } else {
-        // The cluster that most members report.
-        main_cluster(members.as_ref()?)?
-    };
+    let ClusterId(cluster) = find_prevailing_cluster(fleet, members.as_deref()).await?;
     Some(Live { cluster, restored: None })
+}
+
+/// Whether a restore has finished, and the cluster that it created is still in use. `members` is `None` if asking them failed.
+fn is_in_effect(restore: &LastRestore<'_>, members: Option<&ClusterHealth>) -> bool {
+    let has_rollback_begun = restore.reached(Stage::Undoing);
+    let is_abandoned = members.is_some_and(|members| have_all_left(members, restore.record.cluster_id));
+    if has_rollback_begun || is_abandoned {
+        return false;
+    }
+    restore.reached(Stage::Verified)
+}
+
+/// Returns the cluster that most `members` report. If the hosts have data of several clusters, the members that answer may be the
+/// wrong ones, so the data directories decide instead. `None` if no cluster prevails.
+async fn find_prevailing_cluster(fleet: &Fleet, members: Option<&ClusterHealth>) -> Option<ClusterId> {
+    let data_dirs = fleet.health_cache.look_for_second_cluster().await;
+    // A split is two clusters with an equal claim. A stray is a host that has the data of another cluster than it should.
+    let has_several_clusters = Split::among(&data_dirs).is_some() || !strays(&data_dirs).is_empty();
+    if has_several_clusters { live_cluster(&data_dirs) } else { main_cluster(members?) }
 }
 
 /// Whether members answer, and none of them belongs to the cluster with this ID.

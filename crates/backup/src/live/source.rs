@@ -2,6 +2,7 @@
 
 use common::error::ExitStatus;
 use diagnosis::refusal::BackupObstacle;
+use etcd::identity::ClusterId;
 use hosts::fleet::{TaskError, main_cluster};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::inventory::Host;
@@ -21,7 +22,7 @@ pub(crate) fn reported_status<'a>(members: &'a ClusterHealth, host: &Host) -> Op
 }
 
 /// Chooses the member to take a backup from: the one on `named_host`, or else a follower in the cluster of most members.
-/// The leader is the last choice, since all writes pass through it. A member without a leader may lack writes, and is never chosen.
+/// The leader is the last choice, since it is busy with all writes.
 pub(crate) fn choose_source<'a>(
     members: &'a ClusterHealth,
     named_host: Option<&str>,
@@ -36,29 +37,30 @@ pub(crate) fn choose_source<'a>(
     let mut candidates: Vec<&MemberHealth> = members.members.iter().collect();
     candidates.retain(|member| named_host.is_none_or(|name| name == member.probe.host));
     candidates.retain(|member| !excluded_hosts.contains(&member.probe.host));
-    let mut leader = None;
-    for &member in &candidates {
-        let Ok(report) = &member.probe.report else { continue };
-        let status = &report.status;
-        let is_usable = if Some(status.cluster) == majority_cluster {
-            member.serves()
-        } else {
-            // A member outside the majority's cluster is used only if the user names its host.
-            named_host.is_some() && status.leader.is_some() && !status.learner
-        };
-        if !is_usable {
-            continue;
-        }
-        let is_follower = status.leader != Some(status.member);
-        if is_follower {
-            return Ok(member);
-        }
-        leader.get_or_insert(member);
+    let mut usable = candidates.clone();
+    usable.retain(|member| can_be_source(member, majority_cluster, named_host));
+    let follower = usable.iter().find(|member| !is_leader(member));
+    if let Some(&member) = follower.or(usable.first()) {
+        return Ok(member);
     }
-    leader.ok_or_else(|| {
-        let states = candidates.into_iter().map(MemberHealth::line).collect();
-        TaskError::refused(BackupObstacle::NoSource { states })
-    })
+    let states = candidates.into_iter().map(MemberHealth::line).collect();
+    Err(TaskError::refused(BackupObstacle::NoSource { states }))
+}
+
+/// Whether a backup may be taken from a member. One outside the majority's cluster qualifies only if the user has named its host.
+fn can_be_source(member: &MemberHealth, majority_cluster: Option<ClusterId>, named_host: Option<&str>) -> bool {
+    let Ok(report) = &member.probe.report else { return false };
+    if Some(report.status.cluster) == majority_cluster {
+        return member.serves();
+    }
+    let is_named = named_host == Some(member.probe.host.as_str());
+    let may_lack_writes = report.status.leader.is_none() || report.status.learner;
+    is_named && !may_lack_writes
+}
+
+/// Whether a member answers, and names itself as the leader.
+fn is_leader(member: &MemberHealth) -> bool {
+    member.probe.report.as_ref().is_ok_and(|report| report.status.leader == Some(report.status.member))
 }
 
 /// Says to which cluster each member belongs: "node01 to ID, node02 to ID".

@@ -10,7 +10,7 @@ use crate::catalog::Catalog;
 use crate::choose::open_to_restore;
 use crate::keys::Selection;
 use crate::live::keys::LiveKeys;
-use crate::live::limits::limits;
+use crate::live::limits::{Limits, limits};
 use crate::restore::{explain_foreign_backup, refuse_damaged_backup};
 use crate::snapshot::unreadable;
 use crate::undelete::written_since;
@@ -63,7 +63,7 @@ pub async fn plan_put_back(
         note_living_leases(&mut source, &live).await?;
     }
     let source = Arc::new(source);
-    let present = read_present(workspace, &live, Arc::clone(&source), wanted).await?;
+    let present = read_live_versions(workspace, &live, Arc::clone(&source), wanted).await?;
     let mut plan = plan_transactions(&source.selected, &present, wanted, &fleet.inventory)?;
     // Unlike the values from `undelete`, those of a backup may not be the last ones that the keys had.
     if is_same_cluster
@@ -129,7 +129,7 @@ async fn note_living_leases(source: &mut Source, live: &LiveKeys<'_>) -> Result<
 
 /// Downloads the live versions of the old keys in `source`, and the Kubernetes objects that are related to them.
 /// Returns these live keys, each with a note whether it still has its old value.
-async fn read_present(
+async fn read_live_versions(
     workspace: &Workspace<'_>,
     live: &LiveKeys<'_>,
     source: Arc<Source>,
@@ -165,25 +165,39 @@ fn plan_transactions(
     inventory: &Inventory,
 ) -> Result<Plan, TaskError> {
     let registry = &wanted.selection.registry;
-    let mut limits = limits(inventory);
-    // The write of a Kubernetes volume also checks its claim, which takes one more operation.
-    let has_claimed_volume = backup.places().any(|position| backup.claim_key(position, registry).is_some());
-    if has_claimed_volume {
-        limits.keys = limits.keys.saturating_sub(1);
-    }
+    let limits = transaction_limits(inventory, backup, registry);
     let scene = Scene { backup, now: present, registry, overwrite: wanted.overwrite, limits };
     let mut plan = scene.plan().map_err(refusal)?;
     let encryption_warning = require_readable(&scene, &plan, wanted)?;
     plan.warnings.extend(encryption_warning);
     plan.warnings.extend(warn_of_large_values(backup, &plan, inventory));
-    let leased_keys = plan.transactions.iter().flatten().filter(|position| backup.has_living_lease(**position)).count();
-    if leased_keys > 0 {
-        plan.warnings.push(format!(
-            "{} with a lease that still lives: a lock among them is held again until that lease ends",
-            count(leased_keys, "key")
-        ));
-    }
+    plan.warnings.extend(warn_of_living_leases(backup, &plan));
     Ok(plan)
+}
+
+/// Returns how large a transaction may be that writes keys of `backup` into the cluster.
+fn transaction_limits(inventory: &Inventory, backup: &Selected, registry: &Registry) -> Limits {
+    let mut limits = limits(inventory);
+    let mut key_positions = backup.places();
+    // The write of a Kubernetes volume also checks its claim, which takes the room of one key.
+    let has_claimed_volume = key_positions.any(|position| backup.claim_key(position, registry).is_some());
+    if has_claimed_volume {
+        limits.keys = limits.keys.saturating_sub(1);
+    }
+    limits
+}
+
+/// Returns a warning if the plan writes keys whose leases have not expired. Such a key may be a lock that its owner has released.
+fn warn_of_living_leases(backup: &Selected, plan: &Plan) -> Option<String> {
+    let planned_positions = plan.transactions.iter().flatten();
+    let leased_keys = planned_positions.filter(|position| backup.has_living_lease(**position)).count();
+    if leased_keys == 0 {
+        return None;
+    }
+    Some(format!(
+        "{} with a lease that still lives: a lock among them is held again until that lease ends",
+        count(leased_keys, "key")
+    ))
 }
 
 /// Returns a warning if keys that are absent now were written again after the backup: the backup has outdated values for them.
@@ -194,7 +208,11 @@ async fn describe_later_values(
     backup: &Selected,
     present: &Present,
 ) -> Option<String> {
-    let is_only_in_backup = |key: &[u8]| backup.keys.place(key).is_some_and(|position| present.at(position).is_none());
+    let is_only_in_backup = |key: &[u8]| {
+        let Some(position_in_backup) = backup.keys.place(key) else { return false };
+        let live_version = present.at(position_in_backup);
+        live_version.is_none()
+    };
     let outdated_keys = written_since(live, selection, backup_revision, is_only_in_backup).await;
     if outdated_keys == 0 {
         return None;

@@ -39,24 +39,32 @@ pub async fn explain_foreign_backup(fleet: &Fleet, backup: &Opened) -> Result<Op
     Ok(foreign(backup.manifest.as_ref(), backup.peer_urls(), &fleet.inventory, &own_cas))
 }
 
-/// Returns the manifests from which a restore learns of revoked certificates and of a new CA. `first`, that of the restored
-/// backup, is enough unless the hosts of a TLS cluster have lost their certificates. Those of later backups are then the only
-/// record.
-pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, first: &Manifest) -> Vec<Manifest> {
-    let mut manifests = vec![first.clone()];
-    if !fleet.inventory.serves_https() || has_certificates_on_hosts(&fleet.inventory, &fleet.facts_cache).await {
+/// Returns the manifest of the `restored` backup. If the hosts have lost their certificates, adds manifests of the cluster's
+/// later backups: these are then the only record of certificates that were revoked since, and of a new CA.
+pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, restored: &Manifest) -> Vec<Manifest> {
+    let mut manifests = vec![restored.clone()];
+    if !are_certificates_lost(fleet).await {
         return manifests;
     }
     let places = catalog.discover_places().await;
     for backup in catalog.list(&places, BackupFilter::Sample).await.backups {
         let Some(manifest) = backup.manifest else { continue };
-        // A restore changes the ID, and a rotation the CA, so one of the two is enough.
-        let shares_id_or_ca = manifest.cluster_id == first.cluster_id || manifest.ca == first.ca;
-        if manifest.cluster == first.cluster && shares_id_or_ca && manifest.taken > first.taken {
+        if is_same_cluster(&manifest, restored) && manifest.taken > restored.taken {
             manifests.push(manifest);
         }
     }
     manifests
+}
+
+/// Whether the cluster uses TLS, but no certificates are found on its hosts.
+async fn are_certificates_lost(fleet: &Fleet) -> bool {
+    fleet.inventory.serves_https() && !has_certificates_on_hosts(&fleet.inventory, &fleet.facts_cache).await
+}
+
+/// Whether two backups are of the same cluster. Besides the name, either the ID or the CA has to match: a restore changes the ID,
+/// and a rotation changes the CA.
+fn is_same_cluster(one: &Manifest, other: &Manifest) -> bool {
+    one.cluster == other.cluster && (one.cluster_id == other.cluster_id || one.ca == other.ca)
 }
 
 /// Reads the users and roles of the running cluster. `None` if no member serves, or a call fails.
@@ -102,15 +110,16 @@ pub async fn refuse_damaged_backup<'a>(
 
 /// Returns a warning if a backup has a higher revision than the member on `host`: a recovery from that member would lose writes.
 /// `None` if no backup has, or that cannot be told.
-/// `known_revision` is the member's revision including its write-ahead log. Without it, the revision of its database is read.
+/// `revision_with_log` counts the member's write-ahead log, too. If it is unknown, the revision of the database is read.
 pub async fn describe_newer_backup(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
     host: &Host,
-    known_revision: Option<i64>,
+    revision_with_log: Option<i64>,
 ) -> Option<String> {
     let facts = fleet.facts(host).await.ok()?;
-    let cluster_id = Found::on(host, &facts).cluster()?.to_string();
+    let data_dir = Found::on(host, &facts);
+    let cluster_id = data_dir.cluster()?.to_string();
     let places = catalog.discover_places().await;
     let mut backups_by_revision = BTreeMap::new();
     for backup in catalog.list(&places, BackupFilter::Ordinary).await.backups {
@@ -118,10 +127,8 @@ pub async fn describe_newer_backup(
         if manifest.cluster_id != cluster_id || matches!(manifest.proof, Proof::Damaged { .. }) {
             continue;
         }
-        // An unconfirmed backup from this host may be a copy of its files with the log applied. It would look newer than the
-        // database alone, although the member has all its writes.
-        let is_copy_of_member = manifest.member == host.name && !manifest.proof.is_confirmed();
-        if is_copy_of_member && known_revision.is_none() {
+        // Against the member's database alone, a copy that includes its log would wrongly look newer.
+        if revision_with_log.is_none() && may_include_log_of(manifest, host) {
             continue;
         }
         if let Some(revision) = manifest.point().revision {
@@ -129,7 +136,7 @@ pub async fn describe_newer_backup(
         }
     }
     let (backup_revision, backup) = backups_by_revision.pop_last()?;
-    let member_revision = match known_revision {
+    let member_revision = match revision_with_log {
         Some(revision) => revision,
         None => read_member_revision(fleet, host).await?,
     };
@@ -137,6 +144,12 @@ pub async fn describe_newer_backup(
         return None;
     }
     Some(format!("the backup `{backup}` has revision {backup_revision}, and {} has only {member_revision}", host.name))
+}
+
+/// Whether a backup may have been made from the files on `host`, with the write-ahead log applied. The sign of this is that it
+/// comes from that host, and no running member has confirmed its data.
+fn may_include_log_of(manifest: &Manifest, host: &Host) -> bool {
+    manifest.member == host.name && !manifest.proof.is_confirmed()
 }
 
 #[cfg(test)]

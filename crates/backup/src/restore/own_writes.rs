@@ -11,11 +11,12 @@ use crate::workspace::Workspace;
 use common::boxed;
 use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
+use etcd::snapshot::manifest::Proof;
 use etcd::wal::{LogRelation, Wal};
 use hosts::fleet::{Fleet, TaskError, read_member_wal};
 use model::cluster::bootstrap::wal_head;
 use model::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
-use model::inventory::Host;
+use model::inventory::{Host, Place};
 use std::time::Duration;
 
 /// The limits of [`Effort::Quick`]: the size of a database in bytes, and the time.
@@ -24,6 +25,11 @@ const QUICK_TIME: Duration = Duration::from_secs(8);
 
 fn summarize_data(host: &Host, data: &Opened) -> Side {
     Side { host: host.name.clone(), keys: data.keys.count(), revision: data.contents.newest }
+}
+
+/// Reads the newest file of the write-ahead log on `host`. `None` if there is none, or it cannot be read.
+async fn try_read_log(fleet: &Fleet, host: &Host) -> Option<Wal> {
+    read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten()
 }
 
 /// The comparison of a suspect, which is a member whose data a command would drop, with a member that stays.
@@ -49,6 +55,13 @@ impl LogComparison {
     fn has_writes_beyond(&self, database: &Opened) -> bool {
         !self.is_suspect_serving
             && self.suspect_log.as_ref().is_some_and(|log| log.has_write_after(database.keys.index))
+    }
+
+    /// Whether the suspect member's log has entries that the other member's log lacks, and also writes that `database` lacks.
+    /// A comparison of the databases alone would miss such writes.
+    fn has_unshared_writes_beyond(&self, database: &Opened) -> bool {
+        let has_unshared_entries = matches!(self.relation, LogRelation::Conflict | LogRelation::Ahead);
+        has_unshared_entries && self.has_writes_beyond(database)
     }
 }
 
@@ -79,15 +92,22 @@ impl OwnWritesCheck<'_> {
     }
 
     /// Looks for writes that only the suspect has: the member whose data would be dropped. The write-ahead logs are compared
-    /// first, since that is cheap. The databases are downloaded only if that leaves the question open and, in a quick check, they
-    /// are small.
+    /// first, since that is cheap. The databases are compared only if that leaves the question open.
     async fn compare_members(&self) -> Result<OwnWrites, TaskError> {
-        let Suspect { host, other, suspicion } = self.suspect;
-        // `None` means that the suspect has no data at stake.
-        let Some(logs) = self.compare_logs().await? else { return Ok(OwnWrites::None) };
-        if !suspicion.needs_databases(logs.relation) {
+        let Some(logs) = self.compare_logs().await? else {
+            // The suspect has no data at stake.
             return Ok(OwnWrites::None);
+        };
+        if self.suspect.suspicion.needs_databases(logs.relation) {
+            return self.compare_databases(&logs).await;
         }
+        Ok(OwnWrites::None)
+    }
+
+    /// Downloads the database of the suspect, the member whose data would be dropped, and looks for writes that the other member
+    /// lacks. A quick check gives up if either database is large.
+    async fn compare_databases(&self, logs: &LogComparison) -> Result<OwnWrites, TaskError> {
+        let Suspect { host, other, .. } = self.suspect;
         let suspect_size = read_database_size(self.suspect_fleet, host).await?;
         // The suspect has no database file.
         if suspect_size == 0 {
@@ -101,8 +121,9 @@ impl OwnWritesCheck<'_> {
         }
         self.workspace.notifier.step(format!("comparing the data of {} with that of {}", host.name, other.name));
         match fetch_database(self.suspect_fleet, self.workspace, host).await {
-            Ok(database) => self.judge_database(database, &logs).await,
-            // A damaged file has nothing to save. But that of a member that serves may only have changed while it was read.
+            Ok(database) => self.judge_database(database, logs).await,
+            // A stopped member's damaged file has nothing to save. A serving member's file may only look damaged, because it
+            // changed during the download, so that stays an error.
             Err(TaskError::BadBackup { .. }) if !logs.is_suspect_serving => Ok(OwnWrites::None),
             Err(error) => Err(error),
         }
@@ -120,20 +141,16 @@ impl OwnWritesCheck<'_> {
         let other_facts = self.fleet.facts(other).await?;
         let log_headers = wal_head(&facts).zip(wal_head(&other_facts));
         let is_other_cluster = log_headers.is_some_and(|(own, other)| own.cluster != other.cluster);
-        // Another cluster's data is examined only if the suspect is known to differ or to be rejected, not if it just gave no
-        // hash.
+        // Data of another cluster is examined only on evidence against the suspect. An unknown hash is not enough.
         if is_other_cluster && *suspicion != Suspicion::Differs {
             return Ok(None);
         }
         // The other member is always read second, so that it has the writes that arrive meanwhile.
-        let suspect_log = read_member_wal(&self.suspect_fleet.connections, &self.suspect_fleet.facts_cache, host)
-            .await
-            .ok()
-            .flatten();
+        let suspect_log = try_read_log(self.suspect_fleet, host).await;
         let relation = if is_other_cluster {
             LogRelation::Conflict
         } else if let Some(suspect_log) = &suspect_log
-            && let Ok(Some(other_log)) = read_member_wal(&self.fleet.connections, &self.fleet.facts_cache, other).await
+            && let Some(other_log) = try_read_log(self.fleet, other).await
         {
             suspect_log.relation_to(&other_log)
         } else {
@@ -159,9 +176,7 @@ impl OwnWritesCheck<'_> {
         };
         // The number of keys whose last change only the suspect may have.
         let unshared_keys = keys_at_risk(unshared, logs.relation);
-        let has_own_entries = matches!(logs.relation, LogRelation::Conflict | LogRelation::Ahead);
-        let has_own_writes_in_log = has_own_entries && logs.has_writes_beyond(&database);
-        if unshared_keys == 0 && !has_own_writes_in_log {
+        if unshared_keys == 0 && !logs.has_unshared_writes_beyond(&database) {
             return Ok(OwnWrites::None);
         }
         let mut sides =
@@ -203,14 +218,9 @@ impl OwnWritesCheck<'_> {
     async fn save_once(&self, mut data: Opened) -> Result<String, TaskError> {
         let host = &self.suspect.host;
         let places = [self.workspace.folder.spare_place()];
-        // The proof has the revision and the hash of the keys, so it identifies the data.
         let proof = prove_without_members(self.workspace.notifier, &data).await?;
-        let listing = Catalog::new(self.fleet, self.workspace).list(&places, BackupFilter::Ordinary).await;
-        for earlier in listing.backups {
-            let Some(manifest) = &earlier.manifest else { continue };
-            if manifest.member == host.name && manifest.proof == proof && manifest.size == earlier.size {
-                return Ok(earlier.to_string());
-            }
+        if let Some(path) = self.find_saved_copy(&places, &proof).await {
+            return Ok(path);
         }
         // This data differs from the cluster's. With the cluster's ID, a verification would compare the two, and report damage.
         let no_cluster_id = String::new();
@@ -219,5 +229,19 @@ impl OwnWritesCheck<'_> {
         // There is one result for the one place, so this error does not occur.
         let stored = results.pop().ok_or_else(|| TaskError::unobserved(host))?;
         Ok(stored?.to_string())
+    }
+
+    /// Returns the path of a complete backup at `places` that has the suspect member's data, if there is one.
+    /// `proof` identifies that data by its revision and the hash of its keys.
+    async fn find_saved_copy(&self, places: &[Place], proof: &Proof) -> Option<String> {
+        let listing = Catalog::new(self.fleet, self.workspace).list(places, BackupFilter::Ordinary).await;
+        for backup in listing.backups {
+            let Some(manifest) = &backup.manifest else { continue };
+            let is_complete = manifest.size == backup.size;
+            if manifest.member == self.suspect.host.name && manifest.proof == *proof && is_complete {
+                return Some(backup.to_string());
+            }
+        }
+        None
     }
 }
