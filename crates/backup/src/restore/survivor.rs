@@ -40,8 +40,10 @@ pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &H
     if let Err(error) = check_backup_identity(&fleet.inventory.backup).await {
         workspace.notifier.warn(line(&error));
     }
-    // There is one place, and so one result. Later messages call the snapshot by its stored path.
-    for stored in store_backup(fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
+    let recovery_folder = workspace.folder.spare_place();
+    let results_per_place = store_backup(fleet, workspace, &snapshot, &[recovery_folder]).await?;
+    for stored in results_per_place {
+        // Later messages call the snapshot by its stored path.
         snapshot.name = stored?.to_string();
     }
     Ok(snapshot)
@@ -56,12 +58,8 @@ async fn fall_back_to_database(
     facts: &HostFacts,
     log_error: &TaskError,
 ) -> Result<Opened, TaskError> {
-    let mut database = fetch_database(fleet, workspace, host).await.map_err(|error| {
-        let problem = format!("{}; its database alone cannot be used either: {}", line(log_error), line(&error));
-        let hint = "remove the cause, and run this again; `--from HOST` takes another survivor. Only if no database is \
-                    intact: `etcd-ha restore latest` loses the writes since the last backup";
-        TaskError::problem(ExitStatus::Failed, problem, hint)
-    })?;
+    let mut database =
+        fetch_database(fleet, workspace, host).await.map_err(|error| explain_unusable_survivor(log_error, &error))?;
     // An unreadable log proves no loss, so it only leads to the warning at the end.
     let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten();
     // A member that serves has applied all that it knows to be committed.
@@ -76,6 +74,14 @@ async fn fall_back_to_database(
     }
     note_unapplied_log(workspace.notifier, &mut database, host, log.as_ref(), log_error);
     Ok(database)
+}
+
+/// Builds the error for a surviving member of which neither the write-ahead log nor the database can be used.
+fn explain_unusable_survivor(log_error: &TaskError, database_error: &TaskError) -> TaskError {
+    let problem = format!("{}; its database alone cannot be used either: {}", line(log_error), line(database_error));
+    let hint = "remove the cause, and run this again; `--from HOST` takes another survivor. Only if no database is \
+                intact: `etcd-ha restore latest` loses the writes since the last backup";
+    TaskError::problem(ExitStatus::Failed, problem, hint)
 }
 
 /// Attaches a warning to a database whose write-ahead log could not be applied. If the log is intact and has nothing to add, only
@@ -119,6 +125,16 @@ pub async fn salvage_data_before_restore(
     let Some((log, files)) = candidates.iter().max_by_key(|(log, _)| log.end.last()) else {
         return Err(TaskError::refused(RestoreObstacle::NoEarlierLog));
     };
+    salvage_member_files(fleet, workspace, files, log).await
+}
+
+/// Makes a snapshot from a member's database and write-ahead log. `log` describes the log in `files`.
+async fn salvage_member_files(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    log: &Wal,
+) -> Result<Opened, TaskError> {
     let log_error = match apply_log_to_copy(fleet, workspace, files).await {
         Ok(snapshot) => return Ok(snapshot),
         Err(error) => error,
@@ -141,9 +157,8 @@ pub async fn salvage_data_before_restore(
 pub async fn delete_working_copies(fleet: &Fleet) -> Result<(), TaskError> {
     for host in &fleet.inventory.hosts {
         let facts = fleet.facts(host).await?;
-        // The script runs as the owner of the data. A host that was never set up lacks that account, and has no copy.
-        let is_owned_by_etcd_user = facts.data_user(host) == USER;
-        let owner_exists = facts.system.has_etcd_user || !is_owned_by_etcd_user;
+        // The deletion runs as the owner of the data. A host that was never set up lacks the etcd user, and has no copy.
+        let owner_exists = if facts.data_user(host) == USER { facts.system.has_etcd_user } else { true };
         if owner_exists {
             delete_working_copy(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
         }

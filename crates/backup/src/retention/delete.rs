@@ -83,9 +83,9 @@ pub async fn find_copies_to_delete(fleet: &Fleet, catalog: &Catalog<'_>, name: &
         list_copies_everywhere(catalog, name).await
     };
     listing.backups.retain(|backup| belongs_to_cluster(backup, cluster));
-    // If a place could not be listed, the caller reports that instead of a wrong name. But `latest` is never a file's name.
-    let may_be_at_unread_place = !listing.failures.is_empty() && name != LATEST;
-    if listing.backups.is_empty() && !may_be_at_unread_place {
+    // A place that could not be listed may have the backup. But `latest` is never a file's name, at any place.
+    let is_search_conclusive = listing.failures.is_empty() || name == LATEST;
+    if listing.backups.is_empty() && is_search_conclusive {
         let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
         return Err(TaskError::problem(ExitStatus::Usage, problem, "`etcd-ha backup list` shows the names"));
     }

@@ -13,7 +13,7 @@ use common::error::line;
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
 use etcd::snapshot::manifest::Proof;
 use hosts::fleet::{Fleet, TaskError};
-use model::inventory::Place;
+use model::inventory::{Place, Retention};
 use report::count;
 
 /// The backups of one place that may be deleted.
@@ -36,6 +36,13 @@ pub async fn find_expired(fleet: &Fleet, workspace: &Workspace<'_>, updates: Man
     expired
 }
 
+/// What the retention rules say about a list of backups.
+struct RetentionVerdict {
+    /// The condition and content of each backup, in the order of the list.
+    states: Vec<Entry>,
+    expired_positions: Vec<usize>,
+}
+
 /// Applies the retention rules to one place.
 struct PlaceReview<'a> {
     fleet: &'a Fleet,
@@ -49,22 +56,8 @@ impl PlaceReview<'_> {
     /// Without rules, only the newest backup is verified, and none expires.
     async fn find_expired(&self) -> Result<Vec<Stored>, TaskError> {
         let mut backups = self.list_own_backups().await?;
-        // The members prune their folders themselves.
-        let is_on_member = matches!(self.store.place, Place::Member { .. });
-        let keep_rules = if is_on_member { None } else { self.fleet.inventory.backup.keep };
-        // If the backups are of several cluster IDs, the rules need that of the running cluster, so that its backups stay.
-        let mut live_cluster_id = None;
-        if keep_rules.is_some() && has_several_clusters(&backups) {
-            live_cluster_id = identify_live_cluster(self.fleet).await.map(|live| live.cluster);
-        }
-        let mut states: Vec<Entry> = backups.iter().map(Stored::entry).collect();
-        // If a backup turns out to be damaged, another one has to stay, so the rules are asked again after each.
-        let expired_positions = loop {
-            match rules::next(&backups, &states, keep_rules, live_cluster_id) {
-                Step::Read(position) => states[position] = self.verify_backup(&mut backups[position]).await?,
-                Step::Delete(positions) => break positions,
-            }
-        };
+        let keep_rules = self.keep_rules();
+        let RetentionVerdict { states, expired_positions } = self.apply_rules(&mut backups, keep_rules).await?;
         if keep_rules.is_some() {
             // Protect the last backup before each sign of lost data from later runs, too.
             self.mark_breaks(&mut backups, &states).await?;
@@ -72,6 +65,34 @@ impl PlaceReview<'_> {
         }
         // A backup also stays if a saved write-ahead log needs it for a replay.
         Ok(spare_bases_of_saved_logs(self.workspace, &backups, expired_positions))
+    }
+
+    /// Returns the inventory's retention rules. `None` if it has none, or if this place is on a member.
+    fn keep_rules(&self) -> Option<Retention> {
+        // The members prune their folders themselves.
+        let is_on_member = matches!(self.store.place, Place::Member { .. });
+        if is_on_member { None } else { self.fleet.inventory.backup.keep }
+    }
+
+    /// Decides which backups expire, and verifies those that stay. If one turns out to be damaged, another has to stay
+    /// instead, so the rules are asked again after each verification.
+    async fn apply_rules(
+        &self,
+        backups: &mut [Stored],
+        keep_rules: Option<Retention>,
+    ) -> Result<RetentionVerdict, TaskError> {
+        // If the backups are of several cluster IDs, the rules need that of the running cluster, so that its backups stay.
+        let mut live_cluster_id = None;
+        if keep_rules.is_some() && has_several_clusters(backups) {
+            live_cluster_id = identify_live_cluster(self.fleet).await.map(|live| live.cluster);
+        }
+        let mut states: Vec<Entry> = backups.iter().map(Stored::entry).collect();
+        loop {
+            match rules::next(backups, &states, keep_rules, live_cluster_id) {
+                Step::Read(position) => states[position] = self.verify_backup(&mut backups[position]).await?,
+                Step::Delete(expired_positions) => return Ok(RetentionVerdict { states, expired_positions }),
+            }
+        }
     }
 
     /// Lists the backups at this place that were taken under one of this cluster's CAs. Another cluster may have the same name.

@@ -33,11 +33,12 @@ async fn find_earlier_logs_on<'a>(fleet: &Fleet, host: &'a Host) -> Result<Vec<E
     if !fleet.facts(host).await?.has_restore_files() {
         return Ok(Vec::new());
     }
-    // The shell function takes the folder to search, the prefix of the restores' folders, and the log's path within those.
-    let call = match &host.paths.wal {
-        Some(wal_folder) => format!("put_aside {} {RESTORE_DATA} ''", quote(wal_folder)),
-        None => format!("put_aside {} {RESTORE_DATA} /wal", quote(&host.paths.data)),
+    let (searched_folder, log_subfolder) = match &host.paths.wal {
+        Some(wal_folder) => (quote(wal_folder), "''"),
+        None => (quote(&host.paths.data), "/wal"),
     };
+    // The shell function `put_aside` lists the logs in the folders whose names begin with `RESTORE_DATA`.
+    let call = format!("put_aside {searched_folder} {RESTORE_DATA} {log_subfolder}");
     let text = LogPlace::of(host).build_script(fleet, &call).await?;
     // The output has the first bytes of each log, which may contain values.
     let script = Script::read_only("find the logs from before restores", &text).printing_secrets();

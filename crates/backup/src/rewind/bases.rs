@@ -46,8 +46,18 @@ pub(super) fn of_cluster<'a>(backup: &'a Stored, cluster_id: &str) -> Option<&'a
 }
 
 /// Lists this cluster's backups, the oldest first, as candidates for the start of a replay of the write-ahead log.
-/// A place that cannot be listed is noted in `logs`, and skipped. Also copies the backups that the logs need to this machine.
+/// Also copies the backups that the logs need to this machine.
 pub(super) async fn find_candidates(logs: &mut Logs<'_>) -> Vec<Candidate> {
+    let copies = list_backup_copies(logs).await;
+    let mut candidates = group_copies(copies, &logs.present.cluster_id);
+    // A saved log is useless if retention deletes the backup on which its replay begins.
+    keep_oldest_bases(&mut candidates, logs).await;
+    candidates
+}
+
+/// Lists the backups at the places that the user has named, at the usual places, and in the folders of reachable members.
+/// A place that cannot be listed is noted as a problem in `logs`, and skipped.
+async fn list_backup_copies(logs: &mut Logs<'_>) -> Vec<Stored> {
     let catalog = logs.catalog();
     let usual_places = catalog.places.searched_with_snapshots();
     let mut named_places = catalog.places.complete_all(&logs.search.places);
@@ -57,10 +67,7 @@ pub(super) async fn find_candidates(logs: &mut Logs<'_>) -> Vec<Candidate> {
     for (_place, error) in &listing.failures {
         logs.note_error(error);
     }
-    let mut candidates = group_copies(listing.backups, &logs.present.cluster_id);
-    // A saved log is useless if retention deletes the backup on which its replay begins.
-    keep_oldest_bases(&mut candidates, logs).await;
-    candidates
+    listing.backups
 }
 
 /// Groups stored files into one candidate per backup, the oldest first, since a backup may have copies in several places.
@@ -107,14 +114,9 @@ impl Candidate {
     /// Opens this backup as the base, the starting point, for a replay of `log`. `None` unless the log continues the backup:
     /// the last entry that the backup has applied must lie within the log, and belong to the same history.
     pub async fn open_as_base(&mut self, log: &Log, logs: &mut Logs<'_>) -> Option<Base> {
-        // Opening may need a download, so first rule out the backup by its recorded index.
-        if let Some(index) = self.index {
-            let is_too_new = index > log.last().index;
-            // Until the backup is read, its index is only a lower bound.
-            let is_too_old = self.is_read && index < log.earliest_base();
-            if is_too_new || is_too_old {
-                return None;
-            }
+        // Opening may need a download, so this check comes first.
+        if self.is_known_to_be_outside(log) {
+            return None;
         }
         let backup = self.open(logs).await?;
         let index = backup.keys.index;
@@ -125,6 +127,15 @@ impl Candidate {
             return None;
         }
         Some(Base { backup: Some(backup), index })
+    }
+
+    /// Whether the recorded index of this backup's last entry already shows that `log` cannot be replayed on the backup.
+    fn is_known_to_be_outside(&self, log: &Log) -> bool {
+        let Some(index) = self.index else { return false };
+        let is_too_new = index > log.last().index;
+        // Until the backup is read, its index is only a lower bound.
+        let is_too_old = self.is_read && index < log.earliest_base();
+        is_too_new || is_too_old
     }
 }
 

@@ -16,24 +16,23 @@ pub(super) fn revisions_in(snapshot: &Opened) -> RangeInclusive<i64> {
 }
 
 /// How many of these revisions, the oldest first, are from before they began anew. A restore by hand may keep the cluster's ID.
-fn before_last_fall(revisions: &[Option<i64>]) -> usize {
+fn count_before_last_reset(revisions: &[Option<i64>]) -> usize {
     let mut later = i64::MAX;
     let falls =
         |revision: &Option<i64>| revision.is_some_and(|revision| std::mem::replace(&mut later, revision) < revision);
     revisions.iter().rposition(falls).map_or(0, |at| at + 1)
 }
 
-/// Takes a snapshot of the running cluster for the old revisions in it, and caches it in `logs.history`. A failure is only noted.
+/// Takes a snapshot of the running cluster for the old revisions in it, and caches it in `logs`. A failure is noted, not retried.
 /// Call it at the first sign of a gap in the write-ahead log, since the next compaction drops those revisions.
 pub(super) async fn cache_live_history(logs: &mut Logs<'_>) {
-    let has_tried_already = logs.history.is_some();
-    if has_tried_already {
+    if logs.has_requested_live_snapshot {
         return;
     }
     let fleet = logs.fleet;
     // A witness is a member that has answered with a hash of its keys. Without one, there is no member to ask.
-    let Some(answering) = logs.present.witnesses.first() else { return };
-    let Some(host) = fleet.inventory.host(&answering.member) else { return };
+    let Some(witness) = logs.present.witnesses.first() else { return };
+    let Some(host) = fleet.inventory.host(&witness.member) else { return };
     let result = if logs.present.has_quorum {
         let from_any_member = None;
         take_backup(fleet, logs.workspace, from_any_member).await
@@ -41,17 +40,18 @@ pub(super) async fn cache_live_history(logs: &mut Logs<'_>) {
         // A regular backup needs a quorum, so the unconfirmed data of one member has to do.
         download_snapshot(fleet, logs.workspace, host).await
     };
-    if let Err(error) = &result {
-        logs.note(line(error));
+    logs.has_requested_live_snapshot = true;
+    match result {
+        Ok(snapshot) => logs.live_snapshot = Some(snapshot),
+        Err(error) => logs.note(line(&error)),
     }
-    // A failure is cached as `Some(None)`, so that it is not repeated.
-    logs.history = Some(result.ok());
 }
 
 /// Hands over the snapshot of the running cluster, and takes it first if needed. `None` if no member gives one.
 pub(super) async fn take_live_history(logs: &mut Logs<'_>) -> Option<Opened> {
     cache_live_history(logs).await;
-    logs.history.take()?
+    logs.has_requested_live_snapshot = false;
+    logs.live_snapshot.take()
 }
 
 /// Finds a snapshot in which `revision` is not compacted yet: the first backup after that revision, or else the members' data.
@@ -62,25 +62,31 @@ pub(super) async fn find_snapshot_with_revision(
     logs: &mut Logs<'_>,
     available: &mut Vec<RangeInclusive<i64>>,
 ) -> Option<Opened> {
-    let mut revisions: Vec<Option<i64>> = candidates.iter().map(|candidate| candidate.revision).collect();
-    revisions.push(Some(logs.present.last_revision()));
-    // A restore by hand can set the revision back. In the backups before that, the same number means other data.
-    let outdated_backups = before_last_fall(&revisions);
-    for candidate in candidates.iter_mut().skip(outdated_backups) {
-        if candidate.revision.is_none_or(|newest| newest < revision) {
-            continue;
-        }
-        let Some(backup) = candidate.open(logs).await else { continue };
+    // One backup is enough to try, since later ones are compacted at least as far.
+    if let Some(backup) = open_first_backup_since(revision, candidates, logs).await {
         if revisions_in(&backup).contains(&revision) {
             return Some(backup);
         }
         available.push(revisions_in(&backup));
-        // Later backups are compacted at least as far.
-        break;
     }
     let live = take_live_history(logs).await?;
     available.push(revisions_in(&live));
     if revisions_in(&live).contains(&revision) { Some(live) } else { None }
+}
+
+/// Opens the oldest readable backup that was taken at `revision` or later, if there is one.
+async fn open_first_backup_since(revision: i64, oldest_first: &mut [Candidate], logs: &mut Logs<'_>) -> Option<Opened> {
+    let mut revisions: Vec<Option<i64>> = oldest_first.iter().map(|candidate| candidate.revision).collect();
+    revisions.push(Some(logs.present.last_revision()));
+    // A restore by hand can reset the revision. In the backups before that, the same number means other data.
+    let outdated_backups = count_before_last_reset(&revisions);
+    for candidate in oldest_first.iter_mut().skip(outdated_backups) {
+        let is_late_enough = candidate.revision.is_some_and(|newest| newest >= revision);
+        if is_late_enough && let Some(backup) = candidate.open(logs).await {
+            return Some(backup);
+        }
+    }
+    None
 }
 
 /// Writes a copy of a snapshot without the changes of keys after `revision`, and opens that copy.
@@ -113,7 +119,7 @@ mod tests {
 
     #[test]
     fn backups_from_before_the_revisions_began_anew_are_left_out() {
-        assert_eq!(before_last_fall(&[Some(5), None, Some(5), Some(9)]), 0);
-        assert_eq!(before_last_fall(&[Some(5), Some(90), None, Some(20), Some(100)]), 2);
+        assert_eq!(count_before_last_reset(&[Some(5), None, Some(5), Some(9)]), 0);
+        assert_eq!(count_before_last_reset(&[Some(5), Some(90), None, Some(20), Some(100)]), 2);
     }
 }

@@ -3,7 +3,7 @@
 
 use super::bases::{Candidate, of_cluster};
 use super::logs::{Chain, Logs};
-use super::saved::list_saved_logs;
+use super::saved::{Saved, list_saved_logs};
 use crate::catalog::listing::BackupFilter;
 use crate::catalog::name::BackupKind;
 use crate::catalog::{Catalog, Stored};
@@ -109,11 +109,7 @@ pub(super) async fn delete_unneeded_bases(catalog: &Catalog<'_>) {
             spared += 1;
             continue;
         }
-        // Without its log index, it is unknown whether a log needs this base, so it stays.
-        let Some(Manifest { cluster_id, applied: Some(index), .. }) = &base.manifest else { continue };
-        let is_continued =
-            saved_logs.iter().any(|log| log.present.cluster_id == *cluster_id && log.base_indexes().contains(index));
-        if is_continued {
+        if may_be_needed(&base, &saved_logs) {
             continue;
         }
         match catalog.store_at(&base.place).delete_backup(&base).await {
@@ -121,6 +117,15 @@ pub(super) async fn delete_unneeded_bases(catalog: &Catalog<'_>) {
             Err(error) => notifier.warn(line(&error)),
         }
     }
+}
+
+/// Whether the replay of a saved write-ahead log could begin with this backup. In doubt, the answer is yes.
+fn may_be_needed(backup: &Stored, saved_logs: &[Saved]) -> bool {
+    let Some(manifest) = &backup.manifest else { return true };
+    let Some(last_applied_entry) = manifest.applied else { return true };
+    saved_logs
+        .iter()
+        .any(|log| log.present.cluster_id == manifest.cluster_id && log.base_indexes().contains(&last_applied_entry))
 }
 
 #[cfg(test)]

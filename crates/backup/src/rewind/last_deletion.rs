@@ -3,6 +3,7 @@
 use super::bases::{Base, find_candidates};
 use super::download::{LogPlace, WalFile, size_of_all};
 use super::logs::{Chain, Logs, Search};
+use super::marks::Marks;
 use super::periods::{Period, replay_period};
 use super::present::collect_hashes;
 use crate::keys::Selection;
@@ -18,7 +19,7 @@ pub(super) const GAP: u64 = 100;
 /// The newest files of one member's log.
 struct Tail<'a> {
     place: LogPlace<'a>,
-    unread: Vec<WalFile>,
+    unread_files: Vec<WalFile>,
     log: Log,
     /// The entries that may delete selected keys.
     deletions: Vec<u64>,
@@ -34,8 +35,10 @@ impl Tail<'_> {
         if is_downloaded {
             return Ok(true);
         }
-        let Some(oldest) = self.unread.iter().rposition(|file| file.first <= first_needed) else { return Ok(false) };
-        let files = self.unread.split_off(oldest);
+        let Some(oldest) = self.unread_files.iter().rposition(|file| file.first <= first_needed) else {
+            return Ok(false);
+        };
+        let files = self.unread_files.split_off(oldest);
         logs.workspace.folder.require_space("the log", size_of_all(&files))?;
         let mut download = self.place.download_files(logs.fleet, logs.workspace, &files).await?;
         // Gaps split a download into parts, and only the last part can join the entries that are here already.
@@ -84,12 +87,9 @@ pub(crate) async fn replay_last_deletion(
 ) -> Result<Option<Period>, TaskError> {
     let (mut logs, members) = Logs::empty(fleet, workspace, search).await?;
     let Some(place) = logs.unread_hosts.pop_front() else { return Ok(None) };
-    let max_index = match before_time {
-        // A time mark says how far the log had come at a time. Without one, no backup is known to be early enough.
-        Some(time) => logs.marks.before(time).map_or(0, |mark| mark.index),
-        None => u64::MAX,
-    };
-    let mut tail = Tail { unread: place.list_files(fleet).await?, place, log: Log::default(), deletions: Vec::new() };
+    let max_index = before_time.map_or(u64::MAX, |time| find_last_entry_before(time, &logs.marks));
+    let mut tail =
+        Tail { unread_files: place.list_files(fleet).await?, place, log: Log::default(), deletions: Vec::new() };
     // The members' hashes will verify the replay. Meanwhile, the search for the backup downloads the log into `tail`.
     let hashing = collect_hashes(workspace.notifier, members, logs.present.revision.unwrap_or_default());
     let choosing = find_base_before_deletion(&mut tail, &mut logs, selection, before_revision, max_index);
@@ -103,6 +103,12 @@ pub(crate) async fn replay_last_deletion(
     let chain = Chain { log: tail.log, member: tail.place.host.name.clone(), present: logs.present.clone() };
     let period_or_mismatch = replay_period(&chain, base, &logs, selection).await?;
     Ok(period_or_mismatch.ok())
+}
+
+/// Returns the index of the last log entry that is known to precede `time`, or 0 if none is.
+/// Entries have no time, but each mark says how far the log had come at a time.
+fn find_last_entry_before(time: i64, marks: &Marks) -> u64 {
+    marks.before(time).map_or(0, |mark| mark.index)
 }
 
 /// Opens the newest backup from before the last deletion of selected keys, and downloads the log since then into `tail`.
@@ -119,7 +125,8 @@ async fn find_base_before_deletion(
     for backup in oldest_first.iter_mut().rev() {
         // A manifest without a log index does not tell how much of the log to download.
         let Some(index) = backup.index else { continue };
-        if backup.revision >= Some(before_revision) || index > max_index {
+        let is_too_new = backup.revision.is_some_and(|revision| revision >= before_revision) || index > max_index;
+        if is_too_new {
             continue;
         }
         if !tail.extend_back_to(index, logs, selection).await? {

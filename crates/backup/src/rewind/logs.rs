@@ -51,8 +51,9 @@ pub(super) struct Logs<'a> {
     pub fleet: &'a Fleet,
     pub workspace: &'a Workspace<'a>,
     pub search: &'a Search,
-    /// The members' snapshot, once they were asked for it.
-    pub history: Option<Option<Opened>>,
+    pub has_requested_live_snapshot: bool,
+    /// The snapshot of the running cluster, if the request has succeeded.
+    pub live_snapshot: Option<Opened>,
     pub present: Present,
     pub marks: Marks,
     /// Whether no host has a member of this cluster any more.
@@ -136,7 +137,8 @@ impl<'a> Logs<'a> {
             fleet,
             workspace,
             search,
-            history: None,
+            has_requested_live_snapshot: false,
+            live_snapshot: None,
             present,
             marks,
             is_earlier: hosts.is_empty(),
@@ -245,18 +247,27 @@ impl<'a> Logs<'a> {
         true
     }
 
-    /// Reads the next copy of an earlier run. Returns false if there is none.
+    /// Adds the newest unread write-ahead log that an earlier run has saved, or notes why it cannot be opened.
+    /// Returns false if no such log is left.
     pub async fn read_next_saved_log(&mut self) -> bool {
-        let is_unread = |Saved { present, file, .. }: &Saved| {
-            present.cluster_id == self.present.cluster_id && *present != self.present && !self.read_files.contains(file)
-        };
-        let Some(saved) = list_saved_logs(&self.workspace.folder).into_iter().find(is_unread) else { return false };
+        let Some(saved) = self.find_unread_saved_log() else { return false };
         match saved.open(self.workspace, self.fleet.inventory.backup.identity.as_ref()).await {
             Ok(parts) => _ = self.add(saved.member, saved.present, parts),
             Err(error) => self.note_failure(&error),
         }
         self.read_files.push(saved.file);
         true
+    }
+
+    /// Finds the newest write-ahead log of this cluster that an earlier run has saved, and that this run has yet to read.
+    fn find_unread_saved_log(&self) -> Option<Saved> {
+        let newest_first = list_saved_logs(&self.workspace.folder);
+        newest_first.into_iter().find(|saved| {
+            let is_of_this_cluster = saved.present.cluster_id == self.present.cluster_id;
+            // `present` is the state of the cluster at the time of a run, so it identifies that run.
+            let is_from_earlier_run = saved.present != self.present;
+            is_of_this_cluster && is_from_earlier_run && !self.read_files.contains(&saved.file)
+        })
     }
 
     /// After a successful rewind, deletes the old saved logs that it did not read, and the backups that were kept only for them.

@@ -180,30 +180,43 @@ async fn replay_any_log(
     }
     let mut tried_chains = BTreeSet::new();
     loop {
-        let mut chains = logs.chains();
-        // Those that the members' hashes can confirm come first.
-        chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
-        for chain in chains {
-            // A chain that a further log has extended begins earlier, and so counts as new.
-            let chain_id = (chain.present.time, chain.log.first());
-            let is_new = tried_chains.insert(chain_id);
-            if !is_new || goal.is_after(&chain) {
-                continue;
-            }
-            if let Some(data) = replay_on_newest_base(&chain, goal, backups, logs).await? {
-                return Ok(Some(data));
-            }
+        if let Some(data) = replay_untried_chains(goal, &mut tried_chains, backups, logs).await? {
+            return Ok(Some(data));
         }
         // Cache a snapshot of the members in `logs` for the caller's fallback, before a compaction drops the revision.
         if matches!(goal, Goal::Revision(_)) {
             cache_live_history(logs).await;
         }
-        // Both calls add to what `logs.chains()` returns in the next round.
         let has_another_log = logs.read_next_member_log().await || logs.read_next_saved_log().await;
         if !has_another_log {
             return Ok(None);
         }
     }
+}
+
+/// Replays each chain (a stretch of write-ahead log without a gap) until one leads to the goal. `None` if none does.
+/// `tried_chains` remembers each chain by its end time and its first entry, so that no chain is replayed twice.
+async fn replay_untried_chains(
+    goal: Goal,
+    tried_chains: &mut BTreeSet<(OffsetDateTime, u64)>,
+    backups: &mut [Candidate],
+    logs: &mut Logs<'_>,
+) -> Result<Option<PastData>, TaskError> {
+    let mut chains = logs.chains();
+    // Those that the members' hashes can confirm come first.
+    chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
+    for chain in chains {
+        // A chain that a further log has extended begins earlier, and so counts as new.
+        let chain_id = (chain.present.time, chain.log.first());
+        let is_new = tried_chains.insert(chain_id);
+        if !is_new || goal.is_after(&chain) {
+            continue;
+        }
+        if let Some(data) = replay_on_newest_base(&chain, goal, backups, logs).await? {
+            return Ok(Some(data));
+        }
+    }
+    Ok(None)
 }
 
 /// Replays a write-ahead log up to the goal, on the newest backup before the goal. If the result is not exact, it tries older
@@ -236,9 +249,19 @@ async fn replay_on_newest_base(
             break;
         }
     }
+    replay_on_empty_database(chain, goal, logs).await
+}
+
+/// Replays a write-ahead log up to the goal without a backup. `None` if the log lacks the cluster's first writes, or if the
+/// result is not exact.
+async fn replay_on_empty_database(
+    chain: &Chain,
+    goal: Goal,
+    logs: &mut Logs<'_>,
+) -> Result<Option<PastData>, TaskError> {
     let has_all_writes = chain.log.earliest_base() == 0;
     if has_all_writes {
-        match replay_to_goal(controller, logs.workspace, goal, chain, Base::default()).await? {
+        match replay_to_goal(&logs.fleet.controller, logs.workspace, goal, chain, Base::default()).await? {
             Ok(data) => return Ok(Some(data)),
             Err(reason) => logs.note_inexact("the whole log", &reason),
         }
@@ -272,7 +295,7 @@ async fn replay_to_goal(
     // But entries after the present revision may not be committed.
     let goes_to_next_write = matches!(goal, Goal::Revision(_)) && chain.present.revision != Some(reached);
     if goes_to_next_write {
-        while replay.step(&mut |entry| !entry.request.effect.may_write()).await? {}
+        advance_to_next_write(&mut replay).await?;
     }
     let mut snapshot = replay.snapshot().await?;
     let snapshot_index = replay.index;
@@ -295,6 +318,12 @@ async fn replay_to_goal(
     }
     warn_of_compacted_reads(workspace.notifier, compacted_reads);
     Ok(Ok(PastData { snapshot, confirmed_by, member: Some(chain.member.clone()), base: base_manifest }))
+}
+
+/// Applies log entries, and stops before the first one that may write keys.
+async fn advance_to_next_write(replay: &mut Replay<'_>) -> Result<(), TaskError> {
+    while replay.step(&mut |entry| !entry.request.effect.may_write()).await? {}
+    Ok(())
 }
 
 /// Applies the write-ahead log to `base` up to the entry `last_index`, in a private etcd, and returns a snapshot of the result.

@@ -23,19 +23,15 @@ pub(super) async fn refuse_moment(
         Moment::At(time) => format!("{} cannot be reached", shown(time.unix_timestamp())),
     }];
     problems.extend(explain_missing_replay(&logs));
-    // Each chain (a stretch of log without a gap) offers the moments from its oldest backup to its end.
-    // But if a replay has differed from the members' data, none of them is promised.
+    // If a replay has differed from the members' data, no other replay is promised to work.
     let trusted_chains = if logs.is_contradicted { Vec::new() } else { logs.chains() };
-    for Chain { log, present, .. } in trusted_chains {
-        let Some(base) = open_oldest_base(backups, &log, &mut logs).await else { continue };
-        // Without a backup, the replay begins with an empty database, which has revision 1.
-        let first_revision = base.backup.as_ref().map_or(1, |backup| *revisions_in(backup).start());
-        available.push(first_revision..=present.last_revision());
-        let (_, time_after_base) = logs.marks.around(base.index);
+    for chain in trusted_chains {
+        let Some(range) = find_replayable_range(&chain, backups, &mut logs).await else { continue };
+        available.push(range.revisions);
         if matches!(moment, Moment::At(_))
-            && let Some(since) = time_after_base
+            && let Some(times) = range.times
         {
-            problems.push(format!("`--at` can be {} to {}", shown(since), shown(present.time.unix_timestamp())));
+            problems.push(format!("`--at` can be {} to {}", shown(*times.start()), shown(*times.end())));
         }
     }
     problems.append(&mut logs.problems);
@@ -45,6 +41,31 @@ pub(super) async fn refuse_moment(
         problems.push(format!("`--before-revision` can be {}", describe_reachable(available)));
     }
     TaskError::refused(BackupObstacle::MomentOutOfReach { problems })
+}
+
+/// The moments that the replay of one write-ahead log can reach.
+struct ReplayableRange {
+    revisions: RangeInclusive<i64>,
+    /// In seconds since the epoch. `None` if no member has noted a time in this range.
+    times: Option<RangeInclusive<i64>>,
+}
+
+/// Finds the moments that `chain`, a stretch of write-ahead log without a gap, can reach: from the oldest backup that it
+/// continues to its end. `None` if the chain needs a backup, and none fits.
+async fn find_replayable_range(
+    chain: &Chain,
+    backups: &mut [Candidate],
+    logs: &mut Logs<'_>,
+) -> Option<ReplayableRange> {
+    let base = open_oldest_base(backups, &chain.log, logs).await?;
+    // Without a backup, the replay begins with an empty database, which has revision 1.
+    let first_revision = base.backup.as_ref().map_or(1, |backup| *revisions_in(backup).start());
+    let (_time_before_base, time_after_base) = logs.marks.around(base.index);
+    let end = &chain.present;
+    Some(ReplayableRange {
+        revisions: first_revision..=end.last_revision(),
+        times: time_after_base.map(|start| start..=end.time.unix_timestamp()),
+    })
 }
 
 /// Says why no replay of the write-ahead log leads to a moment: no intact log, an upgrade within it, or no fitting backup.
@@ -66,20 +87,31 @@ pub(super) fn quote_searched_places(logs: &Logs<'_>) -> String {
     quote_places(&[logs.catalog().places.searched(), logs.search.places.clone()].concat())
 }
 
-/// The values of `--before-revision` that lead to these revisions.
-fn describe_reachable(mut ranges: Vec<RangeInclusive<i64>>) -> String {
-    ranges.sort_by_key(|range| *range.start());
-    ranges.dedup_by(|later, kept| {
-        let touches = *later.start() <= kept.end().saturating_add(1);
-        *kept = *kept.start()..=if touches { *kept.end().max(later.end()) } else { *kept.end() };
-        touches
-    });
+/// Lists the values of `--before-revision` that lead to these revisions. Each value is one more than the revision it leads to.
+fn describe_reachable(ranges: Vec<RangeInclusive<i64>>) -> String {
     let text = |range: RangeInclusive<i64>| match range.into_inner() {
         (first, i64::MAX) => format!("{} to the end of the log", first + 1),
         (first, last) if first == last => (first + 1).to_string(),
         (first, last) => format!("{} to {}", first + 1, last + 1),
     };
-    ranges.into_iter().map(text).collect::<Vec<_>>().join(", and ")
+    merge_ranges(ranges).into_iter().map(text).collect::<Vec<_>>().join(", and ")
+}
+
+/// Sorts ranges, and joins those that overlap or are adjacent.
+fn merge_ranges(mut ranges: Vec<RangeInclusive<i64>>) -> Vec<RangeInclusive<i64>> {
+    ranges.sort_by_key(|range| *range.start());
+    let mut merged: Vec<RangeInclusive<i64>> = Vec::new();
+    for range in ranges {
+        if let Some(previous) = merged.last_mut()
+            && *range.start() <= previous.end().saturating_add(1)
+        {
+            let end = i64::max(*previous.end(), *range.end());
+            *previous = *previous.start()..=end;
+        } else {
+            merged.push(range);
+        }
+    }
+    merged
 }
 
 #[cfg(test)]

@@ -78,9 +78,8 @@ pub async fn read_past(
     Ok(past)
 }
 
-/// Reads the history of the selected keys under one cluster ID, as periods without gaps, the oldest first. Each chain (an unbroken
-/// stretch of write-ahead log) is replayed if it reaches further back than the newer ones. If no replay reaches the present, the
-/// revisions that the members have not compacted yet stand in. Fails if neither yields a period.
+/// Reads the history of the selected keys under one cluster ID by replaying write-ahead logs. If no replay reaches the present,
+/// it adds the old revisions that the newest snapshot still has. Fails if neither source yields anything.
 #[boxed(?Send)]
 async fn read_past_of_one_cluster(
     fleet: &Fleet,
@@ -89,29 +88,10 @@ async fn read_past_of_one_cluster(
     search: &Search,
 ) -> Result<Past, TaskError> {
     let mut logs = Logs::save(fleet, workspace, search).await?;
-    read_further_logs(&mut logs).await;
+    read_member_logs_until_gapless(&mut logs).await;
+    read_saved_logs_back_to_first_write(&mut logs).await;
     let mut backups = find_candidates(&mut logs).await;
-    let mut periods = Vec::new();
-    let mut oldest_replayed_entry = u64::MAX;
-    let mut has_reached_present = false;
-    // The newest chain comes first.
-    for chain in logs.chains() {
-        let first_entry = chain.log.earliest_base();
-        if first_entry >= oldest_replayed_entry {
-            continue;
-        }
-        let ends_at_present = chain.present == logs.present;
-        match replay_longest_period(chain, &mut backups, &mut logs, selection).await {
-            Ok(Some(period)) => {
-                oldest_replayed_entry = first_entry;
-                has_reached_present |= ends_at_present;
-                periods.insert(0, period);
-            }
-            Ok(None) => {}
-            // Another chain or the snapshot may still work. The noted failure later explains what is missing.
-            Err(error) => logs.note_failure(&error),
-        }
-    }
+    let ReplayedPeriods { mut periods, has_reached_present } = replay_chains(&mut backups, &mut logs, selection).await;
     if !has_reached_present && let Some(snapshot) = find_newest_snapshot(&mut backups, &mut logs).await? {
         periods.push(read_history_in_snapshot(workspace.notifier, &snapshot, selection, search).await?);
     }
@@ -123,9 +103,42 @@ async fn read_past_of_one_cluster(
     Ok(Past { periods, unseen: explain_unseen_time(first_revision, logs).await })
 }
 
-/// Adds write-ahead logs to `logs` in two steps, each of which also ends when no log is left: those of further members, until one
-/// has no gap; then those that earlier runs have saved, until the logs together reach back to the cluster's first write.
-async fn read_further_logs(logs: &mut Logs<'_>) {
+/// The history that replays have yielded.
+struct ReplayedPeriods {
+    /// The oldest first.
+    periods: Vec<Period>,
+    has_reached_present: bool,
+}
+
+/// Replays each chain (a stretch of write-ahead log without a gap) that reaches further back than those replayed before it.
+/// Each successful replay yields one period of the selected keys' history.
+async fn replay_chains(backups: &mut Vec<Candidate>, logs: &mut Logs<'_>, selection: &Selection) -> ReplayedPeriods {
+    let mut periods = Vec::new();
+    let mut oldest_replayed_entry = u64::MAX;
+    let mut has_reached_present = false;
+    // The newest chain comes first.
+    for chain in logs.chains() {
+        let first_entry = chain.log.earliest_base();
+        if first_entry >= oldest_replayed_entry {
+            continue;
+        }
+        let ends_at_present = chain.present == logs.present;
+        match replay_longest_period(chain, backups, logs, selection).await {
+            Ok(Some(period)) => {
+                oldest_replayed_entry = first_entry;
+                has_reached_present |= ends_at_present;
+                periods.insert(0, period);
+            }
+            Ok(None) => {}
+            // Another chain may still work. The noted failure later explains what is missing.
+            Err(error) => logs.note_failure(&error),
+        }
+    }
+    ReplayedPeriods { periods, has_reached_present }
+}
+
+/// Adds the write-ahead logs of further members to `logs`, until one has no gap, or no member is left.
+async fn read_member_logs_until_gapless(logs: &mut Logs<'_>) {
     if !logs.has_gapless_log {
         // Cache a snapshot of the members now: its old revisions may fill the gap, and the next compaction drops them.
         cache_live_history(logs).await;
@@ -136,6 +149,10 @@ async fn read_further_logs(logs: &mut Logs<'_>) {
             break;
         }
     }
+}
+
+/// Adds the write-ahead logs that earlier runs have saved, until `logs` reaches back to the first write, or none is left.
+async fn read_saved_logs_back_to_first_write(logs: &mut Logs<'_>) {
     loop {
         let has_all_writes = logs.chains().first().is_some_and(|newest| newest.log.earliest_base() == 0);
         if has_all_writes || !logs.read_next_saved_log().await {
@@ -147,24 +164,33 @@ async fn read_further_logs(logs: &mut Logs<'_>) {
 /// Returns the cluster's newest snapshot, for the old revisions in it. It comes from the running members or, for a cluster
 /// that a restore has replaced, from its last backup. `None` if that source is not available.
 async fn find_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -> Result<Option<Opened>, TaskError> {
-    let workspace = logs.workspace;
-    let Some(mut snapshot) = take_live_history(logs).await else {
-        let is_replaced_cluster = logs.search.cluster_id.is_some();
-        if is_replaced_cluster && let Some(last_backup) = backups.last_mut() {
-            return Ok(last_backup.open(logs).await);
+    if let Some(mut snapshot) = take_live_history(logs).await {
+        if !logs.search.is_dry {
+            keep_on_controller(logs.fleet, logs.workspace, &mut snapshot).await?;
         }
-        return Ok(None);
-    };
-    // Keep the snapshot on disk, since the next compaction drops its old revisions. It is usable even if that copy fails.
-    if !logs.search.is_dry {
-        for result in store_backup(logs.fleet, workspace, &snapshot, &[workspace.folder.spare_place()]).await? {
-            match result {
-                Ok(stored) => snapshot.name = stored.to_string(),
-                Err(error) => workspace.notifier.warn(line(&error)),
-            }
+        return Ok(Some(snapshot));
+    }
+    // A search names a cluster ID to read the time before a restore.
+    let is_replaced_cluster = logs.search.cluster_id.is_some();
+    if is_replaced_cluster && let Some(last_backup) = backups.last_mut() {
+        return Ok(last_backup.open(logs).await);
+    }
+    Ok(None)
+}
+
+/// Stores a snapshot on this machine, since the members drop its old revisions at the next compaction.
+/// The snapshot is then named after its stored path.
+async fn keep_on_controller(fleet: &Fleet, workspace: &Workspace<'_>, snapshot: &mut Opened) -> Result<(), TaskError> {
+    let recovery_folder = workspace.folder.spare_place();
+    let results_per_place = store_backup(fleet, workspace, snapshot, &[recovery_folder]).await?;
+    for result in results_per_place {
+        match result {
+            Ok(stored) => snapshot.name = stored.to_string(),
+            // This run can use the snapshot without the stored copy.
+            Err(error) => workspace.notifier.warn(line(&error)),
         }
     }
-    Ok(Some(snapshot))
+    Ok(())
 }
 
 /// Returns the revision from which on the periods, the oldest first, cover all revisions without a gap. `None` without periods.

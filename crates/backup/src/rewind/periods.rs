@@ -40,26 +40,16 @@ fn is_quiet_before(log: &etcd::wal::Log, index: u64, selection: &Selection) -> b
 }
 
 /// Replays `chain`, an unbroken stretch of write-ahead log, on the oldest backup that it continues. If the result differs from
-/// the members' data, that backup is dropped from `backups`, and the next is tried. If none fits, the logs of further members
-/// are read to extend the chain. `None` after [`MAX_FAILURES`] differing results, or when nothing is left to try.
+/// the members' data, that backup is dropped from `backups`, and the next is tried.
+/// `None` after [`MAX_FAILURES`] differing results, or when nothing is left to try.
 pub(super) async fn replay_longest_period(
     mut chain: Chain,
     backups: &mut Vec<Candidate>,
     logs: &mut Logs<'_>,
     selection: &Selection,
 ) -> Result<Option<Period>, TaskError> {
-    let mut failures = 0;
-    while failures < MAX_FAILURES {
-        let Some(base) = open_oldest_base(backups, &chain.log, logs).await else {
-            // Cache a snapshot of the members in `logs` for the caller's fallback, before a compaction drops its old revisions.
-            cache_live_history(logs).await;
-            if !logs.read_next_member_log().await {
-                break;
-            }
-            // With the log that was just read, the chain with the same end may reach further back.
-            chain = logs.chains().into_iter().find(|longer| longer.present == chain.present).unwrap_or(chain);
-            continue;
-        };
+    for _attempt in 0..MAX_FAILURES {
+        let Some(base) = extend_chain_to_base(&mut chain, backups, logs).await else { break };
         let base_manifest = base.backup.as_ref().and_then(|backup| backup.manifest.as_ref());
         let base_file = base_manifest.map(|manifest| manifest.file.clone());
         match replay_period(&chain, base, logs, selection).await? {
@@ -69,9 +59,27 @@ pub(super) async fn replay_longest_period(
         // A replay on an empty database has no other backup to try.
         let Some(base_file) = base_file else { break };
         backups.retain(|backup| backup.manifest.file != base_file);
-        failures += 1;
     }
     Ok(None)
+}
+
+/// Opens the oldest base (a backup or an empty database) on which the write-ahead log in `chain` can be replayed.
+/// While there is none, it extends `chain` backwards with the log of another member. `None` when no member is left.
+async fn extend_chain_to_base(chain: &mut Chain, backups: &mut [Candidate], logs: &mut Logs<'_>) -> Option<Base> {
+    loop {
+        if let Some(base) = open_oldest_base(backups, &chain.log, logs).await {
+            return Some(base);
+        }
+        // If no base is found, the members' old revisions have to do. Fetch them before a compaction drops them.
+        cache_live_history(logs).await;
+        if !logs.read_next_member_log().await {
+            return None;
+        }
+        let chain_with_same_end = logs.chains().into_iter().find(|other| other.present == chain.present);
+        if let Some(extended) = chain_with_same_end {
+            *chain = extended;
+        }
+    }
 }
 
 /// Where a column of the timeline's chart begins or ends.
@@ -119,10 +127,8 @@ pub(super) async fn replay_period(
     selection: &Selection,
 ) -> Result<Result<Period, String>, TaskError> {
     let borders = divide_into_columns(&logs.marks, base.index, chain.present.time);
-    let border_indexes: Vec<u64> = borders.iter().map(|border| border.index).collect();
     let mut replay = Replay::start(&logs.fleet.controller, logs.workspace, chain, &base).await?;
-    replay.keeps_history = true;
-    let replay_steps = replay.with_bar(async |replay| steps(replay, chain, &logs.marks, &border_indexes).await).await?;
+    let replay_steps = replay_without_compactions(&mut replay, chain, &logs.marks, &borders).await?;
     let last = replay.revision;
     let (keys, verdict) = replay.prove().await?;
     let confirmed_by = match verdict {
@@ -151,6 +157,19 @@ pub(super) async fn replay_period(
         period.quiet_before = (GAP as i64 - revisions_in_base).max(0);
     }
     Ok(Ok(period))
+}
+
+/// Runs a replay with a progress bar, and keeps all revisions. Returns the steps that it records for the timeline's chart,
+/// whose columns have these `borders`.
+async fn replay_without_compactions(
+    replay: &mut Replay<'_>,
+    chain: &Chain,
+    marks: &Marks,
+    borders: &[ColumnBorder],
+) -> Result<Vec<Step>, TaskError> {
+    let border_indexes: Vec<u64> = borders.iter().map(|border| border.index).collect();
+    replay.keeps_history = true;
+    replay.with_bar(async |replay| steps(replay, chain, marks, &border_indexes).await).await
 }
 
 /// Reads what happened to the selected keys since the last compaction in a snapshot. Without a log, the changes have no times.
