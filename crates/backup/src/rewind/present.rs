@@ -47,12 +47,11 @@ impl Present {
         Self { time, cluster_id, version, index: 0, revision: None, has_quorum: false, witnesses: Vec::new() }
     }
 
-    /// Takes the cluster's present revision and log index from the first of `hosts` whose member answers.
+    /// Records in `self` the revision and the log index of the first of `hosts` whose member answers.
     /// Returns the members that have reached this revision, and so can be asked for their hashes at it.
     /// If the cluster's health cannot be read, it only warns: the revision stays unknown, and the result is empty.
     pub async fn read_revision(&mut self, fleet: &Fleet, notifier: Notifier<'_>, hosts: &[&Host]) -> Vec<NamedClient> {
-        let of_any_age = None;
-        let members = match fleet.standing_cluster(of_any_age).await {
+        let members = match fleet.health_cache.get().await {
             Ok(members) => members,
             Err(error) => {
                 notifier.warn(line(&error));
@@ -64,19 +63,15 @@ impl Present {
         }
         let mut up_to_date = Vec::new();
         for host in hosts {
-            let Some(health) = members.member(&host.name) else { continue };
-            let Ok(report) = &health.probe.report else { continue };
-            let Ok(client) = fleet.member(host).await else { continue };
-            // A linearizable read makes the member catch up, but needs a quorum.
-            let answer = if health.serves() { client.acknowledged_revision().await } else { client.revision().await };
-            let Ok(revision) = answer else { continue };
-            if self.revision.is_none() {
-                self.revision = Some(revision);
-                self.index = report.status.applied_index;
-                self.has_quorum = health.serves();
+            let Some(answer) = ask_for_revision(fleet, &members, host).await else { continue };
+            let is_first_answer = self.revision.is_none();
+            if is_first_answer {
+                self.revision = Some(answer.revision);
+                self.index = answer.applied_index;
+                self.has_quorum = answer.has_quorum;
             }
-            if self.revision.is_some_and(|first_answer| revision >= first_answer) {
-                up_to_date.push(NamedClient { member: host.name.clone(), client });
+            if self.revision.is_some_and(|recorded| answer.revision >= recorded) {
+                up_to_date.push(NamedClient { member: host.name.clone(), client: answer.client });
             }
         }
         up_to_date
@@ -86,6 +81,27 @@ impl Present {
     pub fn last_revision(&self) -> i64 {
         self.revision.filter(|_| self.has_quorum).unwrap_or(i64::MAX)
     }
+}
+
+/// How far a member has got, and the connection to that member.
+struct RevisionAnswer {
+    client: MemberClient,
+    revision: i64,
+    applied_index: u64,
+    /// Whether a quorum has confirmed the revision.
+    has_quorum: bool,
+}
+
+/// Asks the member on `host` for its revision. `None` if the member did not answer the health check, or does not answer now.
+async fn ask_for_revision(fleet: &Fleet, members: &ClusterHealth, host: &Host) -> Option<RevisionAnswer> {
+    let health = members.member(&host.name)?;
+    let report = health.probe.report.as_ref().ok()?;
+    let client = fleet.member(host).await.ok()?;
+    let has_quorum = health.serves();
+    // The acknowledged revision is never stale, but reading it needs a quorum.
+    let revision =
+        if has_quorum { client.acknowledged_revision().await.ok()? } else { client.revision().await.ok()? };
+    Some(RevisionAnswer { client, revision, applied_index: report.status.applied_index, has_quorum })
 }
 
 /// A member's hash at the present revision.
@@ -120,63 +136,93 @@ pub(super) struct LogHolders<'a> {
     pub hosts: Vec<&'a Host>,
 }
 
-/// Returns the ID of the running cluster, whose log is read. If the hosts are split into several clusters (sides), it warns,
-/// and chooses the first side that serves clients, or else the first of all. `None` if it finds neither a cluster nor a split.
-async fn choose_cluster_to_read(fleet: &Fleet, notifier: Notifier<'_>) -> Option<ClusterId> {
+/// Returns the ID of the live cluster: the one that the hosts are meant to run. `None` if that is unknown.
+/// If the hosts are split into rival clusters (sides), this chooses one and warns. It prefers a side that serves clients.
+async fn choose_live_cluster(fleet: &Fleet, notifier: Notifier<'_>) -> Option<ClusterId> {
     if let Some(live) = identify_live_cluster(fleet).await {
         return Some(ClusterId(live.cluster));
     }
     let split = fleet.health_cache.find_split().await?;
-    let of_any_age = None;
-    let members = fleet.standing_cluster(of_any_age).await.ok();
-    let side = members.and_then(|members| split.default_side(&members)).or(split.sides.first())?;
+    let members = fleet.health_cache.get().await.ok();
+    let serving_side = members.and_then(|members| split.default_side(&members));
+    let side = serving_side.or(split.sides.first())?;
     notifier.warn(format!("{split}\n    only the log of {side} is read"));
     Some(side.cluster)
 }
 
-/// Finds the hosts that have the write-ahead log of the running cluster or, if none has that, of the cluster that most logs name.
-/// The best host to read comes first. A host that does not answer is skipped with a warning.
-pub(super) async fn find_log_holders<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> LogHolders<'a> {
-    let running_cluster = choose_cluster_to_read(fleet, notifier).await;
-    let mut host_clusters = Vec::new();
+/// A host that has a write-ahead log.
+struct HostWithLog<'a> {
+    host: &'a Host,
+    /// `None` if the host's files do not tell their cluster.
+    cluster: Option<ClusterId>,
+}
+
+/// Lists the hosts that have a write-ahead log, of any cluster. A host that does not answer is skipped with a warning.
+async fn list_hosts_with_log<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> Vec<HostWithLog<'a>> {
+    let mut hosts = Vec::new();
     for host in &fleet.inventory.hosts {
         match fleet.facts(host).await {
-            Ok(facts) if facts.has_wal() => host_clusters.push((host, Found::on(host, &facts).cluster())),
-            Ok(_) => {}
+            Ok(facts) if facts.has_wal() => {
+                let data_on_host = Found::on(host, &facts);
+                hosts.push(HostWithLog { host, cluster: data_on_host.cluster() });
+            }
+            Ok(_without_log) => {}
             Err(error) => notifier.warn(line(&error)),
         }
     }
-    let ids: Vec<ClusterId> = host_clusters.iter().filter_map(|(_, id)| *id).collect();
-    let most_common = ids.iter().copied().max_by_key(|id| ids.iter().filter(|other| *other == id).count());
-    let has_running_log = running_cluster.is_some_and(|id| ids.contains(&id));
-    let cluster = if has_running_log { running_cluster } else { most_common.or(running_cluster) };
-    // A damaged file does not tell its cluster, so its host stays.
-    host_clusters.retain(|(_, id)| id.is_none() || *id == cluster);
-    let mut hosts: Vec<&Host> = host_clusters.into_iter().map(|(host, _)| host).collect();
-    let of_any_age = None;
-    if let Ok(members) = fleet.standing_cluster(of_any_age).await {
+    hosts
+}
+
+/// Chooses the cluster whose log is read: `live_cluster` if a host has its log, or else the cluster with the most logs.
+/// If no log tells its cluster, the choice stays `live_cluster`. `None` stands for an unknown cluster.
+fn choose_cluster_to_read(live_cluster: Option<ClusterId>, hosts: &[HostWithLog<'_>]) -> Option<ClusterId> {
+    let log_clusters: Vec<ClusterId> = hosts.iter().filter_map(|host| host.cluster).collect();
+    let has_live_log = live_cluster.is_some_and(|live| log_clusters.contains(&live));
+    if has_live_log || log_clusters.is_empty() {
+        return live_cluster;
+    }
+    let count_logs = |cluster: &ClusterId| log_clusters.iter().filter(|other| *other == cluster).count();
+    log_clusters.iter().copied().max_by_key(count_logs)
+}
+
+/// Chooses a cluster, usually the live one, and finds the hosts that have its write-ahead log. The best host to read comes first.
+pub(super) async fn find_log_holders<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> LogHolders<'a> {
+    let live_cluster = choose_live_cluster(fleet, notifier).await;
+    let mut candidates = list_hosts_with_log(fleet, notifier).await;
+    let cluster = choose_cluster_to_read(live_cluster, &candidates);
+    // A damaged log may not tell its cluster. It can still be the right one, so its host is kept.
+    candidates.retain(|candidate| candidate.cluster.is_none() || candidate.cluster == cluster);
+    let mut hosts: Vec<&Host> = candidates.into_iter().map(|candidate| candidate.host).collect();
+    if let Ok(members) = fleet.health_cache.get().await {
         sort_for_reading(&mut hosts, &members);
     }
     LogHolders { cluster_id: cluster.map(|id| id.to_string()).unwrap_or_default(), hosts }
 }
 
-/// Sorts hosts by whose log to read first: followers, then the leader, which has the most load, and then the members that do not
-/// serve, beginning with the one that has applied most.
+/// Sorts hosts by whose log to read first. Members that serve clients come before those that are out of service.
+/// In each group a leader comes last, since it has the most load. Out of service, a member that has applied more is preferred.
 fn sort_for_reading(hosts: &mut [&Host], members: &ClusterHealth) {
+    /// Earlier variants sort first, and `false` sorts before `true`.
+    #[derive(PartialEq, Eq, PartialOrd, Ord)]
+    enum ReadingOrder {
+        Serving { is_leader: bool },
+        OutOfService { is_leader: bool, applied_index: Reverse<Option<u64>> },
+    }
     hosts.sort_by_key(|host| {
         let status = reported_status(members, host);
         let serves = members.member(&host.name).is_some_and(MemberHealth::serves);
-        let leads = status.is_some_and(|status| status.leader == Some(status.member));
-        let applied_index = if serves { None } else { status.map(|status| status.applied_index) };
-        // `false` sorts before `true`.
-        (!serves, leads, Reverse(applied_index))
+        let is_leader = status.is_some_and(|status| status.leader == Some(status.member));
+        if serves {
+            ReadingOrder::Serving { is_leader }
+        } else {
+            ReadingOrder::OutOfService { is_leader, applied_index: Reverse(status.map(|status| status.applied_index)) }
+        }
     });
 }
 
 /// Finds the oldest etcd release that one of these hosts runs. If none tells, it is the inventory's.
 pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) -> Version {
-    let of_any_age = None;
-    let members = fleet.standing_cluster(of_any_age).await.ok();
+    let members = fleet.health_cache.get().await.ok();
     let all_facts = join_all(hosts.iter().map(|host| fleet.facts(host))).await;
     let mut versions: Vec<Version> = Vec::new();
     for (host, facts) in hosts.iter().zip(all_facts) {

@@ -33,14 +33,24 @@ struct Script {
 }
 
 impl Script {
-    fn start(work: &Path, programs: &Path, archive: &Path, snapshot: Option<&Path>, memory: u64) -> io::Result<Self> {
+    /// Starts a script that runs etcd in the new folder `work`, at low priority. etcd gets the data of `snapshot`, if any.
+    /// The script unpacks the etcd release `archive` below `programs`.
+    fn start(
+        work: &Path,
+        programs: &Path,
+        archive: &Path,
+        snapshot: Option<&Path>,
+        memory_bytes: u64,
+    ) -> io::Result<Self> {
+        let memory_kib = memory_bytes / 1024;
+        let no_input_files = "";
         let text = PrivateEtcdScript {
             work: &absolute(work)?.display(),
             programs: &programs.display(),
             archive: &absolute(archive)?.display(),
             snapshot: &snapshot.map(absolute).transpose()?.unwrap_or_default().display(),
-            files: &"",
-            memory: &(memory >> 10),
+            files: &no_input_files,
+            memory: &memory_kib,
             log_lines: &LOG_LINES,
             cluster_options: &CLUSTER_OPTIONS,
             restore_options: &"--skip-hash-check",
@@ -48,9 +58,12 @@ impl Script {
         }
         .text();
         let mut command = Command::new("nice");
-        // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
-        command.args(["sh", "-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        let mut child = command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        command.args(["sh", "-c", &text]);
+        // Only PATH is passed on, since etcd would take options from the environment.
+        command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+        // A separate process group keeps Ctrl-C from ending the script before it has cleaned up.
+        command.process_group(0);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let output = BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
         Ok(Self { child, output, log: Vec::new() })
     }
@@ -73,7 +86,7 @@ impl Script {
         let _ = self.output.read_to_end(&mut self.log).await;
     }
 
-    /// Adds etcd's last words to an error.
+    /// If `result` is an error, stops etcd and adds the likely cause from its log: a panic, a fatal error, or the last line.
     async fn add_log_to_error<T>(&mut self, result: io::Result<T>) -> Result<T, TaskError> {
         let error = match result {
             Ok(done) => return Ok(done),

@@ -9,6 +9,7 @@ use crate::catalog::member_folders::Unreachable;
 use crate::workspace::{StateFolder, Workspace};
 use common::boxed;
 use etcd::snapshot::manifest::Manifest;
+use etcd::wal::Log;
 use futures::future::join_all;
 use hosts::fleet::Fleet;
 use model::cluster::Reach;
@@ -20,7 +21,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 struct Start {
     /// A base needs the entries up to this one.
-    index: u64,
+    required_index: u64,
     /// The log has all writes after this time, in seconds since the epoch.
     time: i64,
 }
@@ -28,16 +29,16 @@ struct Start {
 /// `minor` is the version that the members run.
 ///
 /// The log of a majority counts: a member that has caught up by a snapshot keeps old files before a gap.
-fn reach<'a>(mut starts: Vec<Start>, backups: impl Iterator<Item = &'a Manifest>, minor: u64) -> Reach {
-    starts.sort_by_key(|start| start.index);
+fn compute_reach<'a>(mut starts: Vec<Start>, backups: impl Iterator<Item = &'a Manifest>, minor: u64) -> Reach {
+    starts.sort_by_key(|start| start.required_index);
     let Some(start) = starts.get(starts.len() / 2) else { return Reach::Unknown };
     let is_continued = |backup: &&Manifest| {
         let version = backup.cluster_version.as_ref().and_then(|text| text.parse::<Version>().ok());
-        let is_later = start.index == 1 || backup.taken.unix_timestamp() > start.time;
+        let is_later = start.required_index == 1 || backup.taken.unix_timestamp() > start.time;
         version.is_none_or(|version| [0, minor].contains(&version.minor))
-            && backup.applied.map_or(is_later, |index| index >= start.index)
+            && backup.applied.map_or(is_later, |index| index >= start.required_index)
     };
-    match start.index {
+    match start.required_index {
         0 => Reach::Creation,
         _ => backups.filter(is_continued).map(|backup| backup.taken).min().map_or(Reach::Nothing, Reach::Backup),
     }
@@ -76,11 +77,13 @@ async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Pl
     let asking_hosts = tokio::time::timeout(limit, find_log_starts(fleet, catalog.workspace));
     let (log_starts, backups_by_place) = tokio::join!(asking_hosts, catalog.sample_within(places, limit));
     let Ok(Some(LogStarts { cluster_id, minor, starts })) = log_starts else { return Reach::Unknown };
-    let backups = backups_by_place.iter().flatten().flatten();
+    let has_silent_place = backups_by_place.iter().any(Option::is_none);
+    let received_lists = backups_by_place.iter().flatten();
+    let backups = received_lists.flatten();
     let manifests = backups.filter_map(|backup| of_cluster(backup, &cluster_id));
-    let estimate = reach(starts, manifests, minor);
+    let estimate = compute_reach(starts, manifests, minor);
     // A place that did not answer may have the backup that the log continues.
-    if estimate == Reach::Nothing && backups_by_place.iter().any(Option::is_none) {
+    if estimate == Reach::Nothing && has_silent_place {
         return Reach::Unknown;
     }
     estimate
@@ -99,24 +102,31 @@ async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<Log
     Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().collect() })
 }
 
-/// Finds the entry that a backup must have applied for the write-ahead log on `host` to continue it. Index 0 means that no backup
-/// is needed. `None` if the log cannot be read.
+/// Finds where the write-ahead log on `host` begins. A replay of that log needs a backup with all entries up to `required_index`.
+/// `None` if the log cannot be read.
 async fn find_log_start(fleet: &Fleet, folder: &StateFolder, host: &Host, running_minor: u64) -> Option<Start> {
     let place = LogPlace::of(host);
     let files = place.list_files(fleet).await.ok()?;
     let oldest_file = files.first()?;
     // A file's name has the index of its first entry. Older files were purged, so a backup must have all entries before that.
     if oldest_file.first > 0 {
-        return Some(Start { index: oldest_file.first - 1, time: oldest_file.modified });
+        return Some(Start { required_index: oldest_file.first - 1, time: oldest_file.modified });
     }
     // Each member's first file is named with index 0, so only its content shows whether it has all writes.
     let beginning = place.read_beginning(fleet, folder, oldest_file).await.ok()??;
-    let mut index = beginning.earliest_base();
-    // A replay cannot cross an upgrade, so a log that began under another version needs a backup: rule out index 0.
-    if beginning.minor().is_some_and(|first_minor| first_minor != running_minor) {
-        index = index.max(1);
+    Some(Start { required_index: find_required_index(&beginning, running_minor), time: oldest_file.modified })
+}
+
+/// Returns the index up to which a backup must have the entries, for a replay of `log` on it. With 0, no backup is needed.
+fn find_required_index(log: &Log, running_minor: u64) -> u64 {
+    const FIRST_ENTRY: u64 = 1;
+    let required_index = log.earliest_base();
+    let began_under_other_version = log.minor().is_some_and(|minor| minor != running_minor);
+    if began_under_other_version {
+        // A replay cannot cross a change of version, so even a complete log needs a backup.
+        return required_index.max(FIRST_ENTRY);
     }
-    Some(Start { index, time: oldest_file.modified })
+    required_index
 }
 
 #[cfg(test)]
@@ -141,8 +151,8 @@ mod tests {
             ("a manifest of an earlier release", &[(21, 3)], Reach::Backup(minute(4))),
             ("the log was purged", &[(21, 5)], Reach::Nothing),
         ] {
-            let start = |(index, at): &(u64, i64)| Start { index: *index, time: minute(*at).unix_timestamp() };
-            assert_eq!(reach(starts.iter().map(start).collect(), backups.iter(), 6), want, "{what}");
+            let start = |(index, at): &(u64, i64)| Start { required_index: *index, time: minute(*at).unix_timestamp() };
+            assert_eq!(compute_reach(starts.iter().map(start).collect(), backups.iter(), 6), want, "{what}");
         }
     }
 }

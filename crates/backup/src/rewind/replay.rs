@@ -57,8 +57,7 @@ impl<'a> Replay<'a> {
         let backup = base.backup.as_ref();
         let backup_bytes = backup.map_or(0, |backup| backup.contents.size);
         let log_bytes = chain.log.size_after(base.index);
-        // All data is stored twice: in the database and in its snapshot. Entries grow there, and are also in etcd's own log.
-        workspace.folder.require_space("the replay", 2 * backup_bytes + 4 * log_bytes + OWN_FILES)?;
+        workspace.folder.require_space("the replay", estimate_disk_space(backup_bytes, log_bytes))?;
         let archive = controller.archive_for_data_of(&chain.present.version, arch).await?;
         let folder = workspace.folder.scratch();
         let backup_path = backup.map(|backup| backup.path.as_path());
@@ -206,4 +205,13 @@ impl<'a> Replay<'a> {
         }
         Ok((keys, Ok(agreeing)))
     }
+}
+
+/// Estimates the bytes on disk that are needed to replay a write-ahead log on a backup.
+fn estimate_disk_space(backup_bytes: u64, log_bytes: u64) -> u64 {
+    /// All data is stored twice: in etcd's database, and in the snapshot of that database.
+    const BACKUP_FACTOR: u64 = 2;
+    /// Log entries grow in those two files, and etcd also writes them to its own log.
+    const LOG_FACTOR: u64 = 4;
+    BACKUP_FACTOR * backup_bytes + LOG_FACTOR * log_bytes + OWN_FILES
 }

@@ -40,6 +40,23 @@ pub(super) struct Saved {
 }
 
 impl Saved {
+    /// Describes the intact `parts` of a member's write-ahead log, and names their copy. `None` if there are no parts.
+    fn describe(member: &str, parts: &[Log], present: &Present) -> Option<Self> {
+        let first = parts.iter().map(Log::first).min()?;
+        let newest_part = parts.last()?;
+        let last = newest_part.last().index;
+        Some(Self {
+            format: FORMAT,
+            file: format!("{}-{:03}-{member}.wal", timestamp(present.time), present.time.millisecond()),
+            member: member.to_owned(),
+            first,
+            last,
+            fingerprint: newest_part.fingerprint(last),
+            earliest_base: parts.iter().map(Log::earliest_base).min(),
+            present: present.clone(),
+        })
+    }
+
     /// A backup that the log continues has applied one of these entries last.
     pub fn base_indexes(&self) -> std::ops::RangeInclusive<u64> {
         self.earliest_base.unwrap_or(self.first.saturating_sub(1))..=self.last
@@ -103,8 +120,9 @@ impl Saved {
             return Err(TaskError::problem(ExitStatus::Usage, format!("`{name}` is encrypted"), hint));
         }
         notifier.step(format!("reading {name}"));
-        // The log needs room in each of the two temporary files.
-        folder.require_space("the saved log", 2 * path.metadata().map_or(0, |file| file.len()))?;
+        let log_bytes = path.metadata().map_or(0, |file| file.len());
+        // The log needs room twice: in `intact_records`, which the scanner writes, and in `decrypted`.
+        folder.require_space("the saved log", 2 * log_bytes)?;
         let intact_records = folder.create_temporary()?;
         let mut scanner = create_scanner(&intact_records)?;
         let decrypted = folder.create_temporary()?;
@@ -155,45 +173,30 @@ pub(super) async fn save_log(
     member: &str,
     download: &Download,
     present: &Present,
-    marks: String,
+    time_marks: String,
 ) -> Result<(), TaskError> {
-    // `download.logs` has the intact parts of the log. Without any, there is nothing to save.
-    let Some(first) = download.logs.iter().map(Log::first).min() else { return Ok(()) };
-    let Some(newest_part) = download.logs.last() else { return Ok(()) };
-    let last = newest_part.last().index;
-    let mut saved = Saved {
-        format: FORMAT,
-        file: format!("{}-{:03}-{member}.wal", timestamp(present.time), present.time.millisecond()),
-        member: member.to_owned(),
-        first,
-        last,
-        fingerprint: newest_part.fingerprint(last),
-        earliest_base: download.logs.iter().map(Log::earliest_base).min(),
-        present: present.clone(),
-    };
+    let intact_parts: &[Log] = &download.logs;
+    let Some(newest_part) = intact_parts.last() else { return Ok(()) };
+    let Some(mut saved) = Saved::describe(member, intact_parts, present) else { return Ok(()) };
 
     let encrypted = workspace.folder.create_temporary()?;
     let mut log_path = download.file.path().to_owned();
-    let are_backups_encrypted = !fleet.inventory.backup.recipients.is_empty();
+    let backup_settings = &fleet.inventory.backup;
+    let are_backups_encrypted = !backup_settings.recipients.is_empty();
     if are_backups_encrypted {
-        workspace
-            .notifier
-            .show_waiting(
-                "encrypting the log",
-                encrypt_backup_file(&fleet.inventory.backup, &log_path, encrypted.path()),
-            )
-            .await?;
+        let encrypting = encrypt_backup_file(backup_settings, &log_path, encrypted.path());
+        workspace.notifier.show_waiting("encrypting the log", encrypting).await?;
         log_path = encrypted.path().to_owned();
         saved.file += ENCRYPTED;
     }
 
-    // List them before the new copy exists, which would otherwise count as replaced by itself.
+    // The old copies are listed before the new copy exists, which would otherwise count as replaced by itself.
     let mut replaced_logs = list_saved_logs(&workspace.folder);
     replaced_logs.retain(|old| old.is_replaced_by(newest_part, present));
     let folder = workspace.folder.saved_logs();
     let saved_path = folder.path(&saved.file);
     let writing = on_thread(move || {
-        saved.write(&folder, &log_path, &marks)?;
+        saved.write(&folder, &log_path, &time_marks)?;
         Ok(replaced_logs.iter().try_for_each(|old| old.delete(&folder))?)
     });
     workspace.notifier.show_waiting("saving the log", writing).await?;

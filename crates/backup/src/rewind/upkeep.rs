@@ -7,6 +7,7 @@ use super::present::{find_log_holders, find_oldest_running_version};
 use crate::catalog::Catalog;
 use crate::catalog::name::name_as_base;
 use crate::live::keys::LiveKeys;
+use crate::snapshot::Opened;
 use crate::take::{store_backup, take_backup};
 use crate::workspace::Workspace;
 use common::boxed;
@@ -49,19 +50,25 @@ pub async fn take_new_base(fleet: &Fleet, workspace: &Workspace<'_>) -> Result<(
         return Ok(());
     }
     let member = LiveKeys::connect(fleet).await?.client;
-    // An upgrade ends with the change of the cluster version, so the snapshot has to come after that.
+    // An upgrade ends with the change of the cluster version, so the backup has to come after that.
     wait_for_cluster_version(&member, running.minor).await;
-    // The snapshot needs room once as a download, and once when it is stored.
+    // The backup needs room once as a download, and once when it is stored.
     workspace.folder.require_space("the backup", 2 * member.size().await)?;
     let from_any_member = None;
-    let mut snapshot = take_backup(fleet, workspace, from_any_member).await?;
-    if let Some(manifest) = &mut snapshot.manifest {
+    let mut backup = take_backup(fleet, workspace, from_any_member).await?;
+    store_as_base(fleet, workspace, &mut backup).await?;
+    delete_unneeded_bases(&Catalog::new(fleet, workspace)).await;
+    Ok(())
+}
+
+/// Stores a new backup under the name and in the folder of a base: a backup on which the write-ahead log can be replayed.
+async fn store_as_base(fleet: &Fleet, workspace: &Workspace<'_>, backup: &mut Opened) -> Result<(), TaskError> {
+    if let Some(manifest) = &mut backup.manifest {
         manifest.file = name_as_base(&manifest.file);
     }
-    for result in store_backup(fleet, workspace, &snapshot, &[workspace.folder.base_place()]).await? {
+    for result in store_backup(fleet, workspace, backup, &[workspace.folder.base_place()]).await? {
         result?;
     }
-    delete_unneeded_bases(&Catalog::new(fleet, workspace)).await;
     Ok(())
 }
 

@@ -80,27 +80,34 @@ pub async fn preview_source(
     if has_data_to_copy { Ok(None) } else { Err(error) }
 }
 
-/// Returns the observed cluster if a copy of a data folder may replace the backup that has failed with `error`, and else `None`.
+/// Whether a copy of a data folder might replace the backup that has failed with `error`, judged without asking the hosts.
+fn is_copy_worth_considering(fleet: &Fleet, error: &TaskError, options: &SourceOptions<'_>) -> bool {
+    if options.allows_unconfirmed {
+        // A copy is no remedy for other errors, such as wrong usage.
+        return matches!(error.exit(), ExitStatus::Unhealthy | ExitStatus::Failed);
+    }
+    // Without `--unconfirmed`, only an unhealthy cluster that other tools have installed can qualify.
+    let may_be_installed_by_others = fleet.inventory.adopted().is_some();
+    may_be_installed_by_others && matches!(error.exit(), ExitStatus::Unhealthy)
+}
+
+/// Decides whether a copy of a data folder may replace the backup that has failed with `error`.
+/// Returns the cluster's state if so, and `None` if the failure stands.
 ///
-/// That needs `--unconfirmed`, since scripts rely on the failure. The exception is a cluster that other tools
-/// have installed, and that has lost its quorum.
+/// The user must allow the copy with `--unconfirmed`, since scripts expect an error when no member can give a backup.
+/// The flag is not needed for a cluster that other tools have installed, and that has lost its quorum.
 async fn observe_if_copy_is_allowed<'a>(
     fleet: &'a Fleet,
     error: &TaskError,
     options: &SourceOptions<'_>,
 ) -> Result<Option<Cluster<'a>>, TaskError> {
-    // Observing the hosts is slow, so first rule out what the error and the inventory can.
-    let may_be_installed_by_others = fleet.inventory.adopted().is_some();
-    let may_be_allowed = match error.exit() {
-        ExitStatus::Unhealthy => options.allows_unconfirmed || may_be_installed_by_others,
-        ExitStatus::Failed => options.allows_unconfirmed,
-        // A copy is no remedy for other errors, such as wrong usage.
-        _ => false,
-    };
-    if !may_be_allowed {
+    // Observing the hosts is slow, so the cheap check comes first.
+    if !is_copy_worth_considering(fleet, error, options) {
         return Ok(None);
     }
-    let cluster = fleet.observe(None, Needs::default(), None).await?;
+    let on_all_hosts = None;
+    let of_any_age = None;
+    let cluster = fleet.observe(on_all_hosts, Needs::default(), of_any_age).await?;
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
     let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
     if options.allows_unconfirmed || (is_installed_by_others && !has_quorum) {

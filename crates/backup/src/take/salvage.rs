@@ -98,16 +98,7 @@ pub(crate) async fn copy_member_data(
 ) -> Result<Opened, TaskError> {
     let notifier = workspace.notifier;
     let facts = fleet.facts(host).await?;
-    let mut with_log = None;
-    // Applying the log writes a working copy on the host, which the inventory forbids for a read-only one.
-    if !host.is_read_only() {
-        match apply_current_log(fleet, workspace, host, &facts).await {
-            Ok(snapshot) => with_log = Some(snapshot),
-            Err(error) => notifier.warn(line(&error)),
-        }
-        delete_working_copy(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
-    }
-    let mut snapshot = match with_log {
+    let mut snapshot = match try_snapshot_with_log(fleet, workspace, host, &facts).await? {
         Some(snapshot) => snapshot,
         None => {
             let database = fetch_database(fleet, workspace, host).await?;
@@ -117,6 +108,23 @@ pub(crate) async fn copy_member_data(
         }
     };
     snapshot.manifest = Some(make_unconfirmed_manifest(fleet, notifier, &snapshot, host).await?);
+    Ok(snapshot)
+}
+
+/// Makes a snapshot by applying the write-ahead log to a working copy of the data on `host`, and then deletes that copy.
+/// `None` if the host is read-only or, with a warning, if the attempt fails. Only a failed deletion is an error.
+async fn try_snapshot_with_log(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    facts: &HostFacts,
+) -> Result<Option<Opened>, TaskError> {
+    if host.is_read_only() {
+        return Ok(None);
+    }
+    let attempt = apply_current_log(fleet, workspace, host, facts).await;
+    let snapshot = attempt.inspect_err(|error| workspace.notifier.warn(line(error))).ok();
+    delete_working_copy(&fleet.connections, &MemberFiles::current(host, facts)).await?;
     Ok(snapshot)
 }
 

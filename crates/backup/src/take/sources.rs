@@ -111,16 +111,19 @@ pub(super) fn side_warning(split: Option<&Split>, host: &str, members: Option<&C
     Some(warning)
 }
 
-/// Replaces the advice to deploy, which cannot make new certificates for members that run. `hosts` has `None` for a host that was
-/// not observed.
+/// Whether a host has no etcd service, no data, and no other etcd process.
+fn is_host_empty(facts: &HostFacts) -> bool {
+    let has_service = facts.service.unit_text.is_some() || facts.unit.runs();
+    let runs_other_etcd = facts.neighbours.process.is_some();
+    let has_etcd = has_service || facts.data.is_some() || runs_other_etcd;
+    !has_etcd
+}
+
+/// Adds advice to the `error` about missing certificates. It advises a deploy only if all hosts are known to be empty,
+/// since a deploy cannot make new certificates for running members. `hosts` has `None` for a host that did not answer.
 fn advise_on_missing_certificates(error: &TaskError, cluster: &str, hosts: &[Option<Arc<HostFacts>>]) -> TaskError {
-    let is_empty = |facts: &HostFacts| {
-        facts.service.unit_text.is_none()
-            && !facts.unit.runs()
-            && facts.data.is_none()
-            && facts.neighbours.process.is_none()
-    };
-    if hosts.iter().all(|facts| facts.as_deref().is_some_and(is_empty)) {
+    let are_all_hosts_empty = hosts.iter().all(|facts| facts.as_deref().is_some_and(is_host_empty));
+    if are_all_hosts_empty {
         let problem = format!("cluster {cluster} is not deployed yet");
         return TaskError::problem(ExitStatus::Failed, problem, "`etcd-ha deploy` creates it");
     }

@@ -211,10 +211,10 @@ impl Finder<'_> {
     }
 
     /// The live history, and then the replay of as little as possible.
-    async fn cheaply(&self) -> Result<Found, TaskError> {
+    async fn search_recent_history(&self) -> Result<Found, TaskError> {
         let found = match self.workspace.notifier.show_waiting("reading the history", self.in_history()).await {
             // A compaction came between two requests.
-            Err(TaskError::Member { source, .. }) if source.is_compacted_revision() => self.nothing_yet(),
+            Err(TaskError::Member { source, .. }) if source.is_compacted_revision() => self.empty_result(),
             found => found?,
         };
         if self.is_answered(&found) {
@@ -232,12 +232,12 @@ impl Finder<'_> {
         }
     }
 
-    fn nothing_yet(&self) -> Found {
+    fn empty_result(&self) -> Found {
         Found { doubt: Some(Doubt::MayHaveBegunBy(self.live.revision)), ..Found::default() }
     }
 
     /// All logs, as `timeline` reads them, and then the backups.
-    async fn thoroughly(&self, mut found: Found) -> Result<Found, TaskError> {
+    async fn search_all_logs_and_backups(&self, mut found: Found) -> Result<Found, TaskError> {
         let past = read_past(self.fleet, self.workspace, self.selection, self.search).await;
         let before =
             if let Some(Doubt::MayHaveBegunBy(revision)) = found.doubt { revision } else { self.live.revision };
@@ -276,11 +276,11 @@ impl Finder<'_> {
     }
 }
 
-/// Finds the deletions of selected keys that `pick` asks for. Cheap sources come first: the members' recent history, and the
-/// end of one log. Only if they leave a doubt, it searches all logs and backups. [`Found::unseen`] tells of any unread time.
+/// Finds deletions of the keys in `selection`; `pick` says which deletions are wanted. The recent history is searched first,
+/// since that is cheap. All logs and backups are searched only if the answer is still open.
 ///
 /// # Errors
-/// No member is up to date, or this machine has failed to read a time in which the deletion may lie.
+/// No member is up to date, or this machine cannot read a part of the history that may contain the deletion.
 #[boxed(?Send)]
 pub async fn find_deleted(
     fleet: &Fleet,
@@ -290,14 +290,15 @@ pub async fn find_deleted(
     search: &Search,
 ) -> Result<Found, TaskError> {
     let live = LiveKeys::connect(fleet).await?;
-    // A timeline drops small and old deletions, but here any of them may be the wanted one.
+    // By default a search drops small and old deletions, but here any of them may be the wanted one.
     let search = Search { keeps_all_events: true, ..search.clone() };
     let finder = Finder { fleet, workspace, live: &live, selection, search: &search, pick };
-    // A cluster ID names the cluster before a restore, of which the cheap sources have nothing.
+    // With a cluster ID, the user asks about the cluster before a restore. The recent history has nothing of that cluster.
     let is_before_restore = search.cluster_id.is_some();
-    let first_result = if is_before_restore { finder.nothing_yet() } else { Box::pin(finder.cheaply()).await? };
+    let first_result =
+        if is_before_restore { finder.empty_result() } else { Box::pin(finder.search_recent_history()).await? };
     if finder.is_answered(&first_result) {
         return Ok(first_result);
     }
-    Box::pin(finder.thoroughly(first_result)).await
+    Box::pin(finder.search_all_logs_and_backups(first_result)).await
 }

@@ -15,7 +15,7 @@ use hosts::fleet::{Controller, Fleet, TaskError, admin_access};
 use model::inventory::Inventory;
 use pki::{Member, Pki, Settings};
 use rpc::MemberClient;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, absolute};
 use std::process::Stdio;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use tokio::process::{Child, Command};
 
 const LOOPBACK: &str = "127.0.0.1";
 /// The least time limit for the restore and the start.
-const LIMIT: Duration = Duration::from_secs(1800);
+const MIN_START_LIMIT: Duration = Duration::from_secs(1800);
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 /// With these options, etcd accepts only certificates of the drill's own CA.
 const TLS_OPTIONS: &str = "--cert-file cert.pem --key-file key.pem --trusted-ca-file ca.pem --client-cert-auth \
@@ -107,30 +107,31 @@ async fn serve_backup(
     const DISK_PASSES: u32 = 4;
     let scratch = workspace.folder.scratch();
     let programs = folder_for_programs(&scratch)?;
-    let (mut etcd, port) =
+    let (mut script, port) =
         start_private_etcd(&scratch, &programs, pki, archive, &backup.path).await.map_err(StorageError::Io)?;
-    // `etcd` is a wrapper script that runs until its input closes. `wait` would close the input, so it is taken out first.
-    let input = etcd.stdin.take();
+    // The script runs etcd until its input closes. `wait` would close the input, so it is taken out first.
+    let input = script.stdin.take();
     let asking = workspace
         .notifier
         .show_waiting("waiting for the private etcd", read_hash_and_key_count(pki, port, backup.contents.newest));
-    let time_limit = LIMIT + DISK_PASSES * disk_time(backup.contents.size);
+    let time_limit = MIN_START_LIMIT + DISK_PASSES * disk_time(backup.contents.size);
     // `None` if the time runs out, or the script ends before etcd answers.
     let answer = tokio::select! {
         answer = tokio::time::timeout(time_limit, asking) => answer.ok(),
-        _exit = etcd.wait() => None,
+        _exit = script.wait() => None,
     };
     // The script stops etcd and cleans up when its input closes.
     drop(input);
-    let output = etcd.wait_with_output().await.map_err(StorageError::Io)?;
-    if let Some(answer) = answer {
-        return answer;
-    }
-    // etcd never answered. The script's output ends with the last line of etcd's log, which says why.
-    let printed = String::from_utf8_lossy(&output.stdout);
+    let output = script.wait_with_output().await.map_err(StorageError::Io)?;
+    answer.unwrap_or_else(|| Err(explain_failed_start(&output.stdout, &scratch)))
+}
+
+/// Builds the error for an etcd that never answered. `script_output` ends with the last line of etcd's log, which says why.
+fn explain_failed_start(script_output: &[u8], scratch: &Path) -> TaskError {
+    let printed = String::from_utf8_lossy(script_output);
     let cause = etcd::journal::summary(printed.lines().last().unwrap_or_default().trim());
     let hint = format!("the drill needs space in `{}`, and a release that runs on this machine", scratch.display());
-    Err(TaskError::problem(ExitStatus::Failed, format!("the private etcd did not start: {cause}"), hint))
+    TaskError::problem(ExitStatus::Failed, format!("the private etcd did not start: {cause}"), hint)
 }
 
 /// Starts a script that restores `snapshot` in a new folder below `parent`, and serves it on the loopback address with the etcd
@@ -144,13 +145,7 @@ async fn start_private_etcd(
 ) -> std::io::Result<(Child, u16)> {
     let server = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
     let tls_files = [("ca.pem", pki.ca_pem()), ("cert.pem", &server.certificate), ("key.pem", server.key.expose())];
-    // Binding port 0 makes the system choose free ports, which are then released for etcd.
-    let client_listener = TcpListener::bind((LOOPBACK, 0))?;
-    let peer_listener = TcpListener::bind((LOOPBACK, 0))?;
-    let client = client_listener.local_addr()?;
-    let peer = peer_listener.local_addr()?;
-    drop(client_listener);
-    drop(peer_listener);
+    let ListenAddresses { client, peer } = find_free_addresses()?;
     let memory_kib = choose_drill_memory(&std::fs::read_to_string("/proc/meminfo")?) / 1024;
     let text = PrivateEtcdScript {
         work: &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display(),
@@ -173,10 +168,7 @@ async fn start_private_etcd(
         ),
     }
     .text();
-    let mut command = Command::new("sh");
-    // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
-    command.args(["-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).process_group(0);
-    let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let mut script = spawn_isolated_script(&text)?;
     let input = script.stdin.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
     for (_name, text) in tls_files {
         input.write_all(text.as_bytes()).await?;
@@ -184,8 +176,38 @@ async fn start_private_etcd(
     Ok((script, client.port()))
 }
 
-/// Waits until etcd serves. Returns its hash at once, before a lease can expire, and its number of keys at a revision.
+/// Where the private etcd listens.
+struct ListenAddresses {
+    client: SocketAddr,
+    peer: SocketAddr,
+}
+
+/// Finds two free ports on the loopback address, by binding them. They are released on return, so that etcd can use them.
+fn find_free_addresses() -> std::io::Result<ListenAddresses> {
+    const ANY_FREE_PORT: u16 = 0;
+    let client_listener = TcpListener::bind((LOOPBACK, ANY_FREE_PORT))?;
+    let peer_listener = TcpListener::bind((LOOPBACK, ANY_FREE_PORT))?;
+    let addresses = ListenAddresses { client: client_listener.local_addr()?, peer: peer_listener.local_addr()? };
+    drop(client_listener);
+    drop(peer_listener);
+    Ok(addresses)
+}
+
+/// Starts a shell script that runs etcd, with pipes for its input and output.
+fn spawn_isolated_script(text: &str) -> std::io::Result<Child> {
+    let mut command = Command::new("sh");
+    command.args(["-c", text]);
+    // Only PATH is passed on, since etcd would take options from the environment.
+    command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    // A separate process group keeps Ctrl-C from ending the script before it has cleaned up.
+    command.process_group(0);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
+}
+
+/// Returns the current hash of the keys in the local etcd at `port`, and their number at `revision`.
+/// It retries until etcd accepts a connection, so the caller must set a time limit.
 async fn read_hash_and_key_count(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskError> {
+    const CURRENT_REVISION: i64 = 0;
     let address = MemberAddress::new("drill", LOOPBACK, port);
     let access = admin_access(pki);
     let member = loop {
@@ -194,8 +216,11 @@ async fn read_hash_and_key_count(pki: &Pki, port: u16, revision: i64) -> Result<
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     };
-    let served = async { Ok((member.hash_kv(0).await?.hash, member.count_keys(revision).await?)) };
-    served.await.map_err(|source| TaskError::Member { member: address.name, source })
+    let call_error = |source| TaskError::Member { member: address.name.clone(), source };
+    // The hash is read first, before an expiring lease can delete keys.
+    let hash = member.hash_kv(CURRENT_REVISION).await.map_err(call_error)?.hash;
+    let key_count = member.count_keys(revision).await.map_err(call_error)?;
+    Ok((hash, key_count))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::snapshot::Opened;
 use crate::workspace::Notifier;
 use common::boxed;
 use common::error::line;
-use etcd::snapshot::manifest::Proof;
+use etcd::snapshot::manifest::{Manifest, Proof};
 use hosts::fleet::{Fleet, TaskError};
 use proof::{MemberCheck, prove_without_members};
 
@@ -54,13 +54,9 @@ pub(crate) async fn verify_in_store(
     let result = examine_backup(fleet, notifier, store, backup).await;
     let Some(manifest) = &mut backup.manifest else { return result };
     if let Ok(Verification { proof, .. }) = &result {
-        // A checksum alone says no more than any earlier verification.
-        let adds_nothing = *proof == Proof::Checksum && manifest.proof != Proof::Unverified;
-        if !adds_nothing {
-            manifest.set_proof(proof.clone());
-        }
+        record_proof(manifest, proof);
     }
-    // The manifest is written after a failure, too. The result holds even if that is not possible, so that is only a warning.
+    // Even a failed examination may have changed the manifest. A failed write leaves the result valid, so it is only a warning.
     let has_changed = manifest_before.as_ref() != Some(&*manifest);
     if has_changed
         && updates == ManifestUpdates::Write
@@ -69,6 +65,27 @@ pub(crate) async fn verify_in_store(
         notifier.warn(format!("the result is not noted in the manifest: {}", line(&error)));
     }
     result
+}
+
+/// Notes the result of a verification in the manifest. A mere checksum is the weakest result, and never replaces an earlier one.
+fn record_proof(manifest: &mut Manifest, proof: &Proof) {
+    let has_earlier_result = manifest.proof != Proof::Unverified;
+    if *proof == Proof::Checksum && has_earlier_result {
+        return;
+    }
+    manifest.set_proof(proof.clone());
+}
+
+/// Compares a backup's file with the checksum in its manifest, without decrypting it. A mismatch is a result, not an error.
+async fn verify_checksum_only(store: &Store<'_>, backup: &Stored) -> Result<Proof, TaskError> {
+    let is_marked_damaged = !backup.entry().is_usable();
+    let checked_file = store.fetch_unchanged(backup).await;
+    match checked_file {
+        // The earlier verdict stays: a file with the right checksum can still contain damaged data.
+        Ok(_) if is_marked_damaged => Ok(backup.proof()),
+        Ok(_) => Ok(Proof::Checksum),
+        Err(error) => accept_damage_as_result(error),
+    }
 }
 
 /// Opens a backup, and compares it with the members. Of an encrypted one without its key, only the checksum can be checked.
@@ -80,13 +97,7 @@ async fn examine_backup(
     backup: &mut Stored,
 ) -> Result<Verification, TaskError> {
     if backup.manifest.is_some() && store.lacks_key_for(backup) {
-        let is_marked_damaged = !backup.entry().is_usable();
-        let proof = match store.fetch_unchanged(backup).await {
-            Ok(_) if !is_marked_damaged => Proof::Checksum,
-            // The right checksum does not refute the damage that a verification with the key has found.
-            Ok(_) => backup.proof(),
-            Err(error) => accept_damage_as_result(error)?,
-        };
+        let proof = verify_checksum_only(store, backup).await?;
         return Ok(Verification { proof, opened: None });
     }
     let opened = match store.open_backup(backup).await {
@@ -117,10 +128,15 @@ pub(crate) async fn renew_proof(fleet: &Fleet, notifier: Notifier<'_>, backup: &
     }
     let check = MemberCheck { fleet, notifier, source: &manifest.member, cluster_id: &manifest.cluster_id };
     let new_proof = check.prove_stored(backup).await?;
-    // Opening the file has refuted a wrong size or checksum. Only a member's confirmation refutes other damage.
-    let had_damaged_data = matches!(old_proof, Proof::Damaged { .. }) && !old_proof.is_mismatch();
-    if had_damaged_data && !new_proof.is_confirmed() {
+    // Only a member's confirmation clears an earlier finding of damaged data.
+    if reports_damaged_data(old_proof) && !new_proof.is_confirmed() {
         return Ok(old_proof.clone());
     }
     Ok(new_proof)
+}
+
+/// Whether a verification has found damage in a backup's data. A wrong size or checksum does not count: a new copy repairs that.
+fn reports_damaged_data(proof: &Proof) -> bool {
+    let is_wrong_size_or_checksum = proof.is_mismatch();
+    matches!(proof, Proof::Damaged { .. }) && !is_wrong_size_or_checksum
 }

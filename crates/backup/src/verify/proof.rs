@@ -4,11 +4,12 @@ use crate::catalog::open::VerifyError;
 use crate::live::source::reported_status;
 use crate::snapshot::Opened;
 use crate::workspace::Notifier;
-use etcd::api::KeyHash;
+use etcd::api::{CallError, KeyHash};
 use etcd::snapshot::manifest::{DIFFERS, DamageKind, Proof};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use model::inventory::Host;
+use rpc::MemberClient;
 use std::collections::BTreeMap;
 
 /// The number of members that have to confirm a backup, if there are so many.
@@ -32,7 +33,7 @@ impl EarlyHashes {
 }
 
 /// Whether a member's revisions contradict that of a new snapshot, which must lie between its linearizable reads before and after.
-fn is_apart(before: i64, snapshot: i64, after: i64) -> bool {
+fn is_outside_revisions(before: i64, snapshot: i64, after: i64) -> bool {
     !(before..=after).contains(&snapshot)
 }
 
@@ -201,7 +202,9 @@ impl MemberCheck<'_> {
                 continue;
             }
             let Some(status) = reported_status(&members, host) else { continue };
-            if status.learner || status.leader.is_none() || status.cluster.to_string() != self.cluster_id {
+            let is_voter = !status.learner;
+            let can_confirm = is_voter && status.leader.is_some() && status.cluster.to_string() == self.cluster_id;
+            if !can_confirm {
                 continue;
             }
             if status.leader == Some(status.member) {
@@ -215,7 +218,7 @@ impl MemberCheck<'_> {
 
     /// Finds out whether the member on `host` has the snapshot's data at the snapshot's revision, by the hash of all keys.
     /// For a new snapshot, `revision_before` is the member's revision just before it, and `early_hashes` may have its hash already.
-    /// A member that cannot be reached abstains.
+    /// A member abstains if it cannot be reached, or no longer has that revision.
     async fn compare_with_member(
         &self,
         host: &Host,
@@ -228,36 +231,56 @@ impl MemberCheck<'_> {
         let compacted = snapshot.keys.compacted;
         let call_error = |source| TaskError::Member { member: host.name.clone(), source };
         let Ok(member) = self.fleet.member(host).await else { return Ok(Vote::Abstains) };
-        // After this linearizable read, the member has caught up. A new snapshot must lie between its two revisions.
+        // This read makes the member catch up. A new snapshot's revision must lie between the reads before and after it.
         let revision_after = member.acknowledged_revision().await.map_err(call_error)?;
-        if revision_before.is_some_and(|before| is_apart(before, revision, revision_after)) {
+        if revision_before.is_some_and(|before| is_outside_revisions(before, revision, revision_after)) {
             return Ok(Vote::Differs);
         }
 
-        let mut answer = early_hashes.comparable(&host.name, revision, compacted);
-        if answer.is_none() {
-            let label = format!("waiting for the hash of {}", host.name);
-            answer = self
-                .notifier
-                .show_waiting(&label, member.comparable_hash(revision, compacted))
-                .await
-                .map_err(call_error)?;
-        }
-        // The member no longer has that revision.
-        let Some(answer) = answer else { return Ok(Vote::Abstains) };
-        // A compaction since the snapshot changes the member's hash.
-        let expected_hash = if answer.compacted == compacted {
+        let member_hash = match early_hashes.comparable(&host.name, revision, compacted) {
+            Some(early_hash) => Some(early_hash),
+            None => self.request_hash(host, &member, snapshot).await.map_err(call_error)?,
+        };
+        let Some(member_hash) = member_hash else { return Ok(Vote::Abstains) };
+        let has_same_data = self.do_hashes_match(snapshot, snapshot_hash, member_hash).await?
+            || are_both_empty(snapshot, &member).await.map_err(call_error)?;
+        Ok(if has_same_data { Vote::Confirms } else { Vote::Differs })
+    }
+
+    /// Asks a member for the hash of its keys at the snapshot's revision. `None` if the member no longer has that revision.
+    async fn request_hash(
+        &self,
+        host: &Host,
+        member: &MemberClient,
+        snapshot: &Opened,
+    ) -> Result<Option<KeyHash>, CallError> {
+        let label = format!("waiting for the hash of {}", host.name);
+        let revision = snapshot.contents.newest;
+        self.notifier.show_waiting(&label, member.comparable_hash(revision, snapshot.keys.compacted)).await
+    }
+
+    /// Whether a member's hash matches the snapshot. A compaction changes the hash, so if the member has compacted since,
+    /// the snapshot is hashed again as if it had been compacted equally far.
+    async fn do_hashes_match(
+        &self,
+        snapshot: &Opened,
+        snapshot_hash: u32,
+        member_hash: KeyHash,
+    ) -> Result<bool, TaskError> {
+        let expected_hash = if member_hash.compacted == snapshot.keys.compacted {
             snapshot_hash
         } else {
-            snapshot.hash_after_compaction(self.notifier, answer.compacted).await?
+            snapshot.hash_after_compaction(self.notifier, member_hash.compacted).await?
         };
-        if answer.hash == expected_hash {
-            return Ok(Vote::Confirms);
-        }
-        // Without keys, etcd's hash also covers what a running compaction has not deleted yet.
-        let are_both_empty = snapshot.keys.count() == 0 && member.count_keys(revision).await.map_err(call_error)? == 0;
-        Ok(if are_both_empty { Vote::Confirms } else { Vote::Differs })
+        Ok(member_hash.hash == expected_hash)
     }
+}
+
+/// Whether both the snapshot and the member have no keys at the snapshot's revision. Their hashes can differ even so:
+/// without keys, etcd's hash also covers what a running compaction has not deleted yet.
+async fn are_both_empty(snapshot: &Opened, member: &MemberClient) -> Result<bool, CallError> {
+    let revision = snapshot.contents.newest;
+    Ok(snapshot.keys.count() == 0 && member.count_keys(revision).await? == 0)
 }
 
 #[cfg(test)]
@@ -287,7 +310,7 @@ mod tests {
     #[test]
     fn a_source_or_a_witness_that_stays_behind_is_a_contradiction() {
         for (before, snapshot, after, want) in [(5, 5, 5, false), (5, 6, 9, false), (5, 1, 5, true), (1, 5, 2, true)] {
-            assert_eq!(is_apart(before, snapshot, after), want, "{before} {snapshot} {after}");
+            assert_eq!(is_outside_revisions(before, snapshot, after), want, "{before} {snapshot} {after}");
         }
     }
 
