@@ -4,12 +4,11 @@
 //! a member's own from its host. The inventory's password goes with any of them.
 
 use super::member_certificate::{MemberTlsFiles, read_member_tls_files};
-use super::pki_record::{do_members_trust_other_cas, is_rotation_aborted_elsewhere};
+use super::pki_record::{do_members_trust_other_cas, is_configured_for_cluster, is_rotation_aborted_elsewhere};
 use crate::fleet::{Connections, Controller, FactsCache, FleetOptions, TaskError};
 use common::boxed;
 use common::error::{Explain as _, line};
 use futures::future::select_ok;
-use model::cluster::bootstrap::Found;
 use model::cluster::health::AccessDenial;
 use model::desired::sha256;
 use model::inventory::{Host, Inventory};
@@ -61,9 +60,7 @@ impl MemberCredentials {
         }
     }
 
-    /// Returns the admin certificate and the CA of the PKI folder, with the inventory's etcd login. If the stored certificate
-    /// has expired or is revoked, one that the CA has issued in memory replaces it. If a member serves plain HTTP, even an
-    /// invalid certificate is returned.
+    /// Returns the admin certificate and the CA of this machine's PKI folder, with the inventory's etcd login.
     ///
     /// # Errors
     /// The folder has no valid admin certificate, and all members require TLS.
@@ -71,14 +68,23 @@ impl MemberCredentials {
         let pki = self.controller.pki().await?;
         let admin = match pki.stored_admin(OffsetDateTime::now_utc()) {
             Ok(stored_admin) => stored_admin,
-            Err(error) => match pki.new_admin() {
-                Some(replacement) if is_admin_expired_or_revoked(&error) => replacement,
-                // A member that serves plain HTTP does not look at the certificate.
-                _ if self.inventory.hosts.iter().any(|host| host.tls.serves_http()) => pki.admin(),
-                _ => return Err(error.into()),
-            },
+            Err(error) => self.find_substitute_admin(&pki, &error).ok_or(error)?,
         };
         self.add_login(access_with(&pki, admin)).await
+    }
+
+    /// Chooses an admin certificate when the stored one is unusable because of `problem`. `None` if there is no substitute.
+    fn find_substitute_admin<'a>(&self, pki: &'a Pki, problem: &PkiError) -> Option<&'a Pair> {
+        if let Some(reissued_in_memory) = pki.new_admin()
+            && is_admin_expired_or_revoked(problem)
+        {
+            return Some(reissued_in_memory);
+        }
+        // A member that serves plain HTTP does not look at the certificate, so even an invalid one will do.
+        if self.inventory.hosts.iter().any(|host| host.tls.serves_http()) {
+            return Some(pki.admin());
+        }
+        None
     }
 
     /// Returns valid credentials for the members: those of the PKI folder or, if they are unusable, those from a member's host.
@@ -103,22 +109,26 @@ impl MemberCredentials {
         self.add_login(admin_access(&pki)).await
     }
 
-    /// Returns the run's credentials if every member accepts them on its peer port, from any host. Otherwise `None`, because a
-    /// member logs a rejected certificate on that port as the fault of a peer.
+    /// Returns credentials with which to test the members' peer ports. `None` if a member might reject them: etcd would log
+    /// that rejection as the fault of a peer.
     pub(crate) async fn get_for_peer_ports(&self) -> Option<Access> {
         let access = self.get_valid().await.ok()?;
         let certificate = pki::details(&access.certificate, OffsetDateTime::now_utc())?;
-        let has_host_names = !certificate.names.is_empty();
+        // On a peer port, etcd accepts a certificate with host names only from those hosts.
+        let is_valid_from_any_host = certificate.names.is_empty();
+        let is_issuer_trusted = self.do_members_trust_issuer_of(&access).await;
+        if is_valid_from_any_host && is_issuer_trusted { Some(access) } else { None }
+    }
+
+    /// Whether all observed members trust the CA that has issued the run's client certificate.
+    async fn do_members_trust_issuer_of(&self, access: &Access) -> bool {
         let observed_hosts = self.facts_cache.observed_hosts().await;
         // The issuer is in doubt only if a member's CA file differs from the one in this machine's PKI folder.
         if do_members_trust_other_cas(&self.controller, &self.facts_cache).await {
             let mut member_cas = observed_hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
-            if !member_cas.all(|ca| pki::is_issued_by(&access.certificate, ca)) {
-                return None;
-            }
+            return member_cas.all(|ca| pki::is_issued_by(&access.certificate, ca));
         }
-        // If a certificate has host names, etcd accepts it only from those hosts.
-        if has_host_names { None } else { Some(access) }
+        true
     }
 
     /// Returns etcd credentials to send to a program on `host`. They never have the key of another host's member.
@@ -167,10 +177,7 @@ impl MemberCredentials {
     /// Returns the credentials from a member's host that stand in for an unusable PKI folder. The hosts are asked only once.
     /// `None` if this run has needed none, or no host has given any.
     async fn borrow_if_needed(&self) -> Option<Access> {
-        let is_folder_unusable = match self.load_from_pki_folder().await {
-            Err(TaskError::Pki(error)) => error.is_of_lost_files() || is_admin_expired_or_revoked(&error),
-            _ => false,
-        };
+        let is_folder_unusable = self.does_folder_lack_valid_certificates().await;
         let mut borrowed = self.borrowed.lock().await;
         if is_folder_unusable && matches!(*borrowed, BorrowedAccess::NotAsked) {
             *borrowed = match self.borrow_from_any_host().await {
@@ -183,8 +190,13 @@ impl MemberCredentials {
         Some(copy_without_login(access))
     }
 
-    /// Switches to credentials from a member's host after the members have `rejected` those of the PKI folder. Does so only
-    /// if the folder is an outdated copy: its CA is unknown to the member, or its CA rotation was aborted from another copy.
+    /// Whether the certificates in the PKI folder are missing or damaged, or its admin certificate has expired or is revoked.
+    async fn does_folder_lack_valid_certificates(&self) -> bool {
+        let Err(TaskError::Pki(error)) = self.load_from_pki_folder().await else { return false };
+        error.is_of_lost_files() || is_admin_expired_or_revoked(&error)
+    }
+
+    /// Switches to credentials from a member's host if the `rejected` ones come from an outdated copy of the PKI folder.
     /// Returns whether it has switched. The hosts are asked only once.
     pub(crate) async fn borrow_instead_of(&self, rejected: &Access) -> bool {
         let mut borrowed = self.borrowed.lock().await;
@@ -193,20 +205,22 @@ impl MemberCredentials {
         if were_hosts_asked || folder_has_no_certificate {
             return false;
         }
+        *borrowed = self.borrow_if_folder_is_outdated(&rejected.ca).await;
+        matches!(*borrowed, BorrowedAccess::Available(_))
+    }
+
+    /// Reads credentials from a member's host, and offers them only if this machine's copy of the PKI folder is outdated.
+    /// It is outdated if the user of another copy has aborted its CA rotation, or if the member has none of its CAs.
+    async fn borrow_if_folder_is_outdated(&self, folder_ca: &str) -> BorrowedAccess {
         let is_rotation_aborted = is_rotation_aborted_elsewhere(&self.inventory, &self.facts_cache).await;
-        // During a rotation, the folder may be ahead of the members, and fits them again after an outage.
-        if self.is_rotating_ca() && !is_rotation_aborted {
-            return false;
+        let is_rotation_under_way = self.is_rotating_ca() && !is_rotation_aborted;
+        if is_rotation_under_way {
+            // A different CA proves nothing now, since the folder may be ahead of the members.
+            return BorrowedAccess::NotAsked;
         }
-        if let Some(host_access) = self.borrow_from_any_host().await
-            && (is_rotation_aborted || !have_common_ca(&host_access.ca, &rejected.ca))
-        {
-            *borrowed = BorrowedAccess::Available(host_access);
-            return true;
-        }
-        // No host has given credentials, or the folder is not outdated. Remember that, so that the hosts are not asked again.
-        *borrowed = BorrowedAccess::Unavailable;
-        false
+        let Some(host_access) = self.borrow_from_any_host().await else { return BorrowedAccess::Unavailable };
+        let is_folder_outdated = is_rotation_aborted || !have_common_ca(&host_access.ca, folder_ca);
+        if is_folder_outdated { BorrowedAccess::Available(host_access) } else { BorrowedAccess::Unavailable }
     }
 
     /// Keeps using what an earlier pass has borrowed. Its open connections would hide that the PKI folder does not fit.
@@ -265,12 +279,13 @@ impl MemberCredentials {
             return Ok(true);
         }
         let facts = self.facts_cache.get_or_observe(host).await?;
-        if !facts.has_wal() {
-            // A host without data counts only if the inventory names its certificate files.
-            return Ok(host.tls.files.is_some());
+        let has_etcd_data = facts.has_wal();
+        if has_etcd_data {
+            return Ok(is_configured_for_cluster(host, &facts, &self.inventory.cluster));
         }
-        let data_dir = Found::on(host, &facts);
-        Ok(data_dir.cluster_name() == Some(&self.inventory.cluster))
+        // Without data, only the inventory can tie the host's certificate to this cluster.
+        let inventory_names_certificate_files = host.tls.files.is_some();
+        Ok(inventory_names_certificate_files)
     }
 
     /// Finds an admin certificate that `ca` has issued: a stored one that is not revoked, or else one that exists only in memory.
@@ -284,7 +299,8 @@ impl MemberCredentials {
         {
             return Some(admin);
         }
-        pki.new_admin().filter(|admin| pki::is_issued_by(&admin.certificate, ca)).cloned()
+        let admin_in_memory = pki.new_admin();
+        admin_in_memory.filter(|admin| pki::is_issued_by(&admin.certificate, ca)).cloned()
     }
 
     /// Extends an error of the PKI folder if a member's key could have replaced the folder, but its host has withheld the key
@@ -307,23 +323,30 @@ impl MemberCredentials {
         }
         // If no credentials were borrowed from a member, there is nothing to warn about.
         let members_ca = self.borrow_if_needed().await?.ca;
+        let has_members_ca = self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &members_ca));
+        if !has_members_ca {
+            return Some(self.describe_lost_ca().await);
+        }
+        // An expired or revoked admin certificate has its own message.
+        if self.explain_refused_admin().await.is_some() {
+            return None;
+        }
         let folder = self.inventory.pki.dir.display();
         let file = self.inventory.shell_path();
-        let has_members_ca = self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &members_ca));
-        if has_members_ca {
-            // An expired or revoked admin certificate has its own message.
-            if self.explain_refused_admin().await.is_some() {
-                return None;
-            }
-            return Some(format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"));
-        }
+        Some(format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"))
+    }
+
+    /// Returns the warning that the PKI folder lacks the cluster's CA, with the ways to repair that.
+    async fn describe_lost_ca(&self) -> String {
+        let folder = self.inventory.pki.dir.display();
+        let file = self.inventory.shell_path();
         // If the folder has a CA file and still does not load, the CA's key may be what is missing.
         let may_lack_key = self.inventory.pki.dir.join("ca.pem").exists() && self.controller.pki().await.is_err();
         let or_key = if may_lack_key { " or its key" } else { "" };
-        Some(format!(
+        format!(
             "`{folder}` lacks the cluster's CA{or_key}, so the members' own certificates were used; put the folder back, or change to \
              a new CA with `etcd-ha certs rotate-ca -i {file}`"
-        ))
+        )
     }
 
     /// Returns the SHA-256 of the members' CA file, by which a backup names its cluster.

@@ -17,6 +17,12 @@ use zeroize::Zeroizing;
 /// A CA file and its private key, as PEM, in the form that [`Signers::new`] takes.
 type CaWithKey = (String, Zeroizing<String>);
 
+/// The content of a CA file on a host, and the path of its private key there.
+struct CaOnHost<'a> {
+    pem: &'a str,
+    key_path: &'a str,
+}
+
 /// The new content for a certificate file on a host.
 struct RenewedCertificate<'a> {
     host: &'a Host,
@@ -24,9 +30,8 @@ struct RenewedCertificate<'a> {
     pem: String,
 }
 
-/// Renews the certificates of adopted members (those that another tool has set up) in their present files, with the CA keys
-/// that it finds. Signs all of them before it writes any. Finally renews this machine's admin certificate, if that came from a
-/// host.
+/// Renews the certificates of the members that another tool has set up. Signs all of them before it overwrites any file.
+/// Also renews this machine's admin certificate, if that came from a host.
 ///
 /// # Errors
 /// An expired certificate has no CA key, and nothing was written; or a host failed.
@@ -39,12 +44,8 @@ pub async fn renew_adopted_certificates(fleet: &Fleet) -> Result<(), TaskError> 
 
     let hosts = fleet.facts_cache.observed_hosts().await;
     let renewed_certificates = sign_certificates_again(&fleet.reporter, &signers, &hosts, fleet.started)?;
-    for RenewedCertificate { host, path, pem } in renewed_certificates {
-        let script = ReplaceCertificateScript { file: &path, certificate: &pem, config: &host.paths.config }.text();
-        let connection = fleet.connection(host).await?;
-        fleet.count_write();
-        connection.run(Script::new("renew a certificate", &script)).await?;
-        fleet.forget(host).await;
+    for certificate in renewed_certificates {
+        replace_certificate_file(fleet, certificate).await?;
     }
     // The warning is about the whole cluster, so it is shown for one host only.
     if let Some((first_host, _)) = hosts.first() {
@@ -52,6 +53,17 @@ pub async fn renew_adopted_certificates(fleet: &Fleet) -> Result<(), TaskError> 
         fleet.warn(&first_host.name, message.to_owned());
     }
     Ok(signers.renew_admin()?)
+}
+
+/// Overwrites a certificate file on its host, and drops the cached facts about that host, which are then outdated.
+async fn replace_certificate_file(fleet: &Fleet, certificate: RenewedCertificate<'_>) -> Result<(), TaskError> {
+    let RenewedCertificate { host, path, pem } = certificate;
+    let script = ReplaceCertificateScript { file: &path, certificate: &pem, config: &host.paths.config }.text();
+    let connection = fleet.connection(host).await?;
+    fleet.count_write();
+    connection.run(Script::new("renew a certificate", &script)).await?;
+    fleet.forget(host).await;
+    Ok(())
 }
 
 /// Returns the CA files on the observed hosts that have a private key beside them, each with its key. The keys stay in memory.
@@ -62,19 +74,32 @@ async fn collect_ca_keys(
 ) -> Result<Vec<CaWithKey>, TaskError> {
     let mut ca_keys: Vec<CaWithKey> = Vec::new();
     for (host, facts) in facts_cache.observed_hosts().await {
-        let Some(tls_files) = &host.tls.files else { continue };
-        for (file_name, path) in tls_files.by_name() {
-            let Some(key_path) = facts.tls.ca_keys.get(path) else { continue };
-            let Some(ca_file) = facts.tls.sources.get(file_name) else { continue };
-            let ca = &ca_file.certificates;
+        for CaOnHost { pem: ca, key_path } in find_cas_with_key_file(host, &facts) {
+            // Hosts often share a CA, whose key is then downloaded only once.
             let has_key_already = ca_keys.iter().any(|(known_ca, key)| known_ca == ca && pki::is_key_of(key, ca, now));
             if !has_key_already {
                 let key = download_ca_key(connections, host, key_path).await?;
-                ca_keys.push((ca.clone(), key));
+                ca_keys.push((ca.to_owned(), key));
             }
         }
     }
     Ok(ca_keys)
+}
+
+/// Returns the CAs among the host's TLS files that have a private key file beside them.
+fn find_cas_with_key_file<'a>(host: &Host, facts: &'a HostFacts) -> Vec<CaOnHost<'a>> {
+    let Some(tls_files) = &host.tls.files else { return Vec::new() };
+    let key_paths_by_ca_path = &facts.tls.ca_keys;
+    let contents_by_file_name = &facts.tls.sources;
+    let mut cas = Vec::new();
+    for (file_name, path) in tls_files.by_name() {
+        if let Some(key_path) = key_paths_by_ca_path.get(path)
+            && let Some(contents) = contents_by_file_name.get(file_name)
+        {
+            cas.push(CaOnHost { pem: &contents.certificates, key_path });
+        }
+    }
+    cas
 }
 
 /// Reads the private key of a CA from a file on the host.

@@ -5,14 +5,15 @@ use crate::fleet::{Connections, Controller, FactsCache, TaskError, read_past_run
 use model::cluster::{LocalPki, Needs};
 use model::desired::sha256;
 use model::inventory::Inventory;
-use pki::{Change, Pki, Stage, format_time};
+use pki::{Change, Pki, Rotation, Stage, format_time};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The subcommands of `certs` that change whom the members trust, as the hosts' logs name them.
 const COMMANDS_CHANGING_TRUST: [&str; 2] = ["rotate-ca", "renew"];
 
-/// Describes this machine's PKI folder if `needs` asks for it, or the folder may not fit the members. Otherwise `None`.
+/// Summarizes this machine's PKI folder if `needs` asks for that, or if the hosts suggest that the folder is the wrong one or
+/// outdated. `None` if there is no such reason to look at it.
 pub(crate) async fn inspect_pki_folder(
     inventory: &Inventory,
     controller: &Controller,
@@ -20,26 +21,36 @@ pub(crate) async fn inspect_pki_folder(
     facts_cache: &FactsCache,
     needs: Needs,
 ) -> Result<Option<LocalPki>, TaskError> {
-    let may_not_fit = do_members_trust_other_cas(controller, facts_cache).await
+    let is_folder_suspect = do_members_trust_other_cas(controller, facts_cache).await
         || do_hosts_record_a_rotation(inventory, facts_cache).await;
-    if !needs.pki && !may_not_fit {
+    let is_summary_wanted = needs.pki || is_folder_suspect;
+    if !is_summary_wanted {
         return Ok(None);
     }
-    // A member keeps its present certificates if the folder does not fit them. The run can then do without the folder.
-    let is_required = needs.pki && inventory.hosts.iter().all(|host| host.kept_certificates.is_none());
     let pki = match controller.pki().await {
         Ok(pki) => pki,
-        // The unreadable folder counts as one that has no CA yet.
-        Err(_) if may_not_fit && !is_required => return Ok(Some(LocalPki { new_ca: true, ..LocalPki::default() })),
+        Err(_) if is_folder_suspect && can_run_without_folder(inventory, needs) => {
+            return Ok(Some(summarize_empty_folder()));
+        }
         Err(error) => return Err(error),
     };
     let mut summary = summarize_pki(inventory, &pki)?;
-    if may_not_fit {
+    if is_folder_suspect {
         // Both help the user to find the right folder.
         summary.other_cas = find_sibling_pki_folders(inventory);
         summary.last_change = describe_last_ca_change(inventory, connections, facts_cache, &summary).await;
     }
     Ok(Some(summary))
+}
+
+/// Whether the run can go on without the PKI folder: it has not asked for it, or it lets members keep their certificates.
+fn can_run_without_folder(inventory: &Inventory, needs: Needs) -> bool {
+    !needs.pki || inventory.hosts.iter().any(|host| host.kept_certificates.is_some())
+}
+
+/// Returns the summary of a PKI folder without any certificates, for which a new CA would have to be created.
+fn summarize_empty_folder() -> LocalPki {
+    LocalPki { new_ca: true, ..LocalPki::default() }
 }
 
 async fn do_hosts_record_a_rotation(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
@@ -48,9 +59,10 @@ async fn do_hosts_record_a_rotation(inventory: &Inventory, facts_cache: &FactsCa
 
 /// Copies the certificates, the pending changes and the state of a CA rotation into a plain value without private keys.
 fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError> {
+    let pending_changes = pki.changes().iter().map(ToString::to_string).collect();
     let changes_only_file_modes = pki.changes().iter().all(|change| matches!(change, Change::Restrict { .. }));
     let mut summary = LocalPki {
-        issue: pki.changes().iter().map(ToString::to_string).collect(),
+        issue: pending_changes,
         changes_folder: !changes_only_file_modes,
         warnings: pki.warnings().to_vec(),
         ca: pki.ca_pem().to_owned(),
@@ -66,15 +78,22 @@ fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError
         }
     }
     if let Some(rotation) = pki.rotation() {
-        let is_aborting = rotation.stage == Stage::Abort;
-        summary.is_rotating = true;
-        summary.rotation = Some((rotation.id.clone(), is_aborting));
-        // `later_ca` is the CA file after the rotation. At the last stage, which drops the old CA, that is the current file.
-        if rotation.stage != Stage::Drop {
-            summary.later_ca = Some(sha256(&rotation.new));
-        }
+        add_rotation_to_summary(&mut summary, rotation);
     }
     Ok(summary)
+}
+
+/// Notes in `summary` that a CA rotation is under way, and which CA file the members have yet to get at its end.
+fn add_rotation_to_summary(summary: &mut LocalPki, rotation: &Rotation) {
+    let is_aborting = rotation.stage == Stage::Abort;
+    summary.is_rotating = true;
+    summary.rotation = Some((rotation.id.clone(), is_aborting));
+    // The last stage drops the old CA, so its CA file is already the final one.
+    let is_last_stage = rotation.stage == Stage::Drop;
+    if !is_last_stage {
+        let final_ca_pem = &rotation.new;
+        summary.later_ca = Some(sha256(final_ca_pem));
+    }
 }
 
 /// Says who last changed the members' CA, and when, from the log of a host whose CA the PKI folder lacks.
@@ -92,9 +111,8 @@ async fn describe_last_ca_change(
     Some(format!("{} ran `etcd-ha certs {}` on {}", last_run.by, last_run.command, format_time(last_run.time)))
 }
 
-/// Finds the other PKI folders next to the inventory's, by the SHA-256 of their CA file. A renamed copy of an inventory has
-/// another default folder, so one of these may be the right one. A path is relative if its folder is next to the inventory
-/// file, and otherwise absolute. Unreadable folders are skipped.
+/// Lists the readable PKI folders beside the configured one, keyed by the SHA-256 of their CA file. One of them may be the
+/// right one, because renaming an inventory file changes its default PKI folder.
 fn find_sibling_pki_folders(inventory: &Inventory) -> BTreeMap<String, PathBuf> {
     let parent = inventory.pki.dir.parent().unwrap_or(Path::new(""));
     let is_next_to_inventory = inventory.path.parent() == Some(parent);
@@ -108,6 +126,7 @@ fn find_sibling_pki_folders(inventory: &Inventory) -> BTreeMap<String, PathBuf> 
             continue;
         }
         let Ok(ca) = std::fs::read_to_string(entry.path().join("ca.pem")) else { continue };
+        // A folder beside the inventory file needs only its name. Any other gets its absolute path.
         if is_next_to_inventory {
             folders_by_ca.insert(sha256(&ca), PathBuf::from(name));
         } else if let Ok(absolute_path) = std::path::absolute(entry.path()) {

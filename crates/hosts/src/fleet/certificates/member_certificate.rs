@@ -29,9 +29,7 @@ struct KeyPairPaths {
 
 /// Reads from the host its member's CA, and a certificate and key with which a client can call the members.
 pub(super) async fn read_member_tls_files(connection: &Connection, host: &Host) -> Result<MemberTlsFiles, TaskError> {
-    // Prefer the peer certificate, which is always valid for a client. Take the server certificate if the peers have their own
-    // CA, or the member is adopted (set up by another tool) and may not use its peer certificate.
-    let role = if host.adopted.is_some() || host.tls.has_peer_ca() { "server" } else { "peer" };
+    let role = choose_certificate_role(host);
     let script = ReadAccessScript {
         config: &host.paths.config,
         job: &HostLayout::of(host).backup_folder(),
@@ -44,6 +42,16 @@ pub(super) async fn read_member_tls_files(connection: &Connection, host: &Host) 
     .text();
     let output = Zeroizing::new(connection.run(Script::new("read the member's certificate", &script)).await?);
     parse_tls_files(&output).ok_or_else(|| TaskError::unobserved(host))
+}
+
+/// Chooses which of a member's two certificates, `peer` or `server`, a client should present.
+fn choose_certificate_role(host: &Host) -> &'static str {
+    // A member that another tool has set up might not use its peer certificate, and a separate peer CA is not for clients.
+    if host.adopted.is_some() || host.tls.has_peer_ca() {
+        return "server";
+    }
+    // A peer certificate always allows client authentication, since peers call each other.
+    "peer"
 }
 
 /// Returns the path that the inventory gives for one of the host's TLS files, such as `ca.pem`. Empty if it gives none.
@@ -74,7 +82,7 @@ fn decode_secret(base64: &[u8]) -> Option<Zeroizing<String>> {
 
 /// Loads the certificate and key with which the host's member calls its peers. `None` if they are not available.
 ///
-/// A generation is one version of the member's configuration files. The active one counts, unless `staged_generation` names another.
+/// `staged_generation` names an uploaded version of the configuration to read instead of the active one.
 pub(crate) async fn load_peer_access(
     controller: &Controller,
     connections: &Connections,
@@ -84,14 +92,15 @@ pub(crate) async fn load_peer_access(
 ) -> Option<Access> {
     let facts = facts_cache.get_or_observe(host).await.ok()?;
     let pki = controller.pki().await.ok()?;
-    let paths = locate_peer_key_pair(host, &facts, staged_generation)?;
+    let active_paths = locate_active_peer_key_pair(&facts)?;
+    let paths = match staged_generation {
+        Some(generation) => locate_staged_peer_key_pair(host, generation),
+        None => active_paths,
+    };
 
     // The key crosses the network only if this machine does not have it.
-    let generation_name = staged_generation.or(facts.config.active.as_deref());
-    let generation = generation_name.and_then(|name| facts.config.generations.get(name));
-    let digest_on_host = generation.and_then(|files| files.sha256("ssl/peer.pem"));
     if let Some(local) = pki.member(&host.name)
-        && digest_on_host == Some(&sha256(&local.peer.certificate))
+        && has_peer_certificate(&facts, staged_generation, &local.peer.certificate)
     {
         return Some(access_without_ca(&local.peer.certificate, local.peer.key.expose()));
     }
@@ -99,16 +108,25 @@ pub(crate) async fn load_peer_access(
     download_peer_key_pair(&connection, &paths).await
 }
 
-/// Returns the paths of the certificate and key with which the member calls its peers: those in its etcd options, or those in
-/// `staged_generation`, a configuration that is uploaded but not yet active. `None` if the member has no peer certificate now.
-fn locate_peer_key_pair(host: &Host, facts: &HostFacts, staged_generation: Option<&str>) -> Option<KeyPairPaths> {
+/// Whether `certificate` is the peer certificate in a generation (one version of the member's configuration files) on the host.
+/// Looks at `staged_generation` if one is given, and otherwise at the active generation.
+fn has_peer_certificate(facts: &HostFacts, staged_generation: Option<&str>, certificate: &str) -> bool {
+    let Some(name) = staged_generation.or(facts.config.active.as_deref()) else { return false };
+    let Some(files) = facts.config.generations.get(name) else { return false };
+    files.sha256("ssl/peer.pem") == Some(&sha256(certificate))
+}
+
+/// Returns the paths of the peer certificate and its key in `generation`, an uploaded version of the member's configuration.
+fn locate_staged_peer_key_pair(host: &Host, generation: &str) -> KeyPairPaths {
+    let folder = format!("{}/generations/{generation}/ssl", host.paths.config);
+    KeyPairPaths { certificate: format!("{folder}/peer.pem"), key: format!("{folder}/peer-key.pem") }
+}
+
+/// Returns the paths of the certificate and key with which the member calls its peers. `None` if its etcd options name none.
+fn locate_active_peer_key_pair(facts: &HostFacts) -> Option<KeyPairPaths> {
     let options = present_options(facts)?;
     let certificate = options.get("peer-client-cert-file").or(options.get("peer-cert-file"))?;
     let key = options.get("peer-client-key-file").or(options.get("peer-key-file"))?;
-    if let Some(generation) = staged_generation {
-        let folder = format!("{}/generations/{generation}/ssl", host.paths.config);
-        return Some(KeyPairPaths { certificate: format!("{folder}/peer.pem"), key: format!("{folder}/peer-key.pem") });
-    }
     Some(KeyPairPaths { certificate: certificate.clone(), key: key.clone() })
 }
 

@@ -9,7 +9,7 @@ use model::cluster::bootstrap::Found;
 use model::desired::sha256;
 use model::host::{HostFacts, Installation};
 use model::inventory::{Host, Inventory};
-use pki::{Record, Rotation};
+use pki::{Pki, Record, Rotation};
 use std::sync::Arc;
 
 /// What the hosts are to record about the PKI folder.
@@ -43,10 +43,24 @@ async fn find_managed_tls_hosts<'a>(
     facts_cache: &'a FactsCache,
 ) -> Vec<(&'a Host, Arc<HostFacts>)> {
     let mut hosts = facts_cache.observed_hosts().await;
-    hosts.retain(|(_, facts)| !facts.installation().is_foreign() && facts.installation() != Installation::Layout1);
-    hosts.retain(|(_, facts)| facts.trusted_ca().is_some());
-    hosts.retain(|(host, facts)| Found::on(host, facts).cluster_name() == Some(&inventory.cluster));
+    hosts.retain(|(host, facts)| {
+        let uses_tls = facts.trusted_ca().is_some();
+        has_current_layout(facts) && uses_tls && is_configured_for_cluster(host, facts, &inventory.cluster)
+    });
     hosts
+}
+
+/// Whether the host's etcd files, if it has any, are arranged as this version of etcd-ha arranges them.
+fn has_current_layout(facts: &HostFacts) -> bool {
+    let is_from_other_tool = facts.installation().is_foreign();
+    let is_from_old_etcd_ha = facts.installation() == Installation::Layout1;
+    !(is_from_other_tool || is_from_old_etcd_ha)
+}
+
+/// Whether etcd's environment file on the host names the cluster `cluster_name`.
+pub(super) fn is_configured_for_cluster(host: &Host, facts: &HostFacts, cluster_name: &str) -> bool {
+    let member_files = Found::on(host, facts);
+    member_files.cluster_name() == Some(cluster_name)
 }
 
 /// Whether an observed host has certificates that etcd-ha has installed for this cluster.
@@ -84,14 +98,23 @@ pub async fn is_pki_older_than_backup(
     let Some(backup_ca_digest) = find_ca_digest(backup) else { return false };
 
     // If a member has certificates from elsewhere, the backup's CA need not come from this folder.
-    let folder_issues_all_certificates =
-        inventory.hosts.iter().all(|host| host.tls.is_issued() && host.adopted.is_none());
+    does_folder_issue_all_certificates(inventory)
+        && has_ca_older_than_backup(&pki, backup)
+        && !current_and_former_ca_digests.contains(backup_ca_digest)
+}
+
+/// Whether all members get their certificates from the PKI folder, and none was adopted from another tool.
+fn does_folder_issue_all_certificates(inventory: &Inventory) -> bool {
+    inventory.hosts.iter().all(|host| host.tls.is_issued() && host.adopted.is_none())
+}
+
+/// Whether the PKI folder has a CA that became valid before `backup` was taken.
+fn has_ca_older_than_backup(pki: &Pki, backup: &Manifest) -> bool {
     let folder_has_no_ca_yet = pki.creates_ca();
-    if !folder_issues_all_certificates || folder_has_no_ca_yet {
+    if folder_has_no_ca_yet {
         return false;
     }
-    let Some(folder_ca) = pki::details(pki.ca_pem(), backup.taken) else { return false };
-    folder_ca.not_before < backup.taken && !current_and_former_ca_digests.contains(backup_ca_digest)
+    pki::details(pki.ca_pem(), backup.taken).is_some_and(|ca| ca.not_before < backup.taken)
 }
 
 /// Returns the SHA-256 of the CA file that the cluster had at the time of `backup`. `None` if it is unknown, or there was no CA.

@@ -3,6 +3,7 @@
 use crate::fleet::events::{report_progress, warn_about_host};
 use crate::fleet::{Connections, Controller, FactsCache, TaskError};
 use common::error::line;
+use model::host::HostFacts;
 use model::inventory::Host;
 use report::Reporter;
 use std::time::Duration;
@@ -39,8 +40,8 @@ async fn schedule_reboot(connections: &Connections, host: &Host, script: &str) -
     Ok(())
 }
 
-/// Waits until the host has a new boot ID, and then for a while until any members of other clusters on it run again. Returns
-/// false if `limit` expires first. Connecting to the host also locks it again.
+/// Waits until the host has rebooted, which a new boot ID shows. Returns false if `limit` expires first.
+/// The reboot has released this run's lock on the host, and reconnecting takes it again.
 ///
 /// # Errors
 /// Another run has locked the host meanwhile.
@@ -70,12 +71,17 @@ pub async fn wait_for_boot(
         }
         // The host may also run members of other clusters, which get some time to start before the next host reboots.
         let time_since_reboot = first_seen_rebooted.get_or_insert_with(Instant::now).elapsed();
-        let other_members_run = facts.neighbours.units.values().all(|runs| *runs);
-        if other_members_run || time_since_reboot > OTHER_MEMBERS_START_LIMIT {
+        if do_members_of_other_clusters_run(&facts) || time_since_reboot > OTHER_MEMBERS_START_LIMIT {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// Whether all enabled etcd services that etcd-ha has set up on the host for other clusters are running.
+fn do_members_of_other_clusters_run(facts: &HostFacts) -> bool {
+    let units_of_other_clusters = &facts.neighbours.units;
+    units_of_other_clusters.values().all(|is_running| *is_running)
 }
 
 /// Returns the progress message for a host that is still rebooting.

@@ -34,16 +34,17 @@ pub(crate) async fn examine_crashing_members(
 
 /// Whether a member crashes at its start, and a check of its data files could tell more than its journal does.
 async fn needs_examination(health_cache: &HealthCache, facts: &HostFacts) -> bool {
-    if !facts.unit.fails_to_start() || !facts.has_data() {
+    let crashes_with_data = facts.unit.fails_to_start() && facts.has_data();
+    if !crashes_with_data {
         return false;
     }
     let Some(logged_error) = crash_cause(facts) else { return true };
-    if logged_error.needs_new_member {
-        // The data is known to be unusable.
+    let is_data_known_to_be_unusable = logged_error.needs_new_member;
+    if is_data_known_to_be_unusable {
         return false;
     }
-    let names_root_cause = logged_error.specificity == Specificity::Cause;
-    if !names_root_cause {
+    let is_root_cause_unknown = logged_error.specificity != Specificity::Cause;
+    if is_root_cause_unknown {
         return true;
     }
     // A known cause can hide damage. That matters only without a quorum, when the cluster must be rebuilt from intact data.
@@ -74,13 +75,9 @@ async fn find_damaged_file(
     host: &Host,
     facts: &HostFacts,
 ) -> Result<Option<DataFile>, TaskError> {
-    // A host that another tool has set up may lack etcd's check program, so try to read the member list from the file.
-    if facts.installation().is_foreign() {
-        let connection = connections.get(host).await?;
-        let is_database_readable = stored_cluster(&connection, &host.paths.data).await?.is_some();
-        if !is_database_readable {
-            return Ok(Some(DataFile::Database));
-        }
+    // A host that another tool has set up may lack etcd's check program, so a simpler test comes first.
+    if facts.installation().is_foreign() && is_database_unreadable(connections, host).await? {
+        return Ok(Some(DataFile::Database));
     }
     let check_output = run_database_check(connections, host, facts).await?;
     if check_output == DATABASE_IN_USE {
@@ -94,6 +91,12 @@ async fn find_damaged_file(
         return Ok(Some(DataFile::Log));
     }
     Ok(None)
+}
+
+/// Tries to read the member list from the database file on the host, and returns true if the file yields none.
+async fn is_database_unreadable(connections: &Connections, host: &Host) -> Result<bool, TaskError> {
+    let connection = connections.get(host).await?;
+    Ok(stored_cluster(&connection, &host.paths.data).await?.is_none())
 }
 
 /// Has etcd's own tool check the member's database file on the host, and returns the errors that it prints.

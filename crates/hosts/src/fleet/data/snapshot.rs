@@ -48,14 +48,10 @@ pub async fn download_snapshot(
 ) -> Result<Taken, TaskError> {
     let member = fleet.member(host).await?;
     let expected = ask_expected_contents(&member).await.map_err(|error| member_error(host, error))?;
-    let is_worth_compressing = !fleet.options.direct && expected.database_size >= MIN_SIZE_TO_COMPRESS;
     let are_backups_encrypted = !fleet.inventory.backup.recipients.is_empty();
     let download = SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, progress };
 
-    if is_worth_compressing
-        && let Some(ssh) = fleet.connections.existing(host)
-        && ssh.session().is_far()
-    {
+    if let Some(ssh) = find_connection_worth_compressing(fleet, host, expected.database_size) {
         match Box::pin(download.receive_compressed(&ssh, &fleet.credentials, &fleet.facts_cache)).await {
             Ok(snapshot) => return Ok(snapshot),
             // sudo would log the compressed data, but sees nothing of a plain download. That needs no warning.
@@ -68,6 +64,15 @@ pub async fn download_snapshot(
         }
     }
     download.receive_plain().await
+}
+
+/// Returns the SSH connection to `host` if compressing a snapshot pays off: it is large, and comes over SSH from a distant host.
+fn find_connection_worth_compressing(fleet: &Fleet, host: &Host, database_size: u64) -> Option<Connection> {
+    let calls_members_without_ssh = fleet.options.direct;
+    if calls_members_without_ssh || database_size < MIN_SIZE_TO_COMPRESS {
+        return None;
+    }
+    fleet.connections.existing(host).filter(|ssh| ssh.session().is_far())
 }
 
 /// The state of a member just before its snapshot.

@@ -2,7 +2,7 @@
 
 use crate::fleet::scripts::ReadWalScript;
 use crate::fleet::{Connections, FactsCache, TaskError};
-use crate::host::Script;
+use crate::host::{Connection, Script};
 use etcd::wal::Wal;
 use futures::future::join_all;
 use model::host::HostLayout;
@@ -69,22 +69,30 @@ pub async fn read_wal_in_folder(
     folder: &str,
 ) -> Result<Option<Wal>, TaskError> {
     let connection = connections.get(host).await?;
-    let mut wal: Option<Wal> = None;
-    for part_number in 0..MAX_PARTS {
-        let script = ReadWalScript { folder: &folder, size: &PART_SIZE, part: &part_number }.text();
-        let output = connection.run(Script::read_only("read the newest WAL file", &script).printing_secrets()).await?;
-        let Some(part) = parse_wal_part(&output) else { return Ok(None) };
-        // The parser needs the file's name, which arrives with the first part. It then takes in one part after the other.
-        if part_number == 0 {
-            wal = Wal::named(&part.file_name);
-        }
-        let Some(wal) = &mut wal else { return Ok(None) };
+    let Some(mut part) = download_wal_part(&connection, folder, 0).await? else { return Ok(None) };
+    let Some(mut wal) = Wal::named(&part.file_name) else { return Ok(None) };
+    let mut parts_read = 0;
+    loop {
         let needs_next_part = wal.read(&part.bytes);
-        if !needs_next_part {
-            break;
+        parts_read += 1;
+        if !needs_next_part || parts_read == MAX_PARTS {
+            return Ok(Some(wal));
         }
+        let Some(next_part) = download_wal_part(&connection, folder, parts_read).await? else { return Ok(None) };
+        part = next_part;
     }
-    Ok(wal)
+}
+
+/// Downloads one part of the newest write-ahead log file in `folder`. The parts are numbered from 0.
+/// `None` if the folder has no such file, or the host's output is malformed.
+async fn download_wal_part(
+    connection: &Connection,
+    folder: &str,
+    part_number: usize,
+) -> Result<Option<WalFilePart>, TaskError> {
+    let script = ReadWalScript { folder: &folder, size: &PART_SIZE, part: &part_number }.text();
+    let output = connection.run(Script::read_only("read the newest WAL file", &script).printing_secrets()).await?;
+    Ok(parse_wal_part(&output))
 }
 
 /// Parses a line with the file's name, and the bytes in Base64 after it.

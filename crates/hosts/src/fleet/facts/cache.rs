@@ -38,7 +38,7 @@ pub(crate) struct CachedHost {
     /// Whether an observation has begun, whatever came of it.
     was_asked: AtomicBool,
     /// Whether observing the host has failed, and never succeeded before.
-    has_only_failed: AtomicBool,
+    has_first_observation_failed: AtomicBool,
     /// Why a query has given up on the host. It is not observed again until a refresh.
     given_up_because: Mutex<Option<Arc<HostError>>>,
     /// The refusal, if a newer etcd-ha has stored something on the host.
@@ -149,7 +149,7 @@ impl FactsCache {
     }
 
     /// Adds to a fresh observation what the host cannot know: damage that this run has found in the data files, and whether the
-    /// inventory has taken over the member from another tool. Also tells the controller the member's names and revocations.
+    /// inventory has adopted the member from another tool. Also remembers what new certificates will need from these facts.
     pub async fn complete_facts(&self, host: &Host, mut facts: HostFacts) -> Arc<HostFacts> {
         // The run knows nothing more about a host outside the inventory.
         if self.entry(host).is_none() {
@@ -160,13 +160,18 @@ impl FactsCache {
         {
             facts.data_files.mark_damaged(file);
         }
-        let facts = Arc::new(recognized(host, &self.inventory.cluster, facts));
-        // When the controller issues certificates, it has to keep the member's former names and its revocations.
-        self.controller.see_names(host, &facts).await;
+        let facts_with_adoption = recognized(host, &self.inventory.cluster, facts);
+        let facts = Arc::new(facts_with_adoption);
+        self.remember_for_new_certificates(host, &facts).await;
+        facts
+    }
+
+    /// Passes the member's former names and its revocation list to the controller, which keeps both when it issues certificates.
+    async fn remember_for_new_certificates(&self, host: &Host, facts: &HostFacts) {
+        self.controller.see_names(host, facts).await;
         if let Some(ca) = facts.tls.certificates.get("ca") {
             self.controller.see_list(Some(ca), &facts.tls.revocation_list).await;
         }
-        facts
     }
 
     /// Observes all hosts without current facts at once, and returns the failures by host name.
@@ -231,13 +236,13 @@ impl FactsCache {
         let entry = self.entry(host).ok_or_else(|| TaskError::unobserved(host))?;
         let previous_facts = self.last_observed(host).await;
         // Do not make every task wait for a host that has never responded.
-        if previous_facts.is_none() && entry.has_only_failed.load(Ordering::Relaxed) {
+        if previous_facts.is_none() && entry.has_first_observation_failed.load(Ordering::Relaxed) {
             return Err(TaskError::unobserved(host));
         }
         match self.get_or_observe(host).await {
             Ok(facts) => Ok(NewestFacts { facts, is_current: true }),
             Err(error) => {
-                entry.has_only_failed.store(previous_facts.is_none(), Ordering::Relaxed);
+                entry.has_first_observation_failed.store(previous_facts.is_none(), Ordering::Relaxed);
                 let facts = previous_facts.ok_or(error)?;
                 Ok(NewestFacts { facts, is_current: false })
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// The cluster to which the hosts belong, or why this is unclear.
-type Bootstrap = Result<Membership, Vec<BootstrapError>>;
+type MembershipOrConflicts = Result<Membership, Vec<BootstrapError>>;
 
 /// Keeps the decision until the facts about a host change.
 pub(crate) struct MembershipCache {
@@ -23,7 +23,7 @@ pub(crate) struct MembershipCache {
 
 struct CachedMembership {
     facts_epoch: u64,
-    membership: Bootstrap,
+    membership: MembershipOrConflicts,
 }
 
 /// The data directories of the hosts that have facts.
@@ -33,7 +33,7 @@ struct InspectedDataDirs {
     /// Whether a host cannot be observed any more, so that its earlier facts were used.
     has_outdated_facts: bool,
     /// The error of the first host without any facts.
-    first_error: Option<TaskError>,
+    unobserved_host_error: Option<TaskError>,
 }
 
 impl MembershipCache {
@@ -52,14 +52,15 @@ impl MembershipCache {
     }
 
     /// Decides from the hosts' data directories whether they belong to an existing cluster, or are to form a new one.
-    /// The inner result is an error if the directories contradict each other. It is cached until a host's facts change.
+    /// Returns the conflicts if the directories contradict each other. The decision is cached until a host's facts change.
     ///
     /// # Errors
     /// A host cannot be observed, and the others do not suffice to decide.
-    pub(crate) async fn get(&self) -> Result<Bootstrap, TaskError> {
-        // During a restore, the hosts have data of two clusters. They are to form the restored one.
+    pub(crate) async fn get(&self) -> Result<MembershipOrConflicts, TaskError> {
+        // During a restore, the hosts have data of two clusters. The restored one counts as the existing cluster.
         if let Some(cluster_id) = self.restored_cluster {
-            return Ok(Ok(Membership::Standing(cluster_id)));
+            let existing_cluster: MembershipOrConflicts = Ok(Membership::Standing(cluster_id));
+            return Ok(existing_cluster);
         }
         let mut cached = self.cached.lock().await;
         let facts_epoch = self.facts_cache.epoch();
@@ -69,7 +70,7 @@ impl MembershipCache {
             return Ok(cached.membership.clone());
         }
         let data_dirs = inspect_data_dirs(&self.facts_cache).await;
-        if let Some(error) = data_dirs.first_error {
+        if let Some(error) = data_dirs.unobserved_host_error {
             // Some hosts have no facts. The others suffice if they prove that the cluster exists. That result is not cached.
             let decision_of_observed_hosts = membership_of_some(&data_dirs.contents, self.new_cluster_settings.clone());
             return decision_of_observed_hosts.ok_or(error);
@@ -91,11 +92,12 @@ async fn inspect_data_dirs(facts_cache: &FactsCache) -> InspectedDataDirs {
     for (host, observation) in hosts.iter().zip(observations) {
         match observation {
             Ok(newest) => {
-                data_dirs.contents.push(Found::on(host, &newest.facts));
+                let data_dir_contents = Found::on(host, &newest.facts);
+                data_dirs.contents.push(data_dir_contents);
                 data_dirs.has_outdated_facts |= !newest.is_current;
             }
             Err(error) => {
-                data_dirs.first_error.get_or_insert(error);
+                data_dirs.unobserved_host_error.get_or_insert(error);
             }
         }
     }

@@ -121,16 +121,20 @@ impl HealthCache {
         if let Some(leaving_host) = &self.options.leaving {
             health = health.after_leaving(leaving_host);
         }
-        // A new peer port that only waits for the next deploy is no problem.
+        self.ignore_undeployed_peer_ports(&mut health).await;
+        // Members that the inventory lacks also count for the quorum.
+        let failures_of_unknown_members = check_unknown_members(&self.clients, &health, access).await;
+        let findings_of_data_comparisons = self.findings.lock().await;
+        health.with_unknown(&failures_of_unknown_members).with_findings(&findings_of_data_comparisons)
+    }
+
+    /// Removes the problems that arise only because the inventory has a new peer port, which the next deploy applies.
+    async fn ignore_undeployed_peer_ports(&self, health: &mut ClusterHealth) {
         for problem in std::mem::take(&mut health.problems) {
             if !self.is_only_undeployed_peer_port(&problem).await {
                 health.problems.push(problem);
             }
         }
-        // Members that the inventory lacks also count for the quorum.
-        let failures_of_unknown_members = check_unknown_members(&self.clients, &health, access).await;
-        let findings_of_data_comparisons = self.findings.lock().await;
-        health.with_unknown(&failures_of_unknown_members).with_findings(&findings_of_data_comparisons)
     }
 
     /// Returns the observed hosts with data of another cluster, and its ID. Empty during a restore, when that is expected.
