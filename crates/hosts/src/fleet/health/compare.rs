@@ -48,8 +48,7 @@ fn is_too_old_to_hash(report: &Report) -> bool {
     report.status.version.starts_with("3.1.") || report.status.version.starts_with("3.2.")
 }
 
-/// Compares the data of all members that serve reads. A compaction can disturb a comparison, so a contradiction has to show
-/// twice. After a transient failure, it tries again for up to `retry_limit`.
+/// Compares the data of all members that serve reads. Transient failures are retried for up to `retry_limit`.
 pub(super) async fn compare_members(
     inventory: &Inventory,
     clients: &MemberClients,
@@ -64,19 +63,29 @@ pub(super) async fn compare_members(
     let method = if can_compare_hashes { requested_method } else { ComparedBy::Revision };
     // Hashing a large database delays the member's writes, so only one member does that at a time.
     let max_parallel_hashes = if are_databases_small(health) { hosts.len().max(1) } else { 1 };
+    compare_with_retries(clients, &hosts, method, max_parallel_hashes, retry_limit).await
+}
 
+/// Compares the data of the members on `hosts`. Tries again after a transient failure, for up to `retry_limit`.
+/// A mismatch counts only when it shows a second time, because a compaction during the comparison can cause a false one.
+async fn compare_with_retries(
+    clients: &MemberClients,
+    hosts: &[&Host],
+    method: ComparedBy,
+    max_parallel_hashes: usize,
+    retry_limit: Duration,
+) -> Comparison {
     let started = Instant::now();
-    let mut has_seen_contradiction = false;
+    let mut has_seen_mismatch = false;
     loop {
-        let comparison = compare_once(clients, &hosts, method, max_parallel_hashes).await;
-        if comparison.contradiction().is_some() {
-            if has_seen_contradiction {
-                return comparison;
-            }
-            has_seen_contradiction = true;
-        } else if !comparison.transient || started.elapsed() > retry_limit {
+        let comparison = compare_once(clients, hosts, method, max_parallel_hashes).await;
+        let is_mismatch = comparison.contradiction().is_some();
+        let should_retry =
+            if is_mismatch { !has_seen_mismatch } else { comparison.transient && started.elapsed() <= retry_limit };
+        if !should_retry {
             return comparison;
         }
+        has_seen_mismatch |= is_mismatch;
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
@@ -88,17 +97,22 @@ async fn compare_once(
     method: ComparedBy,
     max_parallel_hashes: usize,
 ) -> Comparison {
-    // Each member's revision is read twice. All first reads end before the second ones begin, so the ranges of healthy
-    // members overlap even while clients write.
-    let first_reads = join_all(hosts.iter().map(|host| read_first_revision(clients, host))).await;
-    let members = join_all(first_reads.into_iter().map(async |member| read_last_revision(member?).await)).await;
-    let revision_ranges: Vec<_> = members.iter().flatten().map(|member| member.revisions.clone()).collect();
+    let members = sample_revision_ranges(clients, hosts).await;
+    let answering_members = members.iter().flatten();
+    let revision_ranges: Vec<_> = answering_members.map(|member| member.revisions.clone()).collect();
     let revision = shared_revision(&revision_ranges);
 
     let requests = members.into_iter().map(|member| describe_data_at(member, revision, method));
     let answers: Vec<Answer> = stream::iter(requests).buffered(max_parallel_hashes).collect().await;
     let answers_by_host: Vec<_> = hosts.iter().map(|host| host.name.clone()).zip(answers).collect();
     Comparison::of(revision, &answers_by_host)
+}
+
+/// Reads each member's revision twice, which gives a range of revisions that the member has passed through.
+/// All first reads end before the second ones begin, so the ranges of healthy members overlap even while clients write.
+async fn sample_revision_ranges(clients: &MemberClients, hosts: &[&Host]) -> Vec<Result<SampledMember, CallError>> {
+    let first_reads = join_all(hosts.iter().map(|host| read_first_revision(clients, host))).await;
+    join_all(first_reads.into_iter().map(async |member| read_last_revision(member?).await)).await
 }
 
 /// Connects to the host's member, and reads its revision, as the start of a range that a second read extends.

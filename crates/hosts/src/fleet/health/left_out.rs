@@ -3,6 +3,7 @@
 use crate::fleet::scripts::WriteLeftOutScript;
 use crate::fleet::{FactsCache, Fleet, MemberClients, TaskError};
 use crate::host::Script;
+use etcd::api::Report;
 use etcd::identity::ClusterId;
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::live_cluster;
@@ -13,7 +14,7 @@ use std::collections::BTreeSet;
 
 /// Finds rivals: former members that were excluded from a restore, and still answer for another cluster than the restored one.
 /// Returns each host with the ID of its cluster.
-/// Hosts that do not answer are added to `silent_hosts`, and not asked again, since each attempt may wait for a timeout.
+/// Hosts that do not answer are added to `silent_hosts`, and not asked again.
 pub(super) async fn find_rival_members(
     inventory: &Inventory,
     facts_cache: &FactsCache,
@@ -25,15 +26,8 @@ pub(super) async fn find_rival_members(
     let own_cluster_id = live_cluster(&data_dirs);
 
     // The restore has stored the list of the excluded hosts on the hosts that took part.
-    let mut hosts_to_ask = left_out(inventory, observed_hosts.iter().map(|(_, facts)| facts.as_ref()));
-    hosts_to_ask.retain(|host| !silent_hosts.contains(host));
-    let answers = clients.find_answering_members(&hosts_to_ask).await;
-    for host in hosts_to_ask {
-        let has_answered = answers.iter().any(|(answering_host, _)| *answering_host == host);
-        if !has_answered {
-            silent_hosts.insert(host);
-        }
-    }
+    let excluded_hosts = left_out(inventory, observed_hosts.iter().map(|(_, facts)| facts.as_ref()));
+    let answers = ask_unless_silent(clients, excluded_hosts, silent_hosts).await;
 
     let mut rivals = Vec::new();
     for (host, report) in answers {
@@ -45,6 +39,24 @@ pub(super) async fn find_rival_members(
         }
     }
     rivals
+}
+
+/// Asks the members on `hosts_to_ask` for their status. Returns those that answer, each with its report unless it denies access.
+/// Skips `silent_hosts`, and adds each host that does not answer to that set, since another attempt may wait for a timeout.
+async fn ask_unless_silent(
+    clients: &MemberClients,
+    mut hosts_to_ask: Vec<OtherHost>,
+    silent_hosts: &mut BTreeSet<OtherHost>,
+) -> Vec<(OtherHost, Option<Report>)> {
+    hosts_to_ask.retain(|host| !silent_hosts.contains(host));
+    let answers = clients.find_answering_members(&hosts_to_ask).await;
+    for host in hosts_to_ask {
+        let has_answered = answers.iter().any(|(answering_host, _)| *answering_host == host);
+        if !has_answered {
+            silent_hosts.insert(host);
+        }
+    }
+    answers
 }
 
 /// Stores on `host` which former members were excluded from a restore, in place of any earlier list. Later runs check that

@@ -23,6 +23,16 @@ impl HealthCache {
         if health.as_ref().is_some_and(|health| health.all_answer_for_one_cluster()) {
             return Vec::new();
         }
+        let mut data_dirs = self.inspect_data_dirs().await;
+        // A member that answers names its cluster even if its host cannot be observed.
+        if let Some(health) = &health {
+            add_answering_members(&mut data_dirs, &self.inventory, health);
+        }
+        data_dirs
+    }
+
+    /// Returns what etcd's data directory contains on each host. Leaves out the hosts that cannot be observed in time.
+    async fn inspect_data_dirs(&self) -> Vec<Found> {
         let hosts = &self.inventory.hosts;
         let observations =
             join_all(hosts.iter().map(|host| self.facts_cache.observe_within(host, OBSERVATION_LIMIT))).await;
@@ -31,10 +41,6 @@ impl HealthCache {
             if let Ok(facts) = observation {
                 data_dirs.push(Found::on(host, &facts));
             }
-        }
-        // A member that answers names its cluster even if its host cannot be observed.
-        if let Some(health) = &health {
-            add_answering_members(&mut data_dirs, &self.inventory, health);
         }
         data_dirs
     }
@@ -50,12 +56,14 @@ impl HealthCache {
     /// A certificate is missing or has expired.
     pub async fn get_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         let health = self.get().await?;
-        // Only the hosts' facts reveal strays. This call puts those facts into the cache if there is any doubt.
+        // This call is made for its side effect: it caches the hosts' facts, which `has_several_clusters` reads.
         self.look_for_second_cluster().await;
-        if !self.has_several_clusters().await {
-            return Ok(health);
-        }
-        // Bypass the cached health. A new assessment reads the facts from above, and leaves out the strays that they show.
+        if self.has_several_clusters().await { self.reassess_without_strays().await } else { Ok(health) }
+    }
+
+    /// Asks the members again, since the cached health may count strays: members that turned out to be in another cluster.
+    /// Every new assessment leaves out the strays that are known by then.
+    pub(super) async fn reassess_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         self.get_not_older_than(Some(Instant::now())).await
     }
 

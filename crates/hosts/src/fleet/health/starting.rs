@@ -32,21 +32,26 @@ pub async fn wait_for_starting_members(
     Ok(health)
 }
 
-/// Returns a host whose member does not serve yet, while systemd is starting it or has just started it; of several, the last.
-/// Each host whose member does not serve is observed again for that.
+/// Returns the last host whose member is out of service in `health`, although systemd is starting it or has started it.
 async fn find_starting_host<'a>(facts_cache: &'a FactsCache, health: &ClusterHealth) -> Option<&'a Host> {
     let mut starting_host = None;
     for host in facts_cache.hosts() {
-        let issue = health.member(&host.name).and_then(|member| member.probe.issue());
-        if !matches!(issue, Some(HealthIssue::Unreachable(_) | HealthIssue::NoLeader | HealthIssue::Call(_))) {
-            continue;
-        }
-        facts_cache.mark_outdated(host).await;
-        let Ok(facts) = facts_cache.get_or_observe(host).await else { continue };
-        // A unit that is ready counts too: the start may have ended since the member was asked.
-        if facts.unit.comes_up() || facts.unit.ready() {
+        if is_out_of_service(health, host) && is_unit_starting_or_started(facts_cache, host).await {
             starting_host = Some(host);
         }
     }
     starting_host
+}
+
+/// Whether the host's member is unreachable, has no leader or fails calls, as a member does while it starts.
+fn is_out_of_service(health: &ClusterHealth, host: &Host) -> bool {
+    let problem = health.member(&host.name).and_then(|member| member.probe.issue());
+    matches!(problem, Some(HealthIssue::Unreachable(_) | HealthIssue::NoLeader | HealthIssue::Call(_)))
+}
+
+/// Observes the host again, and returns whether systemd is starting etcd or has started it. False if the observation fails.
+async fn is_unit_starting_or_started(facts_cache: &FactsCache, host: &Host) -> bool {
+    facts_cache.mark_outdated(host).await;
+    let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
+    facts.unit.comes_up() || facts.unit.ready()
 }

@@ -61,32 +61,28 @@ impl ComparisonHistory {
 
 impl HealthCache {
     /// Returns the health of the cluster, including whether all members have the same data. A comparison is not repeated
-    /// while nothing changes. Small databases are always compared by hash, since that is cheap.
+    /// while nothing changes.
     ///
     /// # Errors
     /// There are no certificates to ask the members with, or a newer etcd-ha manages one of the hosts.
     #[boxed(?Send)]
     pub async fn get_with_data_compared(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
         self.facts_cache.require_known_formats()?;
-        let health = if self.has_several_clusters().await {
-            // Ask again: the cached health may still count members that have turned out to belong to another cluster.
-            self.get_not_older_than(Some(Instant::now())).await?
-        } else {
-            self.get().await?
-        };
+        let health =
+            if self.has_several_clusters().await { self.reassess_without_strays().await? } else { self.get().await? };
 
-        let method = if depth == Depth::Hashes || are_databases_small(&health) {
-            ComparedBy::Hash
-        } else {
-            ComparedBy::Revision
-        };
+        let method = choose_comparison_method(depth, &health);
         let scope = ComparisonScope { hosts: find_readable_hosts(&health), method };
         let mut history = self.comparisons.lock().await;
         if !history.covers(&scope) {
             self.collect_and_store_findings(&health, method, &mut history.silent_left_out_hosts).await;
             history.record(scope);
         }
-        // `health` may lack the stored findings. Merge them into the cached health, and read that back as the result.
+        self.get_with_stored_findings().await
+    }
+
+    /// Adds the problems that were found earlier, such as differing data, to the cached health, and returns that health.
+    async fn get_with_stored_findings(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         self.apply_findings_to_cached_health().await;
         let of_any_age = None;
         self.get_with_any_credentials(of_any_age).await
@@ -161,6 +157,11 @@ impl HealthCache {
 
 fn has_ssh_failed(health: &ClusterHealth, host: &Host) -> bool {
     health.member(&host.name).is_some_and(|member| matches!(member.probe.report, Err(CallError::Ssh(_))))
+}
+
+/// Chooses hashes if `depth` asks for them, or if the databases are so small that hashing is cheap.
+fn choose_comparison_method(depth: Depth, health: &ClusterHealth) -> ComparedBy {
+    if depth == Depth::Hashes || are_databases_small(health) { ComparedBy::Hash } else { ComparedBy::Revision }
 }
 
 /// Asks the host's member without SSH to that host. `None` if it does not answer within [`RELAY_LIMIT`].

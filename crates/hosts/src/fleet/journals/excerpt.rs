@@ -108,16 +108,12 @@ async fn decode_excerpts(mut stream: Stream, on_excerpt: &mut dyn FnMut(Excerpt)
     while let Some(output) = stream.next().await? {
         let Said::Out(stdout) = output else { continue };
         for compressed in stdout.chunks(MAX_BYTES_TO_DECOMPRESS) {
-            decoder.write_all(compressed).map_err(|_| incomplete_log_error())?;
-            decoder.flush().map_err(|_| incomplete_log_error())?;
-            let decompressed = decoder.get_mut();
-            for line in line_splitter.take(decompressed, LONGEST_LINE).iter().flatten() {
+            for line in &decompress_lines(compressed, &mut decoder, &mut line_splitter)? {
                 has_host_failed |= line == FAILURE_MARKER;
                 if let Some(excerpt) = Excerpt::read(&String::from_utf8_lossy(line)) {
                     on_excerpt(excerpt);
                 }
             }
-            decompressed.clear();
         }
         // Lets the other hosts and the time limit take their turns.
         tokio::task::yield_now().await;
@@ -126,6 +122,21 @@ async fn decode_excerpts(mut stream: Stream, on_excerpt: &mut dyn FnMut(Excerpt)
         return Err(incomplete_log_error());
     }
     Ok(())
+}
+
+/// Decompresses the next piece of a gzip stream, and returns the lines that end in it. Skips lines over [`LONGEST_LINE`] bytes.
+/// `line_splitter` keeps an unfinished line for the next call.
+fn decompress_lines(
+    compressed: &[u8],
+    decoder: &mut GzDecoder<Vec<u8>>,
+    line_splitter: &mut Lines,
+) -> Result<Vec<Vec<u8>>, TaskError> {
+    decoder.write_all(compressed).map_err(|_| incomplete_log_error())?;
+    decoder.flush().map_err(|_| incomplete_log_error())?;
+    let decompressed = decoder.get_mut();
+    let lines = line_splitter.take(decompressed, LONGEST_LINE).into_iter().flatten().collect();
+    decompressed.clear();
+    Ok(lines)
 }
 
 fn incomplete_log_error() -> TaskError {

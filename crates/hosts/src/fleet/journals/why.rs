@@ -32,15 +32,15 @@ pub async fn find_cause_in_journals(
 ) -> Option<Why> {
     let hosts = facts_cache.hosts();
     let journal_reads = hosts.iter().map(|host| tokio::time::timeout(JOURNAL_LIMIT, read_close_up(connections, host)));
-    let (facts, results) = tokio::join!(facts_cache.get_or_observe(unhealthy_host), join_all(journal_reads));
+    let (facts, journal_results) = tokio::join!(facts_cache.get_or_observe(unhealthy_host), join_all(journal_reads));
     let facts = facts.ok()?;
     let of_any_age = None;
     let health = health_cache.get_with_any_credentials(of_any_age).await.ok()?;
     let mut journals = Vec::new();
-    for (host, result) in hosts.iter().zip(&results) {
+    for (host, result) in hosts.iter().zip(&journal_results) {
         // Hosts that time out or fail are left out.
-        if let Ok(Ok(details)) = result {
-            journals.push(Journal { host, near: details });
+        if let Ok(Ok(journal_details)) = result {
+            journals.push(Journal { host, near: journal_details });
         }
     }
     why(unhealthy_host, &facts, &health.hosts_by_id(), &journals)

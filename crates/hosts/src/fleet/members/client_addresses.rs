@@ -48,8 +48,8 @@ async fn list_clients_of_host(
     let output = String::from_utf8_lossy(&output);
     let (controller_address, socket_lines) = output.split_once('\n')?;
     // With `--direct`, one connection from this machine is etcd-ha's own, and is no client.
-    let own_address = if options.direct { controller_address.parse().ok() } else { None };
-    Some(parse_client_connections(socket_lines, &ports, own_address))
+    let etcd_ha_address = if options.direct { controller_address.parse().ok() } else { None };
+    Some(parse_client_connections(socket_lines, &ports, etcd_ha_address))
 }
 
 /// Returns the ports on which the member serves clients and metrics. If its options do not tell, the inventory's client port.
@@ -67,8 +67,8 @@ fn find_ports_for_clients(host: &Host, facts: &HostFacts) -> BTreeSet<u16> {
 
 /// A line of `ss -p`.
 struct Socket<'a> {
-    own: SocketAddr,
-    other: SocketAddr,
+    local: SocketAddr,
+    peer: SocketAddr,
     program: &'a str,
 }
 
@@ -76,40 +76,46 @@ impl<'a> Socket<'a> {
     fn read(line: &'a str) -> Option<Self> {
         let canonical = |end: SocketAddr| SocketAddr::new(end.ip().to_canonical(), end.port());
         let mut ends = line.split_whitespace().skip(2).map(|end| end.parse().ok().map(canonical));
-        Some(Self { own: ends.next()??, other: ends.next()??, program: line.split('"').nth(1).unwrap_or_default() })
+        Some(Self { local: ends.next()??, peer: ends.next()??, program: line.split('"').nth(1).unwrap_or_default() })
     }
 }
 
-/// Parses the output of `ss -p` on a member's host, and returns the connections of clients to the member's `ports`. Those of
-/// etcd itself and of etcd-ha do not count. `own_address` is the address from which etcd-ha has one direct connection, if any.
+/// Parses the output of `ss -p` on a member's host, and returns the connections of clients to the member's `ports`.
+/// One connection from `etcd_ha_address`, if that is given, is etcd-ha's own, and is left out.
 fn parse_client_connections(
     text: &str,
     ports: &BTreeSet<u16>,
-    mut own_address: Option<IpAddr>,
+    mut etcd_ha_address: Option<IpAddr>,
 ) -> BTreeSet<ClientConnection> {
     let sockets: Vec<Socket<'_>> = text.lines().filter_map(Socket::read).collect();
     let programs_by_address: BTreeMap<SocketAddr, &str> =
-        sockets.iter().map(|socket| (socket.own, socket.program)).collect();
+        sockets.iter().map(|socket| (socket.local, socket.program)).collect();
     let mut connections = BTreeSet::new();
-    for socket in sockets.iter().filter(|socket| ports.contains(&socket.own.port())) {
-        let connection = ClientConnection { client: socket.other.ip(), socket: socket.own };
-        let is_client = match programs_by_address.get(&socket.other) {
-            // The caller runs on this host. etcd's HTTP gateway calls etcd itself, and etcd-ha calls through a tunnel program.
-            Some(caller) => *caller != socket.program && !TUNNELS.contains(caller),
-            // A local caller that `ss` does not list cannot be told from those two.
-            None if connection.is_local() => false,
-            None if own_address == Some(connection.client) => {
-                // Only one connection from this address is etcd-ha's. Any further one is a client's.
-                own_address = None;
-                false
-            }
-            None => true,
+    for socket in sockets.iter().filter(|socket| ports.contains(&socket.local.port())) {
+        let connection = ClientConnection { client: socket.peer.ip(), socket: socket.local };
+        let is_client = if let Some(local_program) = programs_by_address.get(&socket.peer) {
+            is_client_program(local_program, socket.program)
+        } else if connection.is_local() {
+            // The calling program is unknown, so it may be etcd itself or a tunnel of etcd-ha.
+            false
+        } else if etcd_ha_address == Some(connection.client) {
+            // Any further connection from this address is a client's.
+            etcd_ha_address = None;
+            false
+        } else {
+            true
         };
         if is_client {
             connections.insert(connection);
         }
     }
     connections
+}
+
+/// Whether a program that calls etcd on the same host is a real client. Two callers are not: etcd, whose HTTP gateway calls
+/// its own port, and the tunnels through which etcd-ha connects.
+fn is_client_program(calling_program: &str, etcd_program: &str) -> bool {
+    calling_program != etcd_program && !TUNNELS.contains(&calling_program)
 }
 
 #[cfg(test)]

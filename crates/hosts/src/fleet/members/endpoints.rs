@@ -10,7 +10,7 @@ use rpc::handshake::{Handshake, probe};
 use std::time::Duration;
 
 /// Tests whether a client on the host `from` can connect to `endpoint`, including the TLS handshake.
-/// Returns the reason if it cannot, and `None` if the test itself is not possible from that host.
+/// Returns `Some(Ok(()))` if it can, `Some(Err(reason))` if it cannot, and `None` if the test is not possible from that host.
 #[boxed(?Send)]
 pub async fn test_endpoint(
     connections: &Connections,
@@ -28,6 +28,7 @@ pub async fn test_endpoint(
     let stream = match tunnel {
         Ok(stream) => stream,
         Err(error) if error.is_tunnel_refused() => return Some(Err("the connection is refused".to_owned())),
+        // A failure of SSH itself says nothing about the endpoint.
         Err(_) => return None,
     };
     if !endpoint.has_tls {

@@ -16,7 +16,7 @@ use std::net::IpAddr;
 enum RelayedAnswer {
     Reported(Box<Report>),
     /// The member runs, but refuses this machine's credentials.
-    Denied,
+    RunsButDeniesAccess,
     /// This machine has no certificate, or the handshake has failed.
     NoHandshake,
     Silent,
@@ -32,7 +32,7 @@ impl MemberClients {
         for (host, answer) in hosts.iter().zip(answers) {
             match answer {
                 RelayedAnswer::Reported(report) => answering_members.push((host.clone(), Some(*report))),
-                RelayedAnswer::Denied => answering_members.push((host.clone(), None)),
+                RelayedAnswer::RunsButDeniesAccess => answering_members.push((host.clone(), None)),
                 RelayedAnswer::NoHandshake | RelayedAnswer::Silent => {}
             }
         }
@@ -40,18 +40,23 @@ impl MemberClients {
     }
 
     /// Asks the member on `target` for its status without SSH to `target`: through the other hosts, and from this machine.
-    /// `access` is this machine's credentials, if it has any. If it has none or the TLS handshake fails, the inventory's hosts
-    /// check with their own certificates whether the member runs. If it does, the answer is `Denied`.
+    /// `access` is this machine's credentials, if it has any.
     async fn ask_without_ssh_to(&self, target: &OtherHost, access: Option<&Access>) -> RelayedAnswer {
         let address = self.infer_client_address(target);
-        if let Some(access) = access {
-            let answer = self.ask_over_all_routes(target, &address, access).await;
-            if !matches!(answer, RelayedAnswer::NoHandshake) {
-                return answer;
-            }
+        let Some(access) = access else { return self.ask_with_certificates_of_hosts(&address).await };
+        let answer = self.ask_over_all_routes(target, &address, access).await;
+        if matches!(answer, RelayedAnswer::NoHandshake) {
+            // The member may reject this machine's certificate, and still accept those of the hosts.
+            return self.ask_with_certificates_of_hosts(&address).await;
         }
-        let serves_other_hosts = is_member_in_quorum(&self.connections, &self.facts_cache, &address.url()).await;
-        if serves_other_hosts { RelayedAnswer::Denied } else { RelayedAnswer::NoHandshake }
+        answer
+    }
+
+    /// Finds out whether the member at `address` runs, when this machine cannot make a TLS handshake with it. The inventory's
+    /// hosts call it with their own certificates. If it serves them, it runs, and only this machine lacks access.
+    async fn ask_with_certificates_of_hosts(&self, address: &MemberAddress) -> RelayedAnswer {
+        let serves_hosts = is_member_in_quorum(&self.connections, &self.facts_cache, &address.url()).await;
+        if serves_hosts { RelayedAnswer::RunsButDeniesAccess } else { RelayedAnswer::NoHandshake }
     }
 
     /// Returns the client address of the member on `target`. The inventory may lack that host and its TLS mode, so plain HTTP
@@ -113,7 +118,8 @@ impl MemberClients {
         Ok(report)
     }
 
-    /// Calls a member that etcd lists but the inventory lacks, and returns why it does not count for the quorum. `None` if it counts.
+    /// Calls a member that etcd lists but the inventory lacks. Returns why that member does not count for the quorum, or `None`
+    /// if it counts.
     pub(crate) async fn find_failure_of_unknown_member(&self, member: &Listed, access: &Access) -> Option<String> {
         let Some(url) = member.client_urls.first().and_then(|url| url.parse::<MemberUrl>().ok()) else {
             return Some("it has not started yet".to_owned());
@@ -126,10 +132,12 @@ impl MemberClients {
         if report.status.member != member.id {
             return Some("another member answers at its address".to_owned());
         }
-        // A member without any issue counts.
-        let issue = HealthIssue::of(&report)?;
-        // A member with a full database still votes.
-        if issue.is_full() { None } else { Some(issue.to_string()) }
+        match HealthIssue::of(&report) {
+            // A member with a full database still votes.
+            Some(problem) if problem.is_full() => None,
+            Some(problem) => Some(problem.to_string()),
+            None => None,
+        }
     }
 }
 
@@ -148,7 +156,7 @@ async fn choose_best_answer(mut answers: impl Stream<Item = Result<Report, CallE
         }
     }
     if was_denied {
-        RelayedAnswer::Denied
+        RelayedAnswer::RunsButDeniesAccess
     } else if has_handshake_failed {
         RelayedAnswer::NoHandshake
     } else {

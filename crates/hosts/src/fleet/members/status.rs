@@ -36,23 +36,25 @@ impl MemberClients {
     /// Asks the host's member for its status. If the connection fails because the inventory has an address that is not deployed
     /// yet, looks up the deployed address on the host, and asks once more there.
     async fn ask_with_retry_at_deployed_address(&self, host: &Host, access: &Access) -> Result<Report, CallError> {
-        // `ask_for_report` connects to the address in the host's cached facts or, without facts, to the one in the inventory.
-        let was_deployed_address_known = self.facts_cache.last_observed(host).await.is_some();
+        // Until the host has been observed, only its address in the inventory is known.
+        let uses_inventory_address = self.facts_cache.last_observed(host).await.is_none();
         let first_answer = self.ask_for_report(host, access).await;
         let has_connection_failed =
             matches!(first_answer, Err(CallError::Tcp(_) | CallError::Tls(_) | CallError::Broken { .. }));
-        if was_deployed_address_known || !has_connection_failed {
-            return first_answer;
+        if has_connection_failed && uses_inventory_address && self.discover_different_address(host).await {
+            self.disconnect(host).await;
+            return self.ask_for_report(host, access).await;
         }
+        first_answer
+    }
+
+    /// Observes the host, and returns whether its member is deployed at other addresses than the inventory says.
+    /// The observation is cached, so new connections go to the deployed addresses.
+    async fn discover_different_address(&self, host: &Host) -> bool {
         let deployed_host = self.observe_endpoints(host).await;
         let deployed_addresses = ways_to(&deployed_host, self.options.direct);
         let inventory_addresses = ways_to(host, self.options.direct);
-        if deployed_addresses == inventory_addresses {
-            return first_answer;
-        }
-        // `observe_endpoints` has cached the host's facts, so a new connection goes to the deployed address.
-        self.disconnect(host).await;
-        self.ask_for_report(host, access).await
+        deployed_addresses != inventory_addresses
     }
 
     async fn ask_for_report(&self, host: &Host, access: &Access) -> Result<Report, CallError> {

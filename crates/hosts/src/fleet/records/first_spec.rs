@@ -23,7 +23,9 @@ pub async fn store_first_specs(
 /// them. Does nothing if a change of the host is unconfirmed, or its files are not those that the inventory describes.
 async fn store_spec_if_missing(fleet: &Fleet, host: &Host, has_deploy_changed_anything: bool) -> Result<(), TaskError> {
     let Some(facts) = fleet.last_facts(host).await else { return Ok(()) };
-    if facts.spec_state().is_some() || facts.unconfirmed().is_some() {
+    let has_spec = facts.spec_state().is_some();
+    let has_unconfirmed_change = facts.unconfirmed().is_some();
+    if has_spec || has_unconfirmed_change {
         return Ok(());
     }
     // Reconstruct the record from the host's files. A generation is one version of those files.
@@ -33,9 +35,9 @@ async fn store_spec_if_missing(fleet: &Fleet, host: &Host, has_deploy_changed_an
         return Ok(());
     }
     state.deployed.spec = MemberSpec::of(&fleet.inventory, host);
-    // This flag says that the files come from another command, such as `certs renew`, and not from the deploy. If the deploy
-    // has changed nothing, a rollback still has to undo that other change.
-    state.is_changed_since = !has_deploy_changed_anything;
+    // If the deploy has changed nothing, the files may come from a command such as `certs renew`, which a rollback must undo.
+    let are_files_from_other_command = !has_deploy_changed_anything;
+    state.is_changed_since = are_files_from_other_command;
     let script = SpecRecord::new(vec![state]).script(&HostLayout::of(host));
     fleet.connection(host).await?.run(Script::new("store the spec", &script)).await?;
     Ok(())

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use model::cluster::bootstrap::Found;
 use model::cluster::last_deploy::unix_millis;
 use model::desired::next_record::digest_of_specs;
-use model::host::{OtherHost, RunName};
+use model::host::{HostFacts, OtherHost, RunName};
 use model::inventory::{Host, Inventory};
 use report::{Event, Reporter};
 use std::collections::BTreeSet;
@@ -118,18 +118,23 @@ impl RunRecorder {
         if has_changed_a_host {
             return;
         }
-        // Without the digests of the inventory and its specs, no later run takes this inventory for one that was deployed.
+        // The digests `inventory` and `specs` would tell later runs that this inventory was deployed, so they are left out.
         let start_record = Note { inventory: None, specs: None, ..self.make_record(RunKind::Operation, run) };
         let record = start_record.ends(OffsetDateTime::now_utc(), exit, None);
         let mut writes = Vec::new();
         for (host, facts) in facts_cache.observed_hosts().await {
-            let is_deployed = facts.config.active.is_some() && facts.has_wal();
-            let is_in_this_cluster = Found::on(host, &facts).cluster_name() == Some(&self.inventory.cluster);
-            if is_deployed && is_in_this_cluster {
+            if self.has_deployed_member(host, &facts) {
                 writes.push(self.try_to_append(host, record.clone()));
             }
         }
         let _ = tokio::time::timeout(WRITE_LIMIT, join_all(writes)).await;
+    }
+
+    /// Whether the host has the configuration and the data of a member of the inventory's cluster.
+    fn has_deployed_member(&self, host: &Host, facts: &HostFacts) -> bool {
+        let is_deployed = facts.config.active.is_some() && facts.has_wal();
+        let member_state = Found::on(host, facts);
+        is_deployed && member_state.cluster_name() == Some(&self.inventory.cluster)
     }
 
     /// Returns a warning if a plan that changes these hosts may revert a later deploy. Reads the log of the first one.
@@ -157,7 +162,12 @@ impl RunRecorder {
         if is_first_host && let Some(message) = self.revert_check.find_warning(host, run).await {
             self.reporter.emit(Event::Warning { host: None, message });
         }
-        if let Err(error) = self.append_record(connection, &self.make_record(kind, run)).await {
+        self.append_or_warn(host, connection, &self.make_record(kind, run)).await
+    }
+
+    /// Appends `record` to the host's log of runs. Fails only if the run has lost its lock. Any other failure is a warning.
+    async fn append_or_warn(&self, host: &Host, connection: &Connection, record: &Note) -> Result<(), TaskError> {
+        if let Err(error) = self.append_record(connection, record).await {
             if error.is_of_lock() {
                 return Err(error);
             }

@@ -42,7 +42,7 @@ impl RevertCheck {
         }
     }
 
-    /// Returns a warning if `run` deploys an inventory that may be older than the one deployed last, according to the log on `host`.
+    /// Returns a warning if `run` deploys an inventory that may be older than the one deployed last.
     pub(super) async fn find_warning(&self, host: &Host, run: &RunName) -> Option<String> {
         if !deploys_inventory(run) {
             return None;
@@ -55,6 +55,11 @@ impl RevertCheck {
         if self.is_downgrade {
             return None;
         }
+        self.check_against_past_deploys(host, run).await
+    }
+
+    /// Returns a warning if the log of past runs on `host` suggests that the inventory is older than the one deployed last.
+    async fn check_against_past_deploys(&self, host: &Host, run: &RunName) -> Option<String> {
         // The check is only advice, so an unreadable log gives no warning.
         let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await.ok()?;
         let changed_options = self.list_changed_options(host).await;
@@ -84,11 +89,8 @@ impl RevertCheck {
         if joining_hosts.is_empty() || is_new_cluster {
             return None;
         }
-        // An old copy also lacks the members that have joined since, so this run may be about to remove one.
-        let health = self.health_cache.get().await.ok()?;
-        let mut members_not_in_inventory: Vec<String> =
-            health.unknown_hosts().into_iter().map(|host| host.name).collect();
-        members_not_in_inventory.extend(self.leaving_host.clone());
+        // Missing members are a further sign: an old copy lacks those that have joined since.
+        let members_not_in_inventory = self.list_members_not_in_inventory().await?;
 
         // The hosts' logs of past runs show whether a joining host was a member before. An unreadable log counts as empty.
         let log_reads = observed_hosts.iter().map(async |(host, _)| {
@@ -98,5 +100,14 @@ impl RevertCheck {
         let past_runs_by_host = join_all(log_reads).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
         last_inventory::returning(&joining_hosts, &past_runs_by_host, &members_not_in_inventory, &inventory_digest)
+    }
+
+    /// Returns the names of the members that etcd lists but the inventory lacks, and of the host that this run removes, if any.
+    /// `None` if the members cannot be asked.
+    async fn list_members_not_in_inventory(&self) -> Option<Vec<String>> {
+        let health = self.health_cache.get().await.ok()?;
+        let mut names: Vec<String> = health.unknown_hosts().into_iter().map(|host| host.name).collect();
+        names.extend(self.leaving_host.clone());
+        Some(names)
     }
 }

@@ -94,8 +94,9 @@ impl Fleet {
     pub async fn refresh(&self) {
         self.health_cache.forget_all_comparisons().await;
         self.connections.forget_failures().await;
-        // These are the former names that the members' certificates must keep. The next observations collect them again.
-        self.controller.claims.lock().await.clear();
+        // The next observations of the hosts collect these names again.
+        let names_to_keep_in_certificates = &self.controller.claims;
+        names_to_keep_in_certificates.lock().await.clear();
         // Another run may have changed the PKI folder.
         self.controller.forget_pki().await;
         self.credentials.forget_borrowed().await;

@@ -31,21 +31,11 @@ impl Fleet {
         if !self.inventory.is_unversioned() {
             return Ok(None);
         }
-        let all_hosts = None;
-        let of_any_age = None;
-        let cluster = match self.observe(all_hosts, Needs::default(), of_any_age).await {
-            Ok(cluster) => cluster,
-            // Go on with the cached facts. The command itself reports what cannot be observed.
-            Err(_) => self.known(Needs::default()).await?,
-        };
+        let cluster = observe_or_use_cache(self).await?;
         let evidence = collect_version_evidence(&self.connections, &cluster, self.options.restore.as_ref()).await;
         let ImpliedVersion { version, warning } =
             choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
-        // A cluster that is newer than this etcd-ha can still be read and backed up, so it is not refused here.
-        let is_newer_than_known = version::is_unknown(&version);
-        if !is_newer_than_known {
-            version::supported(&version)?;
-        }
+        require_supported_or_newer(&version)?;
         let inventory = self.inventory.keeping(&version).map_err(|error| explain_invalid_settings(&version, &error))?;
         if let Some(message) = warning {
             self.reporter.emit(Event::Warning { host: None, message });
@@ -57,21 +47,48 @@ impl Fleet {
     }
 }
 
+/// Observes the cluster or, if that fails, returns its cached state. The running command reports such a failure later.
+async fn observe_or_use_cache(fleet: &Fleet) -> Result<Cluster<'_>, TaskError> {
+    let all_hosts = None;
+    let of_any_age = None;
+    match fleet.observe(all_hosts, Needs::default(), of_any_age).await {
+        Ok(cluster) => Ok(cluster),
+        Err(_) => fleet.known(Needs::default()).await,
+    }
+}
+
+/// Refuses an unsupported etcd version, unless it is newer than etcd-ha knows: such a cluster can still be read and backed up.
+fn require_supported_or_newer(version: &Version) -> Result<(), TaskError> {
+    let is_newer_than_known = version::is_unknown(version);
+    if !is_newer_than_known {
+        version::supported(version)?;
+    }
+    Ok(())
+}
+
 /// Chooses the etcd version for an inventory that names none. An existing cluster keeps the version that `evidence` shows.
-/// A new cluster gets the recommended version, or a fallback if the source of releases lacks that one.
 async fn choose_version(
     controller: &Controller,
     facts_cache: &FactsCache,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
 ) -> Result<ImpliedVersion, TaskError> {
-    // If no host could be observed, a lack of evidence proves nothing. The recommended version then applies unchecked.
+    // A lack of evidence means a new cluster only if a host could be observed.
     let is_any_host_observed = cluster.observed().next().is_some();
     let is_new_cluster = evidence.is_empty() && is_any_host_observed;
-    if !is_new_cluster {
-        let (version, warning) = kept_version(evidence, &version::recommended());
-        return Ok(ImpliedVersion { version, warning });
+    if is_new_cluster {
+        return choose_version_for_new_cluster(controller, facts_cache).await;
     }
+    let default_version = version::recommended();
+    let (version, warning) = kept_version(evidence, &default_version);
+    Ok(ImpliedVersion { version, warning })
+}
+
+/// Chooses the recommended etcd version or, with a warning, a fallback if the source of releases lacks the recommended one.
+async fn choose_version_for_new_cluster(
+    controller: &Controller,
+    facts_cache: &FactsCache,
+) -> Result<ImpliedVersion, TaskError> {
     let candidates = Candidates::new(version::recommended(), &[]);
     let architectures = facts_cache.observe_architectures().await;
     let version = controller.choose_release(&candidates, architectures).await?;
