@@ -27,20 +27,31 @@ pub(super) fn derive_running_inventory(
     rebuilt_host: Option<&str>,
 ) -> RunningInventory {
     let running_version = choose_running_version(&user_inventory.version, cluster, rebuilt_host);
-    let desired = user_inventory.at(running_version);
-    let running = with_deployed_hosts(cluster, desired.clone(), rebuilt_host);
+    // Both sides of the comparison get the same version, so that only the hosts' settings differ between them.
+    let as_written = user_inventory.at(running_version);
+    let as_running = with_deployed_hosts(cluster, as_written.clone(), rebuilt_host);
 
-    let mut differences = BTreeSet::new();
-    if running.version != user_inventory.version {
-        differences.insert(format!("etcd {} instead of {}", running.version, user_inventory.version));
+    let mut differences = list_differing_host_keys(&as_written, &as_running, rebuilt_host);
+    if as_running.version != user_inventory.version {
+        differences.insert(format!("etcd {} instead of {}", as_running.version, user_inventory.version));
     }
-    for (running_host, desired_host) in running.hosts.iter().zip(&desired.hosts) {
-        let gets_new_member = rebuilt_host.is_none_or(|name| running_host.name == name);
-        if gets_new_member {
-            differences.extend(name_differing_keys(&desired, running_host, desired_host));
+    RunningInventory { inventory: as_running, warning: describe_inventory_differences(differences, rebuilt_host) }
+}
+
+/// Returns a phrase for each key that the user wrote differently from what runs. Both inventories list the same hosts in the
+/// same order. With `only_host`, the other hosts are ignored.
+fn list_differing_host_keys(
+    as_written: &Inventory,
+    as_running: &Inventory,
+    only_host: Option<&str>,
+) -> BTreeSet<String> {
+    let mut phrases = BTreeSet::new();
+    for (running_host, written_host) in as_running.hosts.iter().zip(&as_written.hosts) {
+        if only_host.is_none_or(|name| running_host.name == name) {
+            phrases.extend(name_differing_keys(as_written, running_host, written_host));
         }
     }
-    RunningInventory { inventory: running, warning: describe_inventory_differences(differences, rebuilt_host) }
+    phrases
 }
 
 /// Returns a phrase for each inventory key in which two entries of a host differ, such as "its `snapshot-count`".

@@ -73,10 +73,8 @@ pub(super) fn plan_pki_folder_change(inventory: &Arc<Inventory>, change: ChangeP
     Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, inventory) }
 }
 
-/// Plans the next pass that adopted members (set up by another tool) need before a `certs` action. A renewal first renews their
-/// own certificate files. Then, and for all other actions, they are taken over: they get etcd-ha's systemd unit.
-///
-/// `None` if no such pass is due, if their files cannot be renewed, or if expired certificates rule out a separate takeover.
+/// Plans the next pass that adopted members (set up by another tool) need before a `certs` action. That is usually a takeover,
+/// which gives them etcd-ha's systemd unit. `None` means that the caller goes on to plan the action itself.
 fn prepare_adopted_members(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -85,21 +83,40 @@ fn prepare_adopted_members(
     allow_outage: bool,
     remarks: &mut Vec<Remark>,
 ) -> Result<Option<Pass>, Halt> {
-    let is_renewal = matches!(action, CertificateAction::Renew { .. });
-    let renews_only_members = *action == CertificateAction::Renew { ca: false };
-    let own_files_are_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
-    if is_renewal && !own_files_are_renewed {
-        if renews_only_members && is_renewable(cluster) {
-            return Ok(Some(plan_pki_folder_change(&request.inventory, ChangePki::RenewFound)));
+    let are_adopted_files_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
+    match action {
+        // A renewal begins with the members' own certificate files. The takeover follows on the planner's next call.
+        CertificateAction::Renew { ca: extends_ca } if !are_adopted_files_renewed => {
+            Ok(plan_renewal_of_adopted_files(&request.inventory, cluster, *extends_ca))
         }
-        // The renewal will be refused for adopted members, so they are not taken over for it.
-        return Ok(None);
+        CertificateAction::Renew { ca: false } => plan_remaining_takeover(request, cluster, evidence, remarks),
+        _ => plan_takeover_unless_expired(request, cluster, evidence, allow_outage, remarks),
     }
-    if renews_only_members || !is_blocked_by_expiry(cluster) {
+}
+
+/// Plans the pass that signs the certificates of adopted members (set up by another tool) again, in their files on the hosts.
+/// `None` if they cannot be signed again, or if the user also wants to extend the CA, which this pass does not do.
+fn plan_renewal_of_adopted_files(inventory: &Arc<Inventory>, cluster: &Cluster<'_>, extends_ca: bool) -> Option<Pass> {
+    if extends_ca || !is_renewable(cluster) {
+        return None;
+    }
+    Some(plan_pki_folder_change(inventory, ChangePki::RenewFound))
+}
+
+/// Plans the takeover, which restarts another tool's members with etcd-ha's systemd unit. `None` if no separate pass is due.
+///
+/// Members with expired certificates cannot restart one by one. They are taken over later, when all restart at once for a new CA.
+/// If the user allows that outage, this only checks that they are fit for it. Otherwise, a later step refuses the outage.
+fn plan_takeover_unless_expired(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    allow_outage: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<Pass>, Halt> {
+    if !is_blocked_by_expiry(cluster) {
         return plan_remaining_takeover(request, cluster, evidence, remarks);
     }
-    // With expired certificates, members cannot restart one by one. The outage for the new CA takes all over at once, so only
-    // check that the hosts are fit for that. Without `allow_outage`, that outage is refused later.
     if allow_outage {
         for (host, facts) in find_adopted_hosts(cluster) {
             refuse_guessed_settings(cluster.inventory, host, facts)?;
@@ -131,26 +148,47 @@ fn check_new_certificates_against_settings(
 }
 
 /// Plans the next pass of `certs renew`, which gives the members new certificates and, with `extends_ca`, extends the CA first.
-///
-/// Refuses during a rotation of the CA, and if the CA has expired and is not extended. Also refuses if all certificates are
-/// external (not issued by etcd-ha), unless this run has just renewed them on the hosts.
+/// Refuses during a rotation of the CA.
 fn plan_renewal(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout, extends_ca: bool) -> Result<Pass, Halt> {
     if cluster.local.rotation.is_some() {
         return Err(PkiError::Rotating.into());
     }
     let hosts = &rollout.inventory.hosts;
     let all_are_external = hosts.iter().all(|host| host.tls.files.is_some());
-    if all_are_external && evidence.has_changed_pki(&ChangePki::RenewFound) {
-        // This run has renewed the external files on the hosts, and the members only have to load them.
-        return plan_rollout(cluster, evidence, rollout);
+    if all_are_external {
+        plan_reload_of_external_certificates(cluster, evidence, rollout)
+    } else if extends_ca {
+        plan_extension_of_ca(cluster, evidence, rollout)
+    } else {
+        plan_renewal_with_present_ca(cluster, evidence, rollout)
     }
-    // A host with external certificates would not get the extended CA.
-    if all_are_external || (extends_ca && has_external_certificates(&rollout.inventory)) {
+}
+
+/// Plans the pass in which the members load their external certificates (not issued by etcd-ha). Refuses unless
+/// an earlier pass of this run has renewed those files on the hosts.
+fn plan_reload_of_external_certificates(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    rollout: &Rollout,
+) -> Result<Pass, Halt> {
+    let are_files_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
+    if !are_files_renewed {
         return Err(Obstacle::ExternalCertificates.into());
     }
-    if extends_ca {
-        return plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::RenewCa);
+    plan_rollout(cluster, evidence, rollout)
+}
+
+/// Plans the next pass of a renewal that extends the CA's lifetime. Refuses if a host has external certificates (not issued by
+/// etcd-ha), because that host would not get the extended CA.
+fn plan_extension_of_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Pass, Halt> {
+    if has_external_certificates(&rollout.inventory) {
+        return Err(Obstacle::ExternalCertificates.into());
     }
+    plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::RenewCa)
+}
+
+/// Plans the next pass of a renewal that leaves the CA as it is. The CA must be valid, and the one that the members trust.
+fn plan_renewal_with_present_ca(cluster: &Cluster<'_>, evidence: &Evidence, rollout: &Rollout) -> Result<Pass, Halt> {
     if let Some(expired_ca) = cluster.expired_ca() {
         return Err(expired_ca.into());
     }

@@ -63,10 +63,8 @@ pub(super) fn plan_deploy(
     }
     passes.extend(plan_transitions(request, cluster, evidence, options.playbook)?);
     passes.extend(plan_upgrade_path(request, cluster, evidence, options)?);
-    // The first pass that deploys a version also takes the members over.
-    if takes_over && let Some(takeover) = passes.iter_mut().find(|pass| pass.version().is_some()) {
-        require_takeover_outage_allowed(request.take_over, cluster)?;
-        takeover.outage |= is_takeover_an_outage(cluster);
+    if takes_over {
+        check_and_mark_takeover_outage(request, cluster, &mut passes)?;
     }
     passes.extend(plan_pruning(&request.inventory, serving_surplus)?);
     Ok(passes)
@@ -78,6 +76,15 @@ fn find_surplus_members(cluster: &Cluster<'_>, done_steps: &[Step]) -> Vec<Unkno
     let mut surplus_members = health.unknown_hosts();
     surplus_members.retain(|member| !done_steps.contains(&Step::Leave(member.name.clone())));
     surplus_members
+}
+
+/// A takeover restarts another tool's members with etcd-ha's systemd unit. If that stops the service, this requires the user's
+/// consent, and marks the pass as an outage. The takeover happens in the first pass that deploys a version of etcd.
+fn check_and_mark_takeover_outage(request: &Request, cluster: &Cluster<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+    let Some(takeover) = passes.iter_mut().find(|pass| pass.version().is_some()) else { return Ok(()) };
+    require_takeover_outage_allowed(request.take_over, cluster)?;
+    takeover.outage |= is_takeover_an_outage(cluster);
+    Ok(())
 }
 
 /// Plans one pass for each of the members that the inventory lacks, in which that member leaves the cluster.
@@ -106,12 +113,8 @@ fn plan_upgrade_path(
     let desired_version = &request.inventory.version;
     let member_versions = cluster.versions();
 
-    // Choose a release for each stopover that the user has not named.
-    let open_stopovers = stopover_candidates(&member_versions, desired_version, options.upgrade);
-    let mut upgrade = options.upgrade.clone();
-    for candidates in &open_stopovers {
-        upgrade.via.push(evidence.release(candidates)?);
-    }
+    let unnamed_stopovers = stopover_candidates(&member_versions, desired_version, options.upgrade);
+    let upgrade = choose_stopover_releases(options.upgrade, &unnamed_stopovers, evidence)?;
     let upgrade_path =
         stopovers(&request.inventory, &request.limit, &upgrade, &member_versions).map_err(TaskError::refused)?;
 
@@ -129,10 +132,25 @@ fn plan_upgrade_path(
         // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
         pass.decides_again = options.prune || is_stopover;
         pass.warnings = warnings;
-        pass.warnings.extend(describe_fallback_release(&open_stopovers, version));
+        pass.warnings.extend(describe_fallback_release(&unnamed_stopovers, version));
         passes.push(pass);
     }
     Ok(passes)
+}
+
+/// Completes the user's choice of intermediate versions (stopovers) for an upgrade. Each stopover for which the user has named no
+/// release gets one of its candidates.
+fn choose_stopover_releases(
+    user_choice: &Choice,
+    unnamed_stopovers: &[Candidates],
+    evidence: &Evidence,
+) -> Result<Choice, Halt> {
+    let mut choice = user_choice.clone();
+    for candidates in unnamed_stopovers {
+        let available_release = evidence.release(candidates)?;
+        choice.via.push(available_release);
+    }
+    Ok(choice)
 }
 
 /// Returns a warning if `version` stands in for a preferred release that the user's source lacks.

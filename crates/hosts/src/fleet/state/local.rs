@@ -14,6 +14,20 @@ impl Fleet {
     /// Returns the state of this machine for the planner. Certificates, the backup job, releases and snapshots are read as far
     /// as `needs` asks for them. The run's options and the stage of a CA rotation are always included.
     pub(super) async fn read_controller_state(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
+        let requested_files = self.read_requested_files(needs).await?;
+        let snapshot_taken_by_this_run = self.controller.snapshot.get().cloned();
+        Ok(Local {
+            snapshot: snapshot_taken_by_this_run,
+            downgrade: self.options.downgrade,
+            leaving: self.options.leaving.as_deref(),
+            restore: self.options.restore.as_ref(),
+            rotation: pki::Stage::read(&self.inventory.pki)?,
+            ..requested_files
+        })
+    }
+
+    /// Reads the certificates, the backup job, the releases and the snapshots on this machine, as far as `needs` asks for them.
+    async fn read_requested_files(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut state = self.controller_state_without_files();
         if let Some(pki) =
             inspect_pki_folder(&self.inventory, &self.controller, &self.connections, &self.facts_cache, needs).await?
@@ -27,19 +41,12 @@ impl Fleet {
             state.missing_releases = Fact::Known(find_missing_releases(&self.controller, &self.facts_cache).await?);
         }
         if needs.snapshots {
-            let snapshots = list_snapshots(&self.options.snapshots);
+            let kept_snapshots = list_snapshots(&self.options.snapshots);
             // The members' write-ahead logs show whether a snapshot of a stopped cluster is up to date.
-            state.wals = Fact::Known(read_wals_to_compare(&self.connections, &self.facts_cache, &snapshots).await);
-            state.kept = Fact::Known(snapshots);
+            state.wals = Fact::Known(read_wals_to_compare(&self.connections, &self.facts_cache, &kept_snapshots).await);
+            state.kept = Fact::Known(kept_snapshots);
         }
-        Ok(Local {
-            snapshot: self.controller.snapshot.get().cloned(),
-            downgrade: self.options.downgrade,
-            leaving: self.options.leaving.as_deref(),
-            restore: self.options.restore.as_ref(),
-            rotation: pki::Stage::read(&self.inventory.pki)?,
-            ..state
-        })
+        Ok(state)
     }
 
     /// Returns a state of this machine in which all that has to be loaded from files is unknown, and no change is under way.

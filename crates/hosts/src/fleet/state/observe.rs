@@ -6,7 +6,6 @@ use crate::host::find_installed_files;
 use common::boxed;
 use diagnosis::refusal::CertificateObstacle;
 use model::cluster::health::ClusterHealth;
-use model::cluster::restore::Restore;
 use model::cluster::{Cluster, Needs};
 use model::desired::{Desired, Membership};
 use model::host::{HostFacts, HostFailure, HostLayout};
@@ -22,7 +21,7 @@ use tokio::time::Instant;
 impl Fleet {
     /// Collects the state of the cluster: the hosts' facts, the members' health, and the state of this machine.
     /// - `only_host` is the host to observe in detail. With `None`, all hosts are observed, and the result lists their
-    /// failures.
+    ///   failures.
     /// - `needs` selects the optional parts, which take extra time.
     /// - `since` is the earliest time from which the members' cached answers count. With `None`, any age will do.
     ///
@@ -97,12 +96,21 @@ impl Fleet {
             self.progress(&host.name, "connect", "connecting");
         }
         let (host_failures, _health) = tokio::join!(self.facts_cache.observe_all(), self.health_cache.get());
-        // Skip the comparison if a backup is about to replace the data. A recovery from the members' own data does need it.
-        let present_data_matters = self.options.restore.as_ref().is_none_or(Restore::recovers);
-        if present_data_matters {
+        self.compare_data_in_advance().await;
+        host_failures
+    }
+
+    /// Compares the members' data now, so that later steps find the result in the cache. Those steps also report any error.
+    /// A run that restores a backup skips this, because it replaces the data.
+    async fn compare_data_in_advance(&self) {
+        let keeps_data_of_members = match &self.options.restore {
+            // A recovery is a restore from a surviving member's own data.
+            Some(restore) => restore.recovers(),
+            None => true,
+        };
+        if keeps_data_of_members {
             let _ = self.health_cache.get_with_data_compared(Depth::Quick).await;
         }
-        host_failures
     }
 
     /// Returns the members' health, not older than `since`. Unless `needs` requires the health, the result is `None` if no
@@ -142,30 +150,27 @@ impl Fleet {
         Ok(())
     }
 
-    /// Finds etcd's cluster version, below which no member can start. That costs round trips, so the result is `None` unless:
-    /// - Members answer, and several minor versions are involved. The members are asked then.
-    /// - No member answers, and an etcd that is too old for the data might be started. The highest version in the databases
-    /// counts.
+    /// Finds etcd's cluster version: the minor version that the members agree on. An older etcd cannot start with their data.
+    /// The lookup costs round trips, so it is skipped where no conflict of versions is expected. `None` if skipped or unknown.
     async fn find_cluster_version(
         &self,
         cluster: &Cluster<'_>,
         only_host: Option<&Host>,
         needs: Needs,
     ) -> Option<Version> {
-        if cluster.has_other_minors() {
+        let live_cluster_involves_several_minors = cluster.has_other_minors();
+        if live_cluster_involves_several_minors {
             return self.clients.ask_cluster_version().await;
         }
-        let any_member_answers = cluster.answering().next().is_some();
-        if any_member_answers {
-            return None;
+        let is_cluster_down = cluster.answering().next().is_none();
+        if is_cluster_down && may_start_outdated_etcd(cluster, only_host, needs) {
+            return self.read_highest_version_in_databases(cluster).await;
         }
-        // The etcd program that another tool has installed may not fit the data. Only an observation of all hosts checks that.
-        let has_etcd_of_other_tool =
-            only_host.is_none() && cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
-        let may_roll_back_to_earlier_minor = needs.stored_version && cluster.keeps_earlier_minor();
-        if !has_etcd_of_other_tool && !may_roll_back_to_earlier_minor {
-            return None;
-        }
+        None
+    }
+
+    /// Reads the cluster version from the database on each observed host, and returns the highest. `None` if none can be read.
+    async fn read_highest_version_in_databases(&self, cluster: &Cluster<'_>) -> Option<Version> {
         let reads = cluster.observed().map(|(host, _)| self.facts_cache.read_version_in_database(host));
         futures::future::join_all(reads).await.into_iter().flatten().max()
     }
@@ -179,11 +184,7 @@ impl Fleet {
         let arch = Arch::from_uname(&facts.system.machine).ok_or_else(|| TaskError::unobserved(host))?;
         let archive = self.controller.archive(arch).await?;
         let membership = self.membership.get().await??;
-        let pki = match self.controller.pki().await {
-            // A host that keeps its present certificates needs no PKI folder.
-            Err(_) if host.kept_certificates.is_some() => Arc::new(pki::Pki::none(&self.inventory.pki)),
-            pki => pki?,
-        };
+        let pki = self.load_pki_for(host).await?;
         let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive, OffsetDateTime::now_utc());
         let desired = desired.ok_or_else(|| explain_missing_certificates(host, &facts))?;
         let is_new_cluster = matches!(membership, Membership::Founding(_));
@@ -196,6 +197,16 @@ impl Fleet {
         let member_list = health.as_deref().map(ClusterHealth::list).unwrap_or_default();
         Ok(desired.joining(host, member_list))
     }
+
+    /// Loads the certificates in the PKI folder. A host that keeps its present certificates needs none of them, so it gets an
+    /// empty set if the folder is unusable.
+    async fn load_pki_for(&self, host: &Host) -> Result<Arc<pki::Pki>, TaskError> {
+        let loaded = self.controller.pki().await;
+        if loaded.is_err() && host.kept_certificates.is_some() {
+            return Ok(Arc::new(pki::Pki::none(&self.inventory.pki)));
+        }
+        loaded
+    }
 }
 
 /// The error for a member whose certificates are neither on its host nor in the PKI folder.
@@ -205,4 +216,13 @@ fn explain_missing_certificates(host: &Host, facts: &HostFacts) -> TaskError {
         Some((_, path)) => CertificateObstacle::FileMissing { path: path.to_string() },
         None => CertificateObstacle::NoCaKey,
     })
+}
+
+/// Whether the run might start an etcd that is older than its data: one that another tool installed, or one that a rollback
+/// brings back. Other tools' installations count only when all hosts are observed, that is without `only_host`.
+fn may_start_outdated_etcd(cluster: &Cluster<'_>, only_host: Option<&Host>, needs: Needs) -> bool {
+    let has_etcd_of_other_tool =
+        only_host.is_none() && cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    let may_roll_back_to_earlier_minor = needs.stored_version && cluster.keeps_earlier_minor();
+    has_etcd_of_other_tool || may_roll_back_to_earlier_minor
 }

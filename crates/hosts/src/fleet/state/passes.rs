@@ -51,6 +51,16 @@ impl PooledHost {
         Self { id: OtherHost::of(host), link: Arc::default(), facts: Arc::default(), client: Arc::default() }
     }
 
+    /// Whether this entry has the name, the address and the client port of `host`.
+    fn is_for(&self, host: &Host) -> bool {
+        self.id == OtherHost::of(host)
+    }
+
+    fn has_address_and_port_of(&self, host: &Host) -> bool {
+        let host_id = OtherHost::of(host);
+        self.id.address == host_id.address && self.id.port == host_id.port
+    }
+
     fn is_locked_by_this_run(&self) -> bool {
         self.link.lock.try_lock().is_ok_and(|lock| lock.is_some())
     }
@@ -88,11 +98,15 @@ impl Fleet {
         }
         // Keep using any credentials that were read from a host in place of an unusable PKI folder.
         next.credentials.copy_borrowed_from(&self.credentials).await;
-        // New certificates must keep the names that the members had before.
-        for (host, facts) in next.facts_cache.observed_hosts().await {
-            next.controller.see_names(host, &facts).await;
-        }
+        next.remember_former_member_names().await;
         next
+    }
+
+    /// Tells the controller, which issues the certificates, which names the members had. New certificates must keep them.
+    async fn remember_former_member_names(&self) {
+        for (host, facts) in self.facts_cache.observed_hosts().await {
+            self.controller.see_names(host, &facts).await;
+        }
     }
 
     /// Creates the parts of a fleet, each from the parts that it uses. `hosts` has an entry for each host of the inventory.
@@ -180,20 +194,14 @@ fn reuse_or_add_pooled_hosts(pool: &mut Vec<PooledHost>, previous: &Inventory, n
 
 /// Finds the pool's entry for `host`, even if the `previous` inventory gave the host another name, address or port.
 fn find_pooled_host<'a>(pool: &'a [PooledHost], previous: &Inventory, host: &Host) -> Option<&'a PooledHost> {
-    let id = OtherHost::of(host);
-    let previous_host = previous.hosts.iter().find(|candidate| host.is_at_place_of(candidate));
-    let previous_id = previous_host.map(OtherHost::of);
-    for entry in pool {
-        if entry.id == id || Some(&entry.id) == previous_id.as_ref() {
-            return Some(entry);
+    let host_in_previous_inventory = previous.hosts.iter().find(|candidate| host.is_at_place_of(candidate));
+    pool.iter().find(|entry| {
+        if entry.is_for(host) || host_in_previous_inventory.is_some_and(|earlier| entry.is_for(earlier)) {
+            return true;
         }
-        // A second connection to a renamed host would be refused the lock that this run already holds there.
-        let differs_only_in_name = OtherHost { name: id.name.clone(), ..entry.id.clone() } == id;
-        if differs_only_in_name && entry.is_locked_by_this_run() {
-            return Some(entry);
-        }
-    }
-    None
+        // A renamed host must reuse the connection that holds its lock, since a second one would be refused that lock.
+        entry.has_address_and_port_of(host) && entry.is_locked_by_this_run()
+    })
 }
 
 /// Whether both inventories list the same hosts in the same order.

@@ -23,10 +23,7 @@ impl Fleet {
     /// once. `limit` is the time limit for a host's facts after the login.
     #[boxed(?Send)]
     pub async fn survey_cluster<'f>(&'f self, depth: Depth, limit: Duration) -> SurveyedCluster<'f> {
-        let observing = self.inventory.hosts.iter().map(|host| self.facts_cache.observe_within(host, limit));
-        // Asking the members meanwhile only fills the cache for `get_with_data_compared` below.
-        let (observations, _health) = tokio::join!(join_all(observing), self.health_cache.get());
-        let host_failures = give_up_on_failed_hosts(&self.facts_cache, observations).await;
+        let host_failures = self.observe_hosts_within(limit).await;
         // A member that crashes gives no hash, so its files are checked instead. Any damage goes into its cached facts.
         if depth == Depth::Hashes {
             examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
@@ -49,6 +46,14 @@ impl Fleet {
         };
         cluster.facts.errors = host_failures;
         SurveyedCluster { cluster, members_error: health.err() }
+    }
+
+    /// Observes all hosts at once, and returns the failures by host name. Each host has `limit` for its facts after the login.
+    async fn observe_hosts_within(&self, limit: Duration) -> BTreeMap<&str, HostFailure> {
+        let observing = self.inventory.hosts.iter().map(|host| self.facts_cache.observe_within(host, limit));
+        // To save time, the members' health is loaded into its cache meanwhile.
+        let (observations, _health) = tokio::join!(join_all(observing), self.health_cache.get());
+        give_up_on_failed_hosts(&self.facts_cache, observations).await
     }
 }
 

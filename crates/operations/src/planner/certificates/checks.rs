@@ -9,7 +9,7 @@ use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::expired_certificates_hide_quorum;
 use hosts::fleet::TaskError;
-use model::cluster::{Cluster, Fact};
+use model::cluster::{Cluster, Fact, LocalPki};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
 use semver::Version;
@@ -21,18 +21,21 @@ pub(super) fn check_pki_folder_for_action(
     evidence: &Evidence,
     action: &CertificateAction,
 ) -> Result<(), Halt> {
-    use CertificateAction::{Abort, Revoke, Rotate, Supersede};
-    let is_folder_rotating = cluster.local.rotation.is_some();
-    // `Supersede` exists to replace another folder's CA rotation, and a revocation checks the folder itself.
-    let tolerates_other_rotation = matches!(action, Supersede | Revoke(_));
-    if !is_folder_rotating && !tolerates_other_rotation {
+    use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
+    let folder_has_no_rotation = cluster.local.rotation.is_none();
+    let conflicts_with_other_rotation = match action {
+        Renew { .. } | Rotate | Finish | Abort => true,
+        // `Supersede` exists to replace another folder's CA rotation. For `Revoke`, the folder is checked later.
+        Supersede | Revoke(_) => false,
+    };
+    if folder_has_no_rotation && conflicts_with_other_rotation {
         refuse_rotation_of_other_folder(cluster)?;
     }
     // The folder is still at a rotation that was aborted from elsewhere. `--abort` is how it catches up.
     if *action != Abort && was_rotation_aborted_on_any_host(cluster) {
         require_pki_folder_of_members(cluster, evidence)?;
     }
-    let begins_rotation = !is_folder_rotating && matches!(action, Rotate | Supersede);
+    let begins_rotation = folder_has_no_rotation && matches!(action, Rotate | Supersede);
     if begins_rotation {
         refuse_untrusted_ca(inventory, cluster)?;
     }
@@ -57,13 +60,21 @@ fn was_rotation_aborted_on_any_host(cluster: &Cluster<'_>) -> bool {
 /// Refuses a PKI folder with a CA of its own that the members have dropped, or never had. A rotation from that folder would make
 /// them trust that CA.
 fn refuse_untrusted_ca(inventory: &Inventory, cluster: &Cluster<'_>) -> Result<(), Halt> {
-    let Some(pki_folder) = cluster.unfit_folder() else { return Ok(()) };
-    let has_own_ca = !pki_folder.new_ca && !pki_folder.ca.is_empty() && inventory.pki.external_ca.is_none();
-    if has_own_ca && cluster.trusts_none_of(&pki_folder.ca) {
+    let Some(outdated_folder) = cluster.unfit_folder() else { return Ok(()) };
+    if holds_own_ca(inventory, outdated_folder) && cluster.trusts_none_of(&outdated_folder.ca) {
         let ca_file = inventory.pki.ca_files().certificate;
-        return Err(refused(CertificateObstacle::NotTrusted { ca: ca_file, since: pki_folder.since() }));
+        return Err(refused(CertificateObstacle::NotTrusted { ca: ca_file, since: outdated_folder.since() }));
     }
     Ok(())
+}
+
+/// Whether the PKI folder already has a CA, other than an external one that the inventory names.
+fn holds_own_ca(inventory: &Inventory, pki_folder: &LocalPki) -> bool {
+    let is_ca_yet_to_be_created = pki_folder.new_ca;
+    if is_ca_yet_to_be_created || pki_folder.ca.is_empty() {
+        return false;
+    }
+    inventory.pki.external_ca.is_none()
 }
 
 /// Requires that every member trusts what the PKI folder on this machine says, before anything is written into that folder.
@@ -87,6 +98,11 @@ pub(super) fn require_settled_cluster(cluster: &Cluster<'_>) -> Result<(), Halt>
         }
         return Err(Obstacle::NoMembers.into());
     }
+    refuse_mixed_versions(cluster)
+}
+
+/// Refuses if the members run different versions of etcd. The refusal says whether the newest is ahead of the inventory's.
+fn refuse_mixed_versions(cluster: &Cluster<'_>) -> Result<(), Halt> {
     if has_mixed_versions(cluster)
         && let Some(newest) = cluster.versions().into_iter().map(|member| member.version).max()
     {

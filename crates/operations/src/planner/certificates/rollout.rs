@@ -94,8 +94,15 @@ pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: 
         refuse_unwanted_outage(cluster, rollout.allow_outage)?;
     }
     let is_outage = needs_restarts && find_reason_for_outage(cluster).is_some();
-    let mut playbook = Playbook::built_in(if is_outage { "certs-outage" } else { "certs" })?;
+    let full_playbook = Playbook::built_in(if is_outage { "certs-outage" } else { "certs" })?;
+    let playbook = drop_inapplicable_tasks(full_playbook, &members, rollout);
+    // `within` also marks the pass as an outage if its playbook stops all members.
+    let no_limit = [];
+    Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).within(&no_limit))
+}
 
+/// Removes the setup of the backup job and the health check from a certificate playbook, where they do not apply.
+fn drop_inapplicable_tasks(mut playbook: Playbook, members: &[&HostFacts], rollout: &Rollout) -> Playbook {
     // The backup job is set up again only if it has a client certificate, which may have changed.
     let has_backup_job = members.iter().any(|facts| facts.backups.timer.is_some());
     let backup_job_has_certificate = has_backup_job && rollout.inventory.backup.client.is_some();
@@ -106,9 +113,7 @@ pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: 
     if rollout.skips_dead_members {
         playbook = playbook.without_health();
     }
-    // `within` also marks the pass as an outage if its playbook stops all members.
-    let no_limit = [];
-    Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).within(&no_limit))
+    playbook
 }
 
 /// Whether a member has to restart to use the files of the PKI folder. etcd reloads its own certificate by itself, but other CAs,

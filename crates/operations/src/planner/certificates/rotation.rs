@@ -102,28 +102,41 @@ fn plan_next_rotation_stage(
     stage: Stage,
 ) -> Result<Vec<Pass>, Halt> {
     require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
-    let next_change = match stage {
-        Stage::Trust => ChangePki::Enter(Stage::Clients),
-        Stage::Clients => ChangePki::Enter(Stage::Switch),
-        Stage::Switch => ChangePki::Enter(Stage::Drop),
-        Stage::Drop | Stage::Abort => ChangePki::EndRotation,
-    };
+    let next_change = choose_change_after(stage);
     // If the members would fail their health check at this stage, only the folder moves on. They get a later stage at once.
     if must_skip_rollout_of_stage(cluster, stage) {
         refuse_unwanted_outage(cluster, rollout.allow_outage)?;
         return Ok(vec![plan_pki_folder_change(&rollout.inventory, next_change)]);
     }
-    let mut inventory_edit = None;
-    if stage == Stage::Drop && has_external_certificates(user_inventory) {
-        // Once the old CA is dropped, etcd-ha issues all certificates, so the inventory must stop naming the user's own files.
-        inventory_edit = Some(build_edit_without_certificates(user_inventory)?);
-        for host in &mut Arc::make_mut(&mut rollout.inventory).hosts {
-            host.tls.files = None;
-        }
-    }
+    // Once the old CA is dropped, etcd-ha issues all certificates.
+    let inventory_edit =
+        if stage == Stage::Drop { stop_using_external_certificates(user_inventory, &mut rollout)? } else { None };
     let mut rollout_pass = plan_rollout(cluster, evidence, &rollout)?;
     rollout_pass.edit = inventory_edit;
     Ok(vec![rollout_pass, plan_pki_folder_change(&rollout.inventory, next_change)])
+}
+
+/// Returns the change of the PKI folder that is due once `stage` of a CA rotation is complete.
+fn choose_change_after(stage: Stage) -> ChangePki {
+    match stage {
+        Stage::Trust => ChangePki::Enter(Stage::Clients),
+        Stage::Clients => ChangePki::Enter(Stage::Switch),
+        Stage::Switch => ChangePki::Enter(Stage::Drop),
+        Stage::Drop | Stage::Abort => ChangePki::EndRotation,
+    }
+}
+
+/// Makes `rollout` ignore the user's own certificate files, and returns the edit that removes their paths from the
+/// inventory's file. `None` if the inventory names no such files.
+fn stop_using_external_certificates(user_inventory: &Inventory, rollout: &mut Rollout) -> Result<Option<Edit>, Halt> {
+    if !has_external_certificates(user_inventory) {
+        return Ok(None);
+    }
+    let edit = build_edit_without_certificates(user_inventory)?;
+    for host in &mut Arc::make_mut(&mut rollout.inventory).hosts {
+        host.tls.files = None;
+    }
+    Ok(Some(edit))
 }
 
 /// Whether the members would fail their health check at this stage of a CA rotation, so that they get a later stage at once.
@@ -154,9 +167,7 @@ fn build_edit_without_certificates(inventory: &Inventory) -> Result<Edit, Halt> 
 /// Leaves hosts that are silent or have no data out of a CA rotation, with a warning. This happens only if the user cannot remove
 /// their members first, because that needs the admin certificate of the new CA.
 pub(super) fn skip_unremovable_dead_members(cluster: &Cluster<'_>, rollout: &mut Rollout, remarks: &mut Vec<Remark>) {
-    // At the stage `Clients`, this machine has an admin certificate of the new CA, which the members may not trust yet.
-    let members_lack_new_ca = cluster.local.rotation == Some(Stage::Clients) && is_controller_locked_out(cluster);
-    if !needs_new_ca_to_remove_members(cluster) && !members_lack_new_ca {
+    if !must_removals_wait_for_rotation(cluster) {
         return;
     }
     let hosts = &mut Arc::make_mut(&mut rollout.inventory).hosts;
@@ -167,6 +178,13 @@ pub(super) fn skip_unremovable_dead_members(cluster: &Cluster<'_>, rollout: &mut
         )));
         rollout.skips_dead_members = true;
     }
+}
+
+/// Whether this machine can remove members only after a rotation has made the cluster trust a new CA.
+fn must_removals_wait_for_rotation(cluster: &Cluster<'_>) -> bool {
+    // At the stage `Clients`, this machine has an admin certificate of the new CA, which the members may not trust yet.
+    let members_lack_new_ca = cluster.local.rotation == Some(Stage::Clients) && is_controller_locked_out(cluster);
+    needs_new_ca_to_remove_members(cluster) || members_lack_new_ca
 }
 
 /// Tells the user if a CA rotation will restart all members at once. A dry run makes no new CA, so its plan ends before that step.

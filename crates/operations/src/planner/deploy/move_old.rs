@@ -42,18 +42,30 @@ pub(super) fn plan_migration_of_old_etcd(
         require_installable_version(&inventory.version)?;
         return Ok(None);
     };
-    // A migration needs the user's consent to stop all members, and a target version that etcd-ha can install.
-    let allows_full_outage = request.take_over == TakeOver::WithOutage && request.limit.is_empty();
-    if !allows_full_outage || version::is_old(&inventory.version) {
-        return Err(advise_migration(inventory, evidence, old_version)?.into());
-    }
-    require_all_old_members(inventory, cluster)?;
-    refuse_loss_of_wanted_v2_keys(inventory, evidence)?;
-    if !evidence.done.contains(&Step::StopOld) && !are_old_members_stopped(cluster) {
+    require_migration_possible(request, cluster, evidence, &old_version)?;
+    let is_stop_done = evidence.done.contains(&Step::StopOld) || are_old_members_stopped(cluster);
+    if !is_stop_done {
         return plan_stop_of_old_members(inventory, evidence, &old_version).map(Some);
     }
     let restore = prepare_restore_of_old_data(request, cluster, evidence, remarks)?;
     build_migration_pass(restore, inventory).map(Some)
+}
+
+/// Checks what a migration from `old_version` needs: the user's consent to stop all members, a target version that etcd-ha can
+/// install, access to every member, and no loss of v2 keys that are still wanted.
+fn require_migration_possible(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    old_version: &Version,
+) -> Result<(), Halt> {
+    let inventory = &request.inventory;
+    let allows_full_outage = request.take_over == TakeOver::WithOutage && request.limit.is_empty();
+    if !allows_full_outage || version::is_old(&inventory.version) {
+        return Err(advise_migration(inventory, evidence, old_version.clone())?.into());
+    }
+    require_all_old_members(inventory, cluster)?;
+    refuse_loss_of_wanted_v2_keys(inventory, evidence)
 }
 
 /// Refuses a change that restarts members one by one if an adopted member runs etcd 3.1 or 3.2, which cannot take part in that.

@@ -31,12 +31,18 @@ pub(crate) fn insert_peer_address_passes(
     let Some(certificate_pass) = plan_certificates_for_new_addresses(inventory, cluster, moving_pass)? else {
         return Ok(());
     };
-    // The first play of a deploy has its checks.
-    let mut checks = Playbook::built_in("deploy")?;
-    checks.plays.truncate(1);
-    let check_pass = Pass::new(Step::Play, checks, &moving_pass.scope.inventory).within(&moving_pass.limit);
-    passes.splice(position..position, [check_pass, certificate_pass]);
+    let check_pass = plan_checks_of(moving_pass)?;
+    passes.insert(position, check_pass);
+    passes.insert(position + 1, certificate_pass);
     Ok(())
+}
+
+/// Plans a pass that runs only the checks of a deploy, with the inventory and the hosts of `pass`.
+fn plan_checks_of(pass: &Pass) -> Result<Pass, Halt> {
+    let mut playbook = Playbook::built_in("deploy")?;
+    // The first play has the checks.
+    playbook.plays.truncate(1);
+    Ok(Pass::new(Step::Play, playbook, &pass.scope.inventory).within(&pass.limit))
 }
 
 /// Whether the pass gives any member another peer URL than the one in its present configuration.
@@ -71,12 +77,7 @@ fn plan_certificates_for_new_addresses(
         if let Some(moved_host) = moving_pass.entry_for(host)
             && lacks_next_address(moved_host, &deployed_host, facts)
         {
-            // The certificate gets the new address in advance.
-            deployed_host.coming_names.push(moved_host.peer_address().to_owned());
-            // Names that come from the host, and not from the user, are certified only if an earlier certificate had them.
-            deployed_host.unproven_names.extend(moved_host.unproven_names.iter().cloned());
-            // Another systemd unit would need a restart.
-            deployed_host.kept_unit.clone_from(&facts.service.unit_text);
+            request_certificate_for_new_address(&mut deployed_host, moved_host, facts);
             hosts_to_certify.push(deployed_host.name.clone());
         }
         deployed_hosts.push(deployed_host);
@@ -89,6 +90,15 @@ fn plan_certificates_for_new_addresses(
     deployed_inventory.hosts = deployed_hosts;
     let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
     Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).within(&hosts_to_certify)))
+}
+
+/// Changes a member's present entry, `deployed_host`, so that its certificate also gets the peer address of its future entry,
+/// `moved_host`. The member keeps its systemd unit, since another one would need a restart.
+fn request_certificate_for_new_address(deployed_host: &mut Host, moved_host: &Host, facts: &HostFacts) {
+    deployed_host.coming_names.push(moved_host.peer_address().to_owned());
+    // Unproven names come from the host, not from the user. They are certified only if an earlier certificate had them.
+    deployed_host.unproven_names.extend(moved_host.unproven_names.iter().cloned());
+    deployed_host.kept_unit.clone_from(&facts.service.unit_text);
 }
 
 /// Whether the member gets another address of its host, which its certificate lacks.

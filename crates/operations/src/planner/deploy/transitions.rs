@@ -173,12 +173,17 @@ fn choose_version_before_upgrade(desired: &Version, cluster: &Cluster<'_>) -> Ve
     if version::supported(&running).is_ok() {
         return running.min(desired.clone());
     }
-    let nearest_supported = match version::series(&running) {
+    choose_substitute_version(&running, desired)
+}
+
+/// Chooses a substitute for the `running` version, which etcd-ha cannot install: the newest patch of the same minor version, or
+/// else the oldest supported version. Returns `desired` instead if the substitute is no step on the way to it.
+fn choose_substitute_version(running: &Version, desired: &Version) -> Version {
+    let substitute = match version::series(running) {
         Some(minor_series) => minor_series.newest.clone(),
         None => version::oldest(),
     };
-    // A stop on the way is only of use at an earlier minor version than the desired one.
-    if nearest_supported.minor < desired.minor { nearest_supported } else { desired.clone() }
+    if substitute.minor < desired.minor { substitute } else { desired.clone() }
 }
 
 /// Returns the preparations that the members need before a deploy, in their order: the takeover of adopted members, and peer
