@@ -148,8 +148,7 @@ fn include_leaving_host(inventory: &Arc<Inventory>, host: &NamedHost) -> Result<
 /// has that host, the host has only moved to another address.
 fn build_edit_after_leave(inventory: &Inventory, name: &str, new_text: String) -> Edit {
     let path = inventory.path.display();
-    let still_has_host = without_host(&new_text, name).is_some();
-    let note = if still_has_host {
+    let note = if has_removable_entry(&new_text, name) {
         format!("changed the address of {name} in {path}")
     } else {
         format!("removed {name} from {path}")
@@ -160,4 +159,9 @@ fn build_edit_after_leave(inventory: &Inventory, name: &str, new_text: String) -
         by_hand: format!("remove `{name}` from its `hosts` by hand"),
         notes: vec![note],
     }
+}
+
+/// Whether the inventory's text has an entry for the host, in a form that etcd-ha can remove.
+fn has_removable_entry(inventory_text: &str, host_name: &str) -> bool {
+    without_host(inventory_text, host_name).is_some()
 }

@@ -23,7 +23,7 @@ use model::host::{HostFacts, HostLayout, Installation};
 use model::inventory::{Host, Inventory};
 use semver::Version;
 
-const TURN_OFF: &str = "turn off the tool that set the members up, for these hosts. If it writes its unit again, the next restart may fail";
+const TURN_OFF_OTHER_TOOL: &str = "turn off the tool that set the members up, for these hosts. If it writes its unit again, the next restart may fail";
 
 /// Returns the observed hosts of adopted members, which still have the systemd unit of another tool.
 pub(crate) fn find_adopted_hosts<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
@@ -84,7 +84,7 @@ fn can_run_under_restriction(intent: &Intent, restriction: &Restriction) -> bool
         Intent::Playbook(playbook) => !has_forbidden_purpose(playbook, restriction),
         // These work on the data, and leave the other tool's unit alone.
         Intent::Maintain | Intent::PutBack(_) => true,
-        Intent::Rollback { .. } => *restriction != Restriction::ReadOnly && restriction.allows(Change::RollBack, None),
+        Intent::Rollback { .. } => is_allowed_on_every_host(Change::RollBack, restriction),
         _ => false,
     }
 }
@@ -101,12 +101,18 @@ fn has_forbidden_purpose(playbook: &Playbook, restriction: &Restriction) -> bool
                 HostTaskKind::Reboot(_) => Change::Reboot,
                 _ => continue,
             };
-            if !restriction.allows(change, None) {
+            if !is_allowed_on_every_host(change, restriction) {
                 return true;
             }
         }
     }
     false
+}
+
+/// Whether the restriction allows the change, whatever state a host is in.
+fn is_allowed_on_every_host(change: Change, restriction: &Restriction) -> bool {
+    let host_facts = None;
+    restriction.allows(change, host_facts)
 }
 
 /// Checks a request that has to take adopted members over, which replaces another tool's unit with etcd-ha's. An intent that cannot
@@ -120,9 +126,11 @@ fn check_takeover_by_intent(
 ) -> Result<(), Halt> {
     let adopted_hosts = find_adopted_hosts(cluster);
     match &request.intent {
-        // These undo or finish a restore, whose user has agreed to the takeover.
-        Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(()),
-        Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {
+        // This undoes the last restore. The user agreed to the takeover when that restore began.
+        Intent::Restore { data: Data::Before { .. }, .. } => Ok(()),
+        // Without a backup's name, this resumes an interrupted restore, so the user has agreed as well.
+        Intent::Restore { data: Data::Backup { name: None, .. }, .. } => Ok(()),
+        Intent::Restore { data: Data::Backup { name: Some(_), .. } | Data::Survivor { .. }, .. } => {
             check_takeover_of_hosts(request, cluster, evidence, &adopted_hosts, remarks)
         }
         // These are checked later, when their passes show which hosts they change.
@@ -183,18 +191,27 @@ fn refuse_unintended_upgrade(inventory_version: &Version, cluster: &Cluster<'_>)
     Ok(())
 }
 
-/// Refuses a working cluster that another tool has set up anew on the same hosts since `adopt` wrote the inventory. All its members
-/// then have one cluster ID in their data, and the inventory has another.
+/// Refuses a cluster that another tool has set up anew on the same hosts since `adopt` wrote the inventory. A changed cluster ID
+/// shows that.
 fn refuse_cluster_recreated_since_adoption(cluster: &Cluster<'_>) -> Result<(), Halt> {
+    let has_etcd_ha_config = cluster.observed().any(|(_, facts)| facts.config.active.is_some());
+    if has_etcd_ha_config {
+        // A restore by etcd-ha itself may have changed the ID.
+        return Ok(());
+    }
+    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    if !has_quorum {
+        // The user must be able to rescue a broken cluster, whatever its ID is.
+        return Ok(());
+    }
+    require_cluster_id_of_adoption(cluster)
+}
+
+/// Refuses if the data of all adopted members has one cluster ID, and `adopt` has recorded another one in the inventory.
+fn require_cluster_id_of_adoption(cluster: &Cluster<'_>) -> Result<(), Halt> {
     struct ClusterIds {
         in_data: ClusterId,
         in_inventory: ClusterId,
-    }
-    let has_takeover_begun = cluster.observed().any(|(_, facts)| facts.config.active.is_some());
-    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
-    // After a takeover, etcd-ha's own restore may have changed the ID. Without a quorum, a rescue has to stay possible.
-    if has_takeover_begun || !has_quorum {
-        return Ok(());
     }
     let mut ids_of_hosts = Vec::new();
     for (host, facts) in cluster.observed() {
@@ -269,25 +286,34 @@ pub(crate) fn require_hosts_fit_for_takeover(
     Ok(())
 }
 
-/// Requires that etcd-ha's systemd unit can replace another tool's on this host. Refuses if the raft log shares its folder with
-/// another program's file, or if a shared drop-in would stay in effect. Warns the user to turn the other tool off, and if the v2
-/// API will end.
+/// Requires that etcd-ha's systemd unit can replace another tool's on this host, and warns the user of the consequences.
 pub(crate) fn require_replaceable_unit(host: &Host, facts: &HostFacts, remarks: &mut Vec<Remark>) -> Result<(), Halt> {
+    refuse_shared_wal_folder(host, facts)?;
+    refuse_shared_drop_ins(host, facts)?;
+    remarks.push(Remark::Warning(TURN_OFF_OTHER_TOOL.to_owned()));
+    warn_if_v2_api_ends(host, facts, remarks);
+    Ok(())
+}
+
+/// Refuses a host on which the folder of etcd's write-ahead log also holds another program's file.
+fn refuse_shared_wal_folder(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
     if let Some(other_file) = &facts.path_problems.beside_log {
         return Err(refused(AdoptionObstacle::SharedLogFolder {
             host: host.name.clone(),
             other_file: quoted(other_file),
         }));
     }
-    refuse_shared_drop_ins(host, facts)?;
-    remarks.push(Remark::Warning(TURN_OFF.to_owned()));
+    Ok(())
+}
+
+/// Warns that clients lose the v2 API if the member serves it only because that is the default of its old etcd version.
+fn warn_if_v2_api_ends(host: &Host, facts: &HostFacts, remarks: &mut Vec<Remark>) {
     let running_version = facts.service.started.as_ref().and_then(|started| started.version.as_ref());
     let serves_v2_by_default = running_version.is_some_and(version::is_old);
     if serves_v2_by_default && !host.settings.contains_key("enable-v2") {
         let warning = "the v2 API ends: health checks and clients that call `/v2/…` get 404";
         remarks.push(Remark::Warning(warning.to_owned()));
     }
-    Ok(())
 }
 
 /// Refuses a host whose settings `adopt` could only guess, and tells the user to adopt again. A takeover would otherwise start the

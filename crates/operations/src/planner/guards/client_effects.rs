@@ -36,10 +36,11 @@ pub(crate) fn list_offer_changes(
 ) -> Vec<MemberChange> {
     let mut changes = Vec::new();
     for (host, facts) in cluster.observed() {
-        // A restore keeps all clients away from a fenced member.
-        if facts.restores.fenced {
+        let is_closed_to_clients_by_restore = facts.restores.fenced;
+        if is_closed_to_clients_by_restore {
             continue;
         }
+        // A host without a member starts from the empty offer.
         let before = find_present_offer(host, facts).unwrap_or_default();
         let after = next_offer(host, facts).unwrap_or_else(|| before.clone());
         changes.push(MemberChange { host: host.name.clone(), before, after: after.behind_firewall_of(next_inventory) });
@@ -71,15 +72,21 @@ pub(crate) fn check_client_effects(
     if cluster.local.rotation.is_some() {
         effects.retain(|entry| !matches!(entry.effect, Effect::Loss(Feature::ClientCas | Feature::Issuer(_))));
     }
-    let announced_with_earlier_pass = evidence.done.iter().any(Step::applies_specs);
-    if !announced_with_earlier_pass {
-        remarks.extend(effects.iter().cloned().map(Remark::Clients));
-    }
+    announce_effects_once(&effects, &evidence.done, remarks);
     refuse_loss_of_own_login(&request.inventory, &effects, &clients)?;
-    if !request.cuts_off_clients {
+    let user_accepts_cut_off = request.cuts_off_clients;
+    if !user_accepts_cut_off {
         refuse_cutting_off_clients(&effects)?;
     }
     Ok(effects)
+}
+
+/// Tells the user the effects on clients, unless an earlier step of this run has applied settings and announced them then.
+fn announce_effects_once(effects: &[ClientEffect], done_steps: &[Step], remarks: &mut Vec<Remark>) {
+    if done_steps.iter().any(Step::applies_specs) {
+        return;
+    }
+    remarks.extend(effects.iter().cloned().map(Remark::Clients));
 }
 
 /// Returns what has to be known about the clients to judge these changes. Each fact is costly to get, and most changes affect no

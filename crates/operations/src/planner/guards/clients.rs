@@ -42,9 +42,14 @@ pub(crate) fn protect_clients_of_leaving_members(
     }
     require_endpoint_for_each_client(request, evidence.clients()?, &leaving_hosts, &staying_hosts, remarks)?;
 
-    let serving_hosts: Vec<Host> = leaving_hosts.into_iter().filter(|host| has_serving_member(health, host)).collect();
-    if !serving_hosts.is_empty() {
-        warn_of_clients_with_one_member(evidence.connections(&serving_hosts)?, &serving_hosts, remarks);
+    let leaving_hosts_in_service: Vec<Host> =
+        leaving_hosts.into_iter().filter(|host| has_serving_member(health, host)).collect();
+    if !leaving_hosts_in_service.is_empty() {
+        warn_of_clients_with_one_member(
+            evidence.connections(&leaving_hosts_in_service)?,
+            &leaving_hosts_in_service,
+            remarks,
+        );
     }
     Ok(())
 }
@@ -106,7 +111,9 @@ fn require_endpoint_for_each_client(
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     for client in clients {
-        if has_endpoint_among(client, staying_hosts) || !has_endpoint_among(client, leaving_hosts) {
+        let keeps_an_endpoint = has_endpoint_among(client, staying_hosts);
+        let is_unaffected = !has_endpoint_among(client, leaving_hosts);
+        if keeps_an_endpoint || is_unaffected {
             continue;
         }
         let obstacle = ConnectionObstacle::NoEndpointLeft {
@@ -115,7 +122,8 @@ fn require_endpoint_for_each_client(
             remedy: remedy(client, &request.inventory),
             file: client.file(&request.inventory.pki).display().to_string(),
         };
-        if !request.cuts_off_clients {
+        let user_accepts_cut_off = request.cuts_off_clients;
+        if !user_accepts_cut_off {
             return Err(refused(obstacle));
         }
         remarks.push(Remark::Warning(obstacle.to_string()));
@@ -169,7 +177,8 @@ pub(crate) fn warn_of_patroni_before_upgrade(
         return Ok(());
     }
     let Some(warning) = version::patroni_warning(&request.inventory.version) else { return Ok(()) };
-    let is_upgraded_already = cluster.answering().all(|running| version::wants_login_for_leases(&running));
+    let mut running_versions = cluster.answering();
+    let is_upgraded_already = running_versions.all(|running| version::wants_login_for_leases(&running));
     if is_upgraded_already {
         return Ok(());
     }

@@ -44,21 +44,26 @@ pub(crate) fn refuse_restarts_with_expired_ca(intent: &Intent, cluster: &Cluster
 pub(crate) fn require_etcd_login(intent: &Intent, cluster: &Cluster<'_>, done_steps: &[Step]) -> Result<(), Halt> {
     // The members were not asked, so no denial is known.
     let Some(health) = &cluster.members else { return Ok(()) };
-    let refusal = match intent {
-        // Even if the certificate works as a login, a deploy would give the wrong password to the backup job.
-        Intent::Deploy { .. } if health.refuses_password() => health.refused_login(),
-        // A deploy that issues certificates may fix the login. If it cannot issue them, its own refusal says more.
-        Intent::Deploy { .. } if !can_do_without_pki_folder(intent, cluster, done_steps) => None,
-        Intent::Deploy { .. }
-        | Intent::Remove { .. }
-        | Intent::Replace { .. }
-        | Intent::Maintain
-        | Intent::PutBack(_) => health.denial(),
-        _ => None,
-    };
-    match refusal {
-        Some(refusal) => Err(refusal.into()),
-        None => Ok(()),
+    // A deploy hands the password to the backup job, so it must be right even if a certificate logs this machine in.
+    let deploys_wrong_password = matches!(intent, Intent::Deploy { .. }) && health.refuses_password();
+    if deploys_wrong_password && let Some(password_error) = health.refused_login() {
+        return Err(password_error.into());
+    }
+    if needs_working_login(intent, cluster, done_steps)
+        && let Some(access_error) = health.denial()
+    {
+        return Err(access_error.into());
+    }
+    Ok(())
+}
+
+/// Whether this machine's login to etcd has to work before the intent starts.
+fn needs_working_login(intent: &Intent, cluster: &Cluster<'_>, done_steps: &[Step]) -> bool {
+    match intent {
+        Intent::Remove { .. } | Intent::Replace { .. } | Intent::Maintain | Intent::PutBack(_) => true,
+        // A normal deploy may fix the login by issuing certificates. One that runs without the PKI folder issues none.
+        Intent::Deploy { prune, .. } => can_deploy_without_pki_folder(cluster, *prune, done_steps),
+        _ => false,
     }
 }
 
@@ -100,29 +105,42 @@ pub(crate) fn keep_certificates_if_pki_is_unfit(
     passes: &mut [Pass],
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let Some(pki_folder) = cluster.unfit_folder() else { return Ok(()) };
+    let Some(unfit_pki) = cluster.unfit_folder() else { return Ok(()) };
     // An intent that needs the folder is left to the checks of its own tasks.
     if !can_do_without_pki_folder(&request.intent, cluster, done_steps) {
         return Ok(());
     }
-    let why_unfit =
-        format!("`{}` does not fit the members' CA{}", request.inventory.pki.dir.display(), pki_folder.since());
-    // All members get the most complete revocation list.
-    let members = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
-    let best_informed_member = members.max_by_key(|facts| facts.tls.revoked.len());
-    let revocation_list = best_informed_member.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default();
-
+    let why_unfit = describe_unfit_pki(&request.inventory, unfit_pki);
+    let revocation_list = find_longest_revocation_list(cluster);
     for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
         require_certificates_to_keep(request, cluster, pass, &why_unfit)?;
-        let mut inventory = Inventory::clone(&pass.scope.inventory);
-        for host in inventory.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
-            // Setting this field makes the host keep its CA file and certificates. Its value is the revocation list to use.
-            host.kept_certificates = Some(revocation_list.clone());
-        }
-        pass.scope.inventory = Arc::new(inventory);
+        keep_certificates_in_pass(pass, &revocation_list);
         remarks.push(Remark::Warning(format!("the members keep their certificates, since {why_unfit}")));
     }
     Ok(())
+}
+
+/// Returns the message that the PKI folder does not fit the members' CA. It ends with the CA's last change, if that is known.
+fn describe_unfit_pki(inventory: &Inventory, unfit_pki: &LocalPki) -> String {
+    let last_change_suffix = unfit_pki.since();
+    format!("`{}` does not fit the members' CA{last_change_suffix}", inventory.pki.dir.display())
+}
+
+/// Returns the revocation list of the member that knows the most revoked certificates. Empty if no member has data.
+fn find_longest_revocation_list(cluster: &Cluster<'_>) -> Vec<u8> {
+    let members_with_data = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
+    let best_informed_member = members_with_data.max_by_key(|facts| facts.tls.revoked.len());
+    best_informed_member.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default()
+}
+
+/// Makes the pass leave each host's CA file and certificates as they are, and give the host `revocation_list`.
+fn keep_certificates_in_pass(pass: &mut Pass, revocation_list: &[u8]) {
+    let mut inventory = Inventory::clone(&pass.scope.inventory);
+    for host in inventory.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
+        // Setting this field makes the host keep its CA file and certificates. Its value is the revocation list to use.
+        host.kept_certificates = Some(revocation_list.to_vec());
+    }
+    pass.scope.inventory = Arc::new(inventory);
 }
 
 /// Refuses a pass that sets up a host without valid certificates, while the PKI folder cannot issue any. `why_unfit` tells the user
@@ -134,13 +152,13 @@ fn require_certificates_to_keep(
     why_unfit: &str,
 ) -> Result<(), Halt> {
     let Some(host) = pass.hosts_within_limit().find(|host| is_uncertified(cluster, host)) else { return Ok(()) };
-    // A silent host of the inventory may well have certificates, so its silence is the error.
+    // A host that could not be inspected may well have certificates, so report why the inspection failed.
     if request.inventory.host(&host.name).is_some()
-        && let Fact::Unknown(why_silent) = cluster.node(host).facts()
+        && let Fact::Unknown(inspection_error) = cluster.node(host).facts()
     {
-        return Err(Halt::Refused(TaskError::from(why_silent)));
+        return Err(Halt::Refused(TaskError::from(inspection_error)));
     }
-    // The refusal advises the user to remove this member instead.
+    // The refusal suggests a removal, which needs no new certificates.
     let member_to_remove = match &request.intent {
         Intent::Replace { host: replaced_host, .. } => replaced_host,
         _ => &host.name,
@@ -166,16 +184,19 @@ fn can_do_without_pki_folder(intent: &Intent, cluster: &Cluster<'_>, done_steps:
 /// Whether a deploy may go on although the PKI folder, which holds the CA, is lost. The user then has to rotate to a new CA, so a
 /// deploy is allowed only to clear what blocks a rotation: mixed versions, etcd-ha's old file layout, or surplus members.
 fn can_deploy_without_pki_folder(cluster: &Cluster<'_>, prune: bool, done_steps: &[Step]) -> bool {
-    let Some(pki_folder) = cluster.unfit_folder() else { return false };
-    let has_ca = !pki_folder.new_ca;
-    let sibling_folder_has_ca = !pki_folder.other_cas.is_empty();
-    if has_ca || sibling_folder_has_ca {
-        // The folder is outdated or mixed up with another one, and not lost.
+    if !is_local_ca_lost(cluster) {
         return false;
     }
     let has_old_layout = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
-    let removes_surplus_members = prune && cluster.nodes().any(|node| node.host().is_none());
+    let prunes_members_outside_inventory = prune && cluster.nodes().any(|node| node.host().is_none());
     // This is asked again between the steps of a deploy, which may finish even if its first steps have cleared the blocker.
     let has_deploy_begun = !done_steps.is_empty();
-    has_mixed_versions(cluster) || has_old_layout || removes_surplus_members || has_deploy_begun
+    has_mixed_versions(cluster) || has_old_layout || prunes_members_outside_inventory || has_deploy_begun
+}
+
+/// Whether this machine has lost the members' CA: neither the PKI folder nor a folder beside it holds any CA.
+fn is_local_ca_lost(cluster: &Cluster<'_>) -> bool {
+    let Some(mismatched_pki) = cluster.unfit_folder() else { return false };
+    let LocalPki { new_ca: lacks_ca, other_cas: cas_in_sibling_folders, .. } = mismatched_pki;
+    *lacks_ca && cas_in_sibling_folders.is_empty()
 }

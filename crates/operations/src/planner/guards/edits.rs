@@ -32,21 +32,22 @@ pub(crate) fn refuse_edits_that_hide_members(cluster_name: &str, cluster: &Clust
 fn find_former_config_folder<'a>(host: &Host, facts: &'a HostFacts) -> Option<&'a str> {
     let unit_text = facts.service.unit_text.as_deref()?;
     let folder_in_unit = HostLayout::config_folder_in(unit_text)?;
-    let has_run = facts.neighbours.never_started.is_none() && facts.has_wal();
-    if !has_run || folder_in_unit == host.paths.config {
-        return None;
+    let was_only_set_up = facts.neighbours.never_started.is_some();
+    let has_run = facts.has_wal() && !was_only_set_up;
+    if has_run && folder_in_unit != host.paths.config {
+        return Some(folder_in_unit);
     }
-    Some(folder_in_unit)
+    None
 }
 
 /// Looks among the host's other etcd services for the member that the inventory means: one of the same cluster that shares a port
 /// or the data folder with `host`. Returns the name of that service.
 fn find_former_service_name<'a>(cluster_name: &str, host: &Host, facts: &'a HostFacts) -> Option<&'a str> {
-    for record in &facts.neighbours.specs {
-        // Each record has the settings with which etcd-ha has deployed another service on this host.
-        let Some(state) = record.states.first() else { continue };
+    let other_services = &facts.neighbours;
+    for deploy_record in &other_services.specs {
+        let Some(state) = deploy_record.states.first() else { continue };
         let other = &state.deployed.spec;
-        let has_unit = facts.neighbours.units.contains_key(&format!("{}.service", other.service));
+        let has_unit = other_services.units.contains_key(&format!("{}.service", other.service));
         let shares_port = other.peer_port == host.peer_port || other.client_port == host.client_port;
         let shares_data_folder = other.paths.data == host.paths.data;
         if other.cluster == cluster_name && has_unit && (shares_port || shares_data_folder) {
@@ -67,7 +68,8 @@ pub(crate) fn refuse_renaming_of_cluster(
     }
     let mut deployed_names = Vec::new();
     for (host, facts) in cluster.observed().filter(|(_, facts)| has_member(facts)) {
-        if let Some(name) = Found::on(host, facts).cluster_name() {
+        let installed_member = Found::on(host, facts);
+        if let Some(name) = installed_member.cluster_name() {
             deployed_names.push((host, name.to_owned()));
         }
     }

@@ -26,7 +26,7 @@ pub(crate) fn can_issue(cluster: &Cluster<'_>, host: &Host) -> bool {
 }
 
 /// The command that puts a CA key from a host into the PKI folder, if there is such a key.
-fn take_key(cluster: &Cluster<'_>, host: &Host) -> Option<String> {
+fn suggest_command_to_fetch_ca_key(cluster: &Cluster<'_>, host: &Host) -> Option<String> {
     key_on_host(cluster).filter(|_| !host.tls.has_peer_ca()).map(|_| adopt_again(cluster.inventory, "--take-ca-key"))
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn drop_fixes_needing_certificates(cluster: &Cluster<'_>, mut finding
     finding.remedies = vec![Remedy::text(
         "it lacks the files of its `certificates`: put them back, or let etcd-ha issue new ones with the CA key",
     )];
-    if let Some(line) = take_key(cluster, host) {
+    if let Some(line) = suggest_command_to_fetch_ca_key(cluster, host) {
         return finding.next([Remedy::Shell(line)]);
     }
     let can_decide = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
@@ -67,19 +67,11 @@ pub(crate) fn reissue_lost_certificates(
     if !matches!(request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
         return Ok(());
     }
-    // The names add up over the passes, so that a later pass does not return to the lost files.
+    // Each pass has its own inventory, so a host that one pass switches has to be switched in the later ones, too.
     let mut host_names = Vec::new();
     for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
         host_names.extend(find_hosts_with_lost_certificates(&request.inventory, cluster, pass)?);
-        if host_names.is_empty() {
-            continue;
-        }
-        for host in &mut Arc::make_mut(&mut pass.scope.inventory).hosts {
-            if host_names.contains(&host.name) {
-                // etcd-ha issues the certificates of a host that names no files.
-                host.tls.files = None;
-            }
-        }
+        switch_to_issued_certificates(pass, &host_names);
     }
     host_names.dedup();
     if !host_names.is_empty()
@@ -88,6 +80,18 @@ pub(crate) fn reissue_lost_certificates(
         add_edit_for_reissued_certificates(&request.inventory, &host_names, last_pass);
     }
     Ok(())
+}
+
+/// Clears the certificate paths of these hosts in the pass's inventory. etcd-ha issues certificates for a host without any.
+fn switch_to_issued_certificates(pass: &mut Pass, host_names: &[String]) {
+    if host_names.is_empty() {
+        return;
+    }
+    for host in &mut Arc::make_mut(&mut pass.scope.inventory).hosts {
+        if host_names.contains(&host.name) {
+            host.tls.files = None;
+        }
+    }
 }
 
 /// Returns the names of the hosts that the pass sets up, and that lack the certificate files which the user's inventory names for
@@ -99,18 +103,23 @@ fn find_hosts_with_lost_certificates(
 ) -> Result<Vec<String>, Halt> {
     let mut host_names = Vec::new();
     for host in pass.hosts_within_limit().filter(|host| host.tls.files.is_some()) {
-        let Some(observed_host) = user_inventory.host(&host.name) else { continue };
-        let is_same_machine = observed_host.address == host.address;
-        if !is_same_machine || !lacks_certificates(cluster, observed_host) {
+        if !has_lost_certificate_files(user_inventory, cluster, host) {
             continue;
         }
         if !can_issue(cluster, host) {
-            let adopt_command = take_key(cluster, host);
+            let adopt_command = suggest_command_to_fetch_ca_key(cluster, host);
             return Err(refused(CertificateObstacle::FoundFilesMissing { host: host.name.clone(), adopt_command }));
         }
         host_names.push(host.name.clone());
     }
     Ok(host_names)
+}
+
+/// Whether certificate files were found missing on the machine of `planned_host`. Only the machines in the user's inventory were
+/// inspected, so this is false for a host that the plan adds or moves to another address.
+fn has_lost_certificate_files(user_inventory: &Inventory, cluster: &Cluster<'_>, planned_host: &Host) -> bool {
+    let Some(inspected_host) = user_inventory.host(&planned_host.name) else { return false };
+    inspected_host.address == planned_host.address && lacks_certificates(cluster, inspected_host)
 }
 
 /// Makes the pass remove the `certificates` key of these hosts from the inventory's file, on top of any edit that it has already.

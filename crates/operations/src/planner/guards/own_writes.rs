@@ -64,19 +64,52 @@ pub(crate) fn protect_own_writes(
         hosts_at_risk.extend(find_hosts_with_data_at_risk(cluster, evidence, pass)?);
     }
     for host in &hosts_at_risk {
-        // Both calls read the same comparison of the host's data: `dispute` words it for the user, and `own_writes` returns it
-        // raw.
-        let Some(own_writes_finding) = dispute(cluster, evidence, host)? else { continue };
-        let comparison = own_writes(cluster, evidence, host)?;
-        // With a restore, the user has decided against the data of the hosts that it left out.
-        let given_up_by_restore = is_left_out(cluster, host) && matches!(comparison, OwnWrites::Found(_));
-        if !request.discards_writes && !given_up_by_restore {
-            return Err(refuse_to_drop_own_writes(request, host, own_writes_finding));
-        }
-        require_saved(host, &comparison)?;
-        warn_with_figures(own_writes_finding.headline(), &own_writes_finding.evidence, remarks);
+        require_own_writes_given_up(request, cluster, evidence, host, remarks)?;
     }
     Ok(())
+}
+
+/// Refuses to drop writes that only `host` may have, unless the user has given them up. Even then, this refuses if saving the
+/// writes has failed, and warns otherwise.
+fn require_own_writes_given_up(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let Some(PossibleOwnWrites { finding, comparison }) = find_possible_own_writes(cluster, evidence, host)? else {
+        return Ok(());
+    };
+    // A user who has restored the cluster without this host has decided against its data.
+    let given_up_by_restore = is_left_out(cluster, host) && matches!(comparison, OwnWrites::Found(_));
+    let is_given_up = request.discards_writes || given_up_by_restore;
+    if !is_given_up {
+        return Err(refuse_to_drop_own_writes(request, host, finding));
+    }
+    require_saved(host, &comparison)?;
+    warn_with_figures(finding.headline(), &finding.evidence, remarks);
+    Ok(())
+}
+
+/// What is known about a member that may have writes that the others lack.
+struct PossibleOwnWrites {
+    /// The explanation for the user.
+    finding: Finding,
+    /// The result of comparing the member's data with that of the others, and of saving it.
+    comparison: OwnWrites,
+}
+
+/// Returns the comparison of the host's data with that of the other members, and its explanation for the user, if the comparison
+/// has failed or has found writes that only this host has.
+fn find_possible_own_writes(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+) -> Result<Option<PossibleOwnWrites>, Halt> {
+    let Some(finding) = dispute(cluster, evidence, host)? else { return Ok(None) };
+    let comparison = own_writes(cluster, evidence, host)?;
+    Ok(Some(PossibleOwnWrites { finding, comparison }))
 }
 
 /// Adds a warning, and lines of figures as a separate note. The figures change while clients write, and a changed warning would
@@ -86,33 +119,35 @@ pub(crate) fn warn_with_figures(warning: String, figures: &[String], remarks: &m
     remarks.push(Remark::Note(figures.join("\n") + "\n"));
 }
 
-/// Returns the hosts whose data the pass may drop: by removing their member, or by starting it under a leader with another history,
-/// which would overwrite the data.
+/// Returns the hosts whose data may be dropped or overwritten when the pass runs.
 fn find_hosts_with_data_at_risk(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass) -> Result<Vec<Host>, Halt> {
-    let pass_drops_data = pass.playbook.has_task(drops_data);
-    let pass_starts_members = pass.playbook.has_task(starts_member);
     let mut hosts_at_risk = Vec::new();
-    for entry in pass.hosts_within_limit() {
-        let Some(host) = cluster.inventory.host(&entry.name) else {
-            // A leaving host outside of the inventory was not observed, so it may have data.
-            if pass_drops_data && matches!(pass.step, Step::Leave(_)) {
-                hosts_at_risk.push(entry.clone());
+    for planned_host in pass.hosts_within_limit() {
+        if let Some(inspected_host) = cluster.inventory.host(&planned_host.name) {
+            if is_data_at_risk(cluster, evidence, pass, inspected_host)? {
+                hosts_at_risk.push(inspected_host.clone());
             }
-            continue;
-        };
-        if !cluster.node(host).facts().is_known_and(HostFacts::may_have_database) {
-            continue;
-        }
-        if pass_drops_data {
-            // Only hashes show whether the member's data differs from that of the others.
-            evidence.require_hashes()?;
-            hosts_at_risk.push(host.clone());
-        } else if pass_starts_members && suspicion(cluster, host) == Some(Suspicion::MayBeOutvoted) {
-            // The others may have restarted without their data, and elected a leader that lacks this member's writes.
-            hosts_at_risk.push(host.clone());
+        } else if matches!(pass.step, Step::Leave(_)) && pass.playbook.has_task(drops_data) {
+            // A host outside of the user's inventory was not inspected, so assume that it has data.
+            hosts_at_risk.push(planned_host.clone());
         }
     }
     Ok(hosts_at_risk)
+}
+
+/// Whether the pass may drop the host's data, or start its member under a leader that would overwrite the data.
+fn is_data_at_risk(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass, host: &Host) -> Result<bool, Halt> {
+    let may_have_data = cluster.node(host).facts().is_known_and(HostFacts::may_have_database);
+    if !may_have_data {
+        return Ok(false);
+    }
+    if pass.playbook.has_task(drops_data) {
+        // Data at risk is compared with that of the other members next, which needs their hashes.
+        evidence.require_hashes()?;
+        return Ok(true);
+    }
+    // A member is outvoted if the others have restarted without their data, and elected a leader that lacks its writes.
+    Ok(pass.playbook.has_task(starts_member) && suspicion(cluster, host) == Some(Suspicion::MayBeOutvoted))
 }
 
 /// Builds the refusal to drop writes that only `host` has. It shows the finding's evidence, how to give the writes up if the
@@ -136,9 +171,8 @@ fn refuse_to_drop_own_writes(request: &Request, host: &Host, finding: Finding) -
     refusal.run(Joint::Line, &condition, Command::Repair, " lists all choices").into()
 }
 
-/// Before a restore or a destroy takes the data of all members, warns of writes that only one member has. The snapshot that those
-/// commands take first has only the majority's data. A destroy is refused unless the run could save such writes. Does nothing if
-/// the user wants no snapshot.
+/// Warns of writes that only one member has, before a restore or a destroy. Both commands first take a safety snapshot, but that
+/// snapshot lacks such writes. A destroy is also refused if the writes could not be saved.
 pub(crate) fn report_own_writes_before_data_loss(
     intent: &Intent,
     cluster: &Cluster<'_>,
@@ -155,7 +189,8 @@ pub(crate) fn report_own_writes_before_data_loss(
             warn_of_own_writes_before_restore(cluster, evidence, from.as_deref(), remarks)
         }
         Intent::Restore { data: Data::Backup { .. } | Data::Before { .. }, .. } => {
-            warn_of_own_writes_before_restore(cluster, evidence, None, remarks)
+            let no_source_host = None;
+            warn_of_own_writes_before_restore(cluster, evidence, no_source_host, remarks)
         }
         Intent::Destroy { data: true } => require_own_writes_saved_before_destroy(cluster, evidence, remarks),
         _ => Ok(()),
@@ -195,15 +230,15 @@ fn require_own_writes_saved_before_destroy(
 ) -> Result<(), Halt> {
     evidence.require_hashes()?;
     for host in &cluster.inventory.hosts {
-        let Some(own_writes_finding) = dispute(cluster, evidence, host)? else { continue };
-        let headline = own_writes_finding.headline();
-        // The raw comparison behind the finding. The run has tried to save the member's data when it made that comparison.
-        let comparison = own_writes(cluster, evidence, host)?;
+        let Some(PossibleOwnWrites { finding, comparison }) = find_possible_own_writes(cluster, evidence, host)? else {
+            continue;
+        };
+        let headline = finding.headline();
         if let OwnWrites::Unknown(why) = &comparison {
             return Err(refused(RestoreObstacle::OwnWritesUnknown { dispute: headline, why: why.to_string() }));
         }
         require_saved(host, &comparison)?;
-        warn_with_figures(headline, &own_writes_finding.evidence, remarks);
+        warn_with_figures(headline, &finding.evidence, remarks);
     }
     Ok(())
 }

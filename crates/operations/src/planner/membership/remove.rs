@@ -15,10 +15,10 @@ use model::inventory::{Inventory, NoSuchHost, without_host};
 use std::slice;
 use std::sync::Arc;
 
-/// Plans the pass that removes a host from the cluster and from the inventory's file. The host may also be left out: a former
-/// member that took no part in a restore. With `forget`, the cluster only stops looking for such a host.
+/// Plans the pass (playbook run) that removes a host from the cluster and from the inventory's file.
 ///
-/// Refuses a host whose address is known neither from the inventory, nor from a restore, nor from the user.
+/// A host is "left out" if the cluster was restored without it. The members keep a record of its address, since it could still
+/// serve old data. With `forget`, the cluster only stops looking for such a host.
 pub(super) fn plan_removal_pass(
     inventory: &Arc<Inventory>,
     cluster: &Cluster<'_>,
@@ -36,10 +36,7 @@ pub(super) fn plan_removal_pass(
         None => requested.address.clone(),
     };
     if address.is_none() && inventory.host(name).is_none() {
-        // The hint suggests no similar name, which would be that of a member that the user wants to keep.
-        let hint = format!("for a host that has left the inventory, add its address: `etcd-ha remove {name}=ADDRESS`");
-        let problem = NoSuchHost::among(inventory, name).to_string();
-        return Err(TaskError::problem(ExitStatus::Usage, problem, hint).into());
+        return Err(refuse_host_without_address(inventory, name));
     }
     let playbook = Playbook::built_in(if forget { "remove-forget" } else { "remove" })?;
     let mut pass = plan_leave(inventory, &NamedHost { name: name.clone(), address }, playbook)?;
@@ -47,6 +44,14 @@ pub(super) fn plan_removal_pass(
         pass.edit = Some(build_edit_after_leave(inventory, name, new_text));
     }
     Ok(pass)
+}
+
+/// Builds the refusal to remove a host that is not in the inventory, and whose address is unknown. The hint suggests no similar
+/// name, since that could lead the user to remove the wrong member.
+fn refuse_host_without_address(inventory: &Inventory, name: &str) -> Halt {
+    let hint = format!("for a host that has left the inventory, add its address: `etcd-ha remove {name}=ADDRESS`");
+    let problem = NoSuchHost::among(inventory, name).to_string();
+    TaskError::problem(ExitStatus::Usage, problem, hint).into()
 }
 
 /// Finds the requested host among those that a restore has left out: by its address if the user gave one, or else by its name.

@@ -14,7 +14,7 @@ use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::own_writes::Suspicion;
 use model::cluster::replacement::{Order, Refused, Replacement};
 use model::host::OtherHost;
-use model::inventory::{Inventory, with_address, with_host, without_certificates, without_host};
+use model::inventory::{Host, Inventory, with_address, with_host, without_certificates, without_host};
 use std::slice;
 use std::sync::Arc;
 
@@ -118,7 +118,10 @@ fn write_new_host_into_text(
     new_host: &NamedHost,
 ) -> Option<String> {
     let text = inventory.written();
-    let Some(new_address) = &new_host.address else { return Some(text.to_owned()) };
+    let Some(new_address) = &new_host.address else {
+        // The user may omit the address only for a host that the inventory has already.
+        return Some(text.to_owned());
+    };
     let Some(existing_entry) = inventory.host(&new_host.name) else {
         return with_host(text, &new_host.name, new_address);
     };
@@ -126,11 +129,19 @@ fn write_new_host_into_text(
         // The user has added the new host already.
         return Some(text.to_owned());
     }
-    let moved_text = with_address(text, old_name, new_address)?;
-    // The entry's certificate files are gone with the old host, so etcd-ha issues new ones if it can.
-    let gets_new_certificates = can_issue(cluster, existing_entry);
-    let text_without_files = without_certificates(&moved_text, |name| gets_new_certificates && name == old_name);
-    Some(text_without_files.unwrap_or(moved_text))
+    move_entry_to_address(text, cluster, existing_entry, new_address)
+}
+
+/// Returns the inventory's text with `new_address` as the host's address. `None` if the address cannot be edited.
+///
+/// The host's certificate files stay behind on the old machine. If etcd-ha can issue new ones, this tries to drop their paths.
+fn move_entry_to_address(text: &str, cluster: &Cluster<'_>, host: &Host, new_address: &str) -> Option<String> {
+    let moved_text = with_address(text, &host.name, new_address)?;
+    if !can_issue(cluster, host) {
+        return Some(moved_text);
+    }
+    let text_without_paths = without_certificates(&moved_text, |name| name == host.name);
+    Some(text_without_paths.unwrap_or(moved_text))
 }
 
 /// Plans a move in which the new member joins before the old one leaves. Each pass writes its change into the inventory's file.
@@ -190,9 +201,8 @@ fn has_intact_but_disputed_data(
     name: &str,
 ) -> Result<bool, Halt> {
     let Some(host) = inventory.host(name) else { return Ok(false) };
-    // `Differs` means that the data is known to differ, or that the cluster does not accept it.
-    let looks_intact = suspicion(cluster, host) != Some(Suspicion::Differs);
-    if !looks_intact {
+    let is_data_known_to_be_wrong = suspicion(cluster, host) == Some(Suspicion::Differs);
+    if is_data_known_to_be_wrong {
         return Ok(false);
     }
     let possible_own_writes = dispute(cluster, evidence, host)?;
@@ -206,20 +216,33 @@ fn does_member_serve(
     evidence: &Evidence,
     name: &str,
 ) -> Result<bool, Halt> {
-    let host = match inventory.host(name) {
-        Some(host) if !health.has_wrong_data(name) => host,
-        // No host of the inventory has this member's data, so it can only serve outside of the inventory.
-        _ => return Ok(health.unknown_hosts().iter().any(|host| host.name == name && host.serves)),
-    };
+    let Some(host) = inventory.host(name) else { return Ok(serves_outside_inventory(health, name)) };
+    if health.has_wrong_data(name) {
+        // The inventory's host does not hold this member's data, so the member can only run elsewhere.
+        return Ok(serves_outside_inventory(health, name));
+    }
     if health.member(name).is_some_and(MemberHealth::serves) {
         return Ok(true);
     }
     // This machine may be the only one that cannot reach the member, so the other hosts ask it.
-    let asked_member = [OtherHost::of(host)];
-    let answers = evidence.answering(&asked_member)?;
-    let Some((_, report)) = answers.first() else { return Ok(false) };
-    // An answer without a report is a refusal of our credentials, and counts as serving.
-    Ok(report.is_none_or(|report| report.status.leader.is_some()))
+    serves_as_seen_from_other_hosts(evidence, host)
+}
+
+/// Whether a member called `name` serves on a host that the inventory does not list.
+fn serves_outside_inventory(health: &ClusterHealth, name: &str) -> bool {
+    health.unknown_hosts().iter().any(|host| host.name == name && host.serves)
+}
+
+/// Whether the member on `host` serves when the other hosts ask it for its status.
+fn serves_as_seen_from_other_hosts(evidence: &Evidence, host: &Host) -> Result<bool, Halt> {
+    let asked_members = [OtherHost::of(host)];
+    let answers = evidence.answering(&asked_members)?;
+    let Some((_member, status_report)) = answers.first() else { return Ok(false) };
+    match status_report {
+        Some(report) => Ok(report.status.leader.is_some()),
+        // The member has answered, but refused our credentials. It runs, so assume that it serves.
+        None => Ok(true),
+    }
 }
 
 /// Whether the member on the host `name` is stopped and has sound data, so that a plain start would bring it back.
@@ -231,9 +254,11 @@ fn is_member_only_stopped(
 ) -> Result<bool, Halt> {
     let Some(host) = inventory.host(name) else { return Ok(false) };
     let Ok(facts) = cluster.facts.of(name).required() else { return Ok(false) };
-    let has_data = facts.has_wal() && !Found::on(host, facts).is_lost();
+    let has_usable_data = facts.has_wal() && !Found::on(host, facts).is_lost();
     let has_wrong_data = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(name));
-    if !facts.unit.stopped() || !has_data || has_wrong_data {
+    let has_sound_data = has_usable_data && !has_wrong_data;
+    let is_ready_to_start = facts.unit.stopped() && has_sound_data;
+    if !is_ready_to_start {
         return Ok(false);
     }
     // A start could lose writes that only this member has.
@@ -247,7 +272,8 @@ fn refuse_move_to_same_data(health: &ClusterHealth, evidence: &Evidence, host_mo
     let reached_hosts = evidence.reached(slice::from_ref(new_host))?;
     // An unreachable host cannot be judged here; the pass that sets it up will fail.
     let Some((_, facts)) = reached_hosts.first() else { return Ok(()) };
-    let Some(wal_on_new_host) = Found::on(new_host, facts).wal else { return Ok(()) };
+    let installed_member = Found::on(new_host, facts);
+    let Some(wal_on_new_host) = installed_member.wal else { return Ok(()) };
     let old_name = &host_move.old_host.name;
     if health.list().iter().any(|member| member.name == *old_name && member.id == wal_on_new_host.member) {
         return Err(Refused::SameData(old_name.clone()).into());
