@@ -53,11 +53,11 @@ pub(super) fn plan_restore(
 ) -> Result<Pass, Halt> {
     let inventory = &request.inventory;
     require_no_running_member(evidence, gone_hosts)?;
-    // `Data::Current` restores nothing: it only deletes the data that earlier restores have put aside.
-    if !matches!(data, Data::Current) {
+    let only_discards_old_data = matches!(data, Data::Current);
+    if !only_discards_old_data {
         require_all_hosts_observed(cluster)?;
     }
-    // The rerun of a command that was killed just before its edit of the inventory must not restore a second time.
+    // An earlier run may have been killed after it restored the data, but before it deleted `gone_hosts` from the inventory.
     if let Some(record) = find_recent_restore_without(cluster, gone_hosts)
         && has_restored_requested_data(evidence, record, data)?
     {
@@ -65,15 +65,7 @@ pub(super) fn plan_restore(
     }
     check_hosts_declared_gone(cluster, evidence, gone_hosts, remarks)?;
 
-    let mut pass = match data {
-        Data::Backup { name, again, other_cluster } => {
-            let wanted = RequestedBackup { name: name.as_deref(), again: *again, allows_other_cluster: *other_cluster };
-            plan_restore_of_backup(request, cluster, evidence, &wanted, gone_hosts, remarks)?
-        }
-        Data::Survivor { from } => plan_recovery(request, cluster, evidence, from.as_deref(), gone_hosts, remarks)?,
-        Data::Before { allow_outage } => plan_undo(request, cluster, evidence, *allow_outage, gone_hosts, remarks)?,
-        Data::Current => plan_discarding_of_old_data(inventory, cluster)?,
-    };
+    let mut pass = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks)?;
     if let Some(restore) = &mut pass.scope.restore {
         add_left_out_hosts(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
         // An undo or a cancellation leaves the inventory's file as it is.
@@ -82,6 +74,27 @@ pub(super) fn plan_restore(
         }
     }
     Ok(pass)
+}
+
+/// Plans the pass that leaves the cluster with the requested data: a backup, the data of a surviving member, the data from before
+/// the last restore, or only the current data.
+fn plan_pass_for_data(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    data: &Data,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    match data {
+        Data::Backup { name, again, other_cluster } => {
+            let wanted = RequestedBackup { name: name.as_deref(), again: *again, allows_other_cluster: *other_cluster };
+            plan_restore_of_backup(request, cluster, evidence, &wanted, gone_hosts, remarks)
+        }
+        Data::Survivor { from } => plan_recovery(request, cluster, evidence, from.as_deref(), gone_hosts, remarks),
+        Data::Before { allow_outage } => plan_undo(request, cluster, evidence, *allow_outage, gone_hosts, remarks),
+        Data::Current => plan_discarding_of_old_data(&request.inventory, cluster),
+    }
 }
 
 /// Builds the pass that carries out, undoes or cancels a restore, which is an outage. `loss` is the text that the user confirms.

@@ -156,9 +156,7 @@ fn find_scope_of_last_applied_change(cluster: &Cluster<'_>) -> RollbackScope {
     }
 }
 
-/// Tells the user which deploy the rollback `pass` undoes, and warns of silent hosts and of members that keep a changed value. If
-/// the pass only cleans up after a failed deploy, it gets a closing note on how to go further back. If it includes a silent host,
-/// its list of changed keys is cleared, so that the plan promises nothing.
+/// Tells the user what the rollback `pass` will do, and warns of silent hosts: those that do not answer.
 fn announce_rollback(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -174,19 +172,35 @@ fn announce_rollback(
         pass.key_changes.clear();
         return;
     }
+    announce_what_is_undone(request, cluster, members, scope, pass, remarks);
+}
+
+/// Tells the user which deploy the rollback undoes, and which members keep a changed value. If the rollback only cleans up after
+/// a failed deploy, says so instead, and adds a closing note on how to undo the change before.
+fn announce_what_is_undone(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    pass: &mut Pass,
+    remarks: &mut Vec<Remark>,
+) {
     let last_applied_deploy = cluster.deploy_to_undo();
     if scope == RollbackScope::CleanUp {
         remarks.push(announce_clean_up());
-        let earlier_scope = find_scope_of_last_applied_change(cluster);
-        let can_go_further_back =
-            select_members(cluster, &request.limit, earlier_scope).iter().any(Member::has_change_to_undo);
-        if can_go_further_back {
+        if can_undo_last_applied_change(cluster, &request.limit) {
             pass.closing_notes.push(offer_last_applied(request, last_applied_deploy));
         }
         return;
     }
     remarks.extend(announce_undo(last_applied_deploy, members, &pass.key_changes, request.dry_run));
     remarks.extend(members.iter().filter_map(|member| warn_of_kept_edit(member, members)));
+}
+
+/// Whether a host within the user's `--limit` can return to its state from before the last change that was applied.
+fn can_undo_last_applied_change(cluster: &Cluster<'_>, limit: &[String]) -> bool {
+    let scope = find_scope_of_last_applied_change(cluster);
+    select_members(cluster, limit, scope).iter().any(Member::has_change_to_undo)
 }
 
 /// Plans a rollback in which each host activates the earlier files that it has kept, and checks what clients lose by that.
@@ -207,12 +221,23 @@ fn plan_rollback_to_kept_files(
     let mut pass = Pass::new(Step::Play, playbook, &inventory).within(&limit);
 
     let changes_for_clients = list_offer_changes(cluster, &inventory, |host, present_facts| {
-        let member = members.iter().find(|member| member.host.name == host.name)?;
-        let facts_after_rollback = member.with_kept_files();
-        Offer::present(pass.entry_for(host)?, facts_after_rollback.as_ref().unwrap_or(present_facts))
+        predict_offer_after_rollback(&pass, members, host, present_facts)
     });
     pass.client_effects = check_client_effects(request, cluster, evidence, &changes_for_clients, remarks)?;
     Ok(pass)
+}
+
+/// Returns what the host offers its clients (addresses, protocols and logins) once the rollback `pass` has activated its earlier
+/// files. `None` if the pass skips the host, or if the offer is unknown.
+fn predict_offer_after_rollback(
+    pass: &Pass,
+    members: &[Member<'_>],
+    host: &Host,
+    present_facts: &HostFacts,
+) -> Option<Offer> {
+    let member = members.iter().find(|member| member.host.name == host.name)?;
+    let facts_after_rollback = member.with_kept_files();
+    Offer::present(pass.entry_for(host)?, facts_after_rollback.as_ref().unwrap_or(present_facts))
 }
 
 /// Chooses the playbook for a rollback to files that the hosts have kept. `rollback` only activates those files. `earlier-spec` also
@@ -262,13 +287,7 @@ fn plan_rollback_with_new_files(
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
     cluster.require_valid_ca()?;
-    let mut inventory = build_earlier_inventory(request, cluster, members, scope, remarks);
-    // With certificates from elsewhere, this machine need not have the CA's key.
-    inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
-    // A member's `target` is its record from before the last deploy. Only hosts that the deploy has changed have one.
-    let earlier_states = members.iter().filter_map(|member| member.target);
-    let earlier_version = earlier_states.map(|state| &state.spec.version).max().unwrap_or(&inventory.version);
-    let inventory = Arc::new(inventory.at(earlier_version.clone()));
+    let inventory = Arc::new(build_inventory_for_new_files(request, cluster, members, scope, remarks));
 
     let mut playbook = Playbook::built_in("deploy")?;
     // The backup job stays as it is if the deploy has changed only the members' own files.
@@ -280,6 +299,24 @@ fn plan_rollback_with_new_files(
     let mut pass = Pass::new(Step::Deploy, playbook, &inventory).within(&limit);
     pass.client_effects = check_client_effects_of_deploy(request, cluster, evidence, &pass, remarks)?;
     Ok(pass)
+}
+
+/// Builds the inventory from which a rollback writes the members' files anew. It has their earlier settings, and the highest
+/// version of etcd that a changed member had before the last deploy.
+fn build_inventory_for_new_files(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    members: &[Member<'_>],
+    scope: RollbackScope,
+    remarks: &mut Vec<Remark>,
+) -> Inventory {
+    let mut inventory = build_earlier_inventory(request, cluster, members, scope, remarks);
+    // With certificates from elsewhere, this machine need not have the CA's key.
+    inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
+    // A member's `target` is its record from before the last deploy. Only hosts that the deploy has changed have one.
+    let earlier_states = members.iter().filter_map(|member| member.target);
+    let earlier_version = earlier_states.map(|state| &state.spec.version).max().unwrap_or(&inventory.version);
+    inventory.at(earlier_version.clone())
 }
 
 /// The playbook that cleans up after a failed deploy. It restarts only members whose last change is not confirmed, since the reason

@@ -106,28 +106,33 @@ pub(super) fn warn_of_versions_in_takeover(
     remarks: &mut Vec<Remark>,
 ) {
     let Some(kept_version) = cluster.found_version() else { return };
-    if let Some(answering_version) = cluster.answering().min()
-        && answering_version.minor > kept_version.minor
+    if let Some(lowest_running_version) = cluster.answering().min()
+        && lowest_running_version.minor > kept_version.minor
     {
         remarks.push(Remark::Warning(format!(
-            "all members that answer run etcd {answering_version}: if the last one with {kept_version} is replaced, \
-             the cluster goes to {answering_version}"
+            "all members that answer run etcd {lowest_running_version}: if the last one with {kept_version} is replaced, \
+             the cluster goes to {lowest_running_version}"
         )));
         return;
     }
+    warn_of_hosts_with_other_version(cluster, &kept_version, remarks);
+    if *inventory_version > kept_version {
+        remarks.push(Remark::Warning(format!(
+            "the cluster keeps etcd {kept_version}. Set `etcd.version` to that, or the next `deploy` upgrades it to {inventory_version}"
+        )));
+    }
+}
+
+/// Warns of each adopted host (one that another tool has set up) whose etcd has another version than the cluster keeps.
+fn warn_of_hosts_with_other_version(cluster: &Cluster<'_>, kept_version: &Version, remarks: &mut Vec<Remark>) {
     for (host, _) in find_adopted_hosts(cluster) {
         let Some(program) = cluster.program_version(host) else { continue };
-        if program.version != kept_version {
+        if program.version != *kept_version {
             remarks.push(Remark::Warning(format!(
                 "`{}` has etcd {}, but the takeover keeps the cluster at {kept_version}",
                 host.name, program.version
             )));
         }
-    }
-    if *inventory_version > kept_version {
-        remarks.push(Remark::Warning(format!(
-            "the cluster keeps etcd {kept_version}. Set `etcd.version` to that, or the next `deploy` upgrades it to {inventory_version}"
-        )));
     }
 }
 

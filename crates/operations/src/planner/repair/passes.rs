@@ -28,18 +28,16 @@ use std::sync::Arc;
 
 /// Diagnoses the cluster, and plans the pass for the most urgent fix. If no fix is left, the repair ends: with a last pass if all
 /// is well, or with a refusal that lists the user's choices.
+///
+/// Some fixes need a takeover, which replaces another tool's systemd unit. They run only if the user agrees.
 pub(crate) fn plan_repair(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    let mut findings = findings(cluster, evidence, Details::default())?;
-    findings.retain(|finding| finding.is_fault() || finding.fix().is_some() || blocks_success(cluster, finding));
-    // Some fixes need a takeover, which replaces another tool's systemd unit. The user is asked only if nothing else helps.
-    let is_stuck_without_takeover =
-        does_every_fix_need_takeover(cluster, &findings) && !ask_consent_to_takeover(request.take_over, evidence)?;
-    // This covers both a user who has declined, and one who was not asked.
+    let mut findings = diagnose_for_repair(cluster, evidence)?;
+    let is_stuck_without_takeover = does_user_decline_needed_takeover(request, cluster, evidence, &findings)?;
     if !has_agreed_to_takeover(request.take_over, evidence) {
         leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
     }
@@ -55,6 +53,28 @@ pub(crate) fn plan_repair(
     let pass = plan_fix(cluster, fix, select_hosts_for_fix(cluster, &findings, fix))?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
     Ok(pass)
+}
+
+/// Returns the findings that matter to a repair: faults, whatever it can fix, and whatever keeps it from succeeding.
+fn diagnose_for_repair(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Finding>, Halt> {
+    let mut findings = findings(cluster, evidence, Details::default())?;
+    findings.retain(|finding| finding.is_fault() || finding.fix().is_some() || blocks_success(cluster, finding));
+    Ok(findings)
+}
+
+/// Asks the user for a takeover (the replacement of another tool's systemd unit) if no other fix helps. Returns `true` if the
+/// takeover is needed and the user declines it.
+fn does_user_decline_needed_takeover(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    findings: &[Finding],
+) -> Result<bool, Halt> {
+    if !does_every_fix_need_takeover(cluster, findings) {
+        return Ok(false);
+    }
+    let user_agrees = ask_consent_to_takeover(request.take_over, evidence)?;
+    Ok(!user_agrees)
 }
 
 /// Whether a repair can make progress only by taking adopted members over: some fix needs that, and all others only wait.
@@ -157,9 +177,10 @@ fn plan_end_of_repair(
     Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
 }
 
-/// Checks a fix that changes files, for a cluster with adopted hosts: those that another tool has set up. Refuses if one runs an
-/// etcd that is too old for rolling changes. Also, etcd-ha takes over the management of the adopted hosts among `host_names`, so
-/// the user has to agree, and they have to be fit for that.
+/// Checks that `fix` may run on adopted hosts, which another tool has set up.
+///
+/// A fix that changes the files of such a host takes the host over from that tool. This needs the user's consent, a suitable
+/// host, and a version of etcd that allows rolling changes. Other fixes need no check.
 fn check_adopted_hosts_in_fix(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -206,19 +227,13 @@ fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<
         // The renewal of adopted members' certificates is the only fix without a playbook.
         return Ok(Pass { step, ..plan_pki_folder_change(&inventory, ChangePki::RenewFound) });
     };
-    let mut playbook = Playbook::built_in(playbook_name)?;
-    // A repair installs the backup job only where it is missing, and never changes it.
-    if !lacks_backup_job_of_others(cluster, first_host) {
-        playbook = playbook.without_backup_job();
-    }
-    let is_for_whole_cluster =
-        matches!(fix, Fix::RenewCertificates | Fix::OpenPorts | Fix::Wait | Fix::Disarm | Fix::FreeSpace);
+    let playbook = load_playbook_for_repair(cluster, playbook_name, first_host)?;
     let mut pass = if fix == Fix::CancelJoin
         && let Ok(joining_member) = first_host.parse::<NamedHost>()
     {
         // A join is cancelled by removing the member, whose host the inventory may lack.
         Pass { step, ..plan_leave(&inventory, &joining_member, playbook)? }
-    } else if is_for_whole_cluster {
+    } else if is_for_whole_cluster(fix) {
         Pass::new(step, playbook, &inventory)
     } else {
         // Other members may still be broken, so the cluster's health is not checked yet.
@@ -226,6 +241,25 @@ fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<
     };
     pass.decides_again = true;
     Ok(pass)
+}
+
+/// Loads a built-in playbook for the repair of a host. The tasks that install the backup job stay in only if the host lacks the
+/// job that other hosts have: a repair never changes an existing job.
+fn load_playbook_for_repair(
+    cluster: &Cluster<'_>,
+    playbook_name: &'static str,
+    host_name: &str,
+) -> Result<Playbook, Halt> {
+    let playbook = Playbook::built_in(playbook_name)?;
+    if lacks_backup_job_of_others(cluster, host_name) {
+        return Ok(playbook);
+    }
+    Ok(playbook.without_backup_job())
+}
+
+/// Whether the fix runs on all hosts, and not only on those that have the problem.
+fn is_for_whole_cluster(fix: Fix) -> bool {
+    matches!(fix, Fix::RenewCertificates | Fix::OpenPorts | Fix::Wait | Fix::Disarm | Fix::FreeSpace)
 }
 
 /// Returns an inventory of the cluster as it is deployed, at the version of the host that is to be fixed. A rebuilt member gets a

@@ -71,18 +71,23 @@ fn find_restore_to_resume(
     if unfinished.undoing || must_begin_anew(cluster, &last_restore, wanted) {
         return Ok(None);
     }
-    // A backup under another name may still have the same data.
     if let Some(name) = wanted.name
-        && name != last_restore.record.source
+        && !is_backup_of_restore(evidence, name, last_restore.record)?
     {
-        let snapshot = evidence.snapshot(Origin::Backup(name.to_owned()))?;
-        if snapshot.sha256 != last_restore.record.sha256 {
-            return Ok(None);
-        }
+        return Ok(None);
     }
     // Refuses if too few of the restore's hosts are left for a quorum.
     require_hosts(&last_restore)?;
     Ok(Some(Restore::of(Action::Restore, last_restore.record.clone())))
+}
+
+/// Whether the recorded restore was made from this backup, or from a copy of it under another name.
+fn is_backup_of_restore(evidence: &Evidence, backup_name: &str, record: &RestoreRecord) -> Result<bool, Halt> {
+    if backup_name == record.source {
+        return Ok(true);
+    }
+    let backup = evidence.snapshot(Origin::Backup(backup_name.to_owned()))?;
+    Ok(backup.sha256 == record.sha256)
 }
 
 /// Whether a named backup has to be restored from the start, because the unfinished restore cannot go on: too few of its hosts are
@@ -135,7 +140,8 @@ fn prepare_restore_of_backup(
     let snapshot = evidence.snapshot(Origin::Backup(backup_name.to_owned()))?;
     refuse_harmful_rerun(cluster, wanted, snapshot)?;
     if !wanted.allows_other_cluster {
-        require_backup_of_this_cluster(cluster, snapshot)?;
+        require_backup_of_this_cluster(snapshot)?;
+        refuse_return_to_replaced_ca(cluster, snapshot)?;
     }
     warn_of_retired_hosts(cluster, remarks);
     // No member may contradict the snapshot.
@@ -168,14 +174,20 @@ fn refuse_harmful_rerun(cluster: &Cluster<'_>, wanted: &RequestedBackup<'_>, sna
     Ok(())
 }
 
-/// Refuses the backup of another cluster. Also refuses if the backups show a later CA than the PKI folder has, unless a host still
-/// shows which CA is the cluster's.
-fn require_backup_of_this_cluster(cluster: &Cluster<'_>, snapshot: &Snapshot) -> Result<(), Halt> {
+/// Refuses a backup that was taken of another cluster.
+fn require_backup_of_this_cluster(snapshot: &Snapshot) -> Result<(), Halt> {
     if let Some(why) = &snapshot.foreign {
         return Err(refused(RestoreObstacle::OtherCluster { backup: snapshot.name.clone(), why: why.clone() }));
     }
-    let any_host_has_ca = cluster.observed().any(|(_, facts)| facts.trusted_ca().is_some());
-    if snapshot.has_later_ca && !any_host_has_ca {
+    Ok(())
+}
+
+/// Refuses a restore that would bring back a replaced CA, and so let that CA's clients back in. This happens if no host has a CA
+/// any more, and the CA on this machine is older than one that the backups show.
+fn refuse_return_to_replaced_ca(cluster: &Cluster<'_>, snapshot: &Snapshot) -> Result<(), Halt> {
+    let is_local_ca_outdated = snapshot.has_later_ca;
+    let all_hosts_lack_ca = cluster.observed().all(|(_, facts)| facts.trusted_ca().is_none());
+    if is_local_ca_outdated && all_hosts_lack_ca {
         return Err(refused(RestoreObstacle::EarlierCa));
     }
     Ok(())

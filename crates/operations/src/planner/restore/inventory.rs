@@ -23,9 +23,9 @@ pub(super) fn choose_inventory_for_restore(
     restore: &Restore,
     remarks: &mut Vec<Remark>,
 ) -> Arc<Inventory> {
-    let no_single_rebuilt_host = None;
-    let running = derive_running_inventory(&request.inventory, cluster, no_single_rebuilt_host);
-    if running.inventory.version != restore.record.version {
+    let running = describe_running_cluster(&request.inventory, cluster);
+    let began_with_user_inventory = running.inventory.version != restore.record.version;
+    if began_with_user_inventory {
         return adapt_user_inventory(request, running.inventory);
     }
     // A resumed restore has no snapshot on this machine.
@@ -36,38 +36,62 @@ pub(super) fn choose_inventory_for_restore(
     choose_inventory_for_data(request, cluster, snapshot, remarks)
 }
 
-/// Chooses the version and the settings with which the members get restored data. Normally they keep what the cluster runs, with
-/// a warning if the user's inventory, which may be an old copy, differs. That inventory applies only with `--as-inventory`, to
-/// take back an upgrade, or if the data does not fit the running version or quota.
+/// Chooses the version and the settings of the restored members. Normally they keep what the cluster runs, since the user's
+/// inventory may be an old copy. A warning then names the differences. `snapshot` is `None` if the data is not on this machine.
 pub(super) fn choose_inventory_for_data(
     request: &Request,
     cluster: &Cluster<'_>,
     snapshot: Option<&Snapshot>,
     remarks: &mut Vec<Remark>,
 ) -> Arc<Inventory> {
-    let no_single_rebuilt_host = None;
-    let RunningInventory { inventory: running, warning } =
-        derive_running_inventory(&request.inventory, cluster, no_single_rebuilt_host);
-    let user_raises_quota = find_smallest_quota(&request.inventory) > find_smallest_quota(&running);
-    let must_use_user_inventory = request.as_inventory
-        || snapshot.is_some_and(|snapshot| is_return_from_upgrade(request, &running.version, snapshot))
-        || snapshot.is_some_and(|snapshot| !can_run_snapshot(&running, snapshot))
-        || (user_raises_quota && is_recovery_of_full_database(&request.intent, cluster, &running));
-    if must_use_user_inventory {
+    let RunningInventory { inventory: running, warning: differences } =
+        describe_running_cluster(&request.inventory, cluster);
+    if must_use_user_inventory(request, cluster, &running, snapshot) {
         return adapt_user_inventory(request, running);
     }
-    // Both inventories say the same.
-    if warning.is_none() && running.hosts == request.inventory.hosts {
+    let inventories_agree = differences.is_none() && running.hosts == request.inventory.hosts;
+    if inventories_agree {
         return request.inventory.clone();
     }
-    if let Some(mut warning) = warning {
+    if let Some(mut warning) = differences {
         warning += ", as does `--as-inventory`";
-        if user_raises_quota {
+        if raises_quota(&request.inventory, &running) {
             warning += ". The inventory also applies if the data exceeds the cluster's quota";
         }
         remarks.push(Remark::Warning(warning));
     }
     Arc::new(running)
+}
+
+/// Returns an inventory with the version and the settings that the members run, and how it differs from the user's.
+fn describe_running_cluster(user_inventory: &Inventory, cluster: &Cluster<'_>) -> RunningInventory {
+    // A restore rebuilds all hosts, so none is singled out.
+    let single_rebuilt_host = None;
+    derive_running_inventory(user_inventory, cluster, single_rebuilt_host)
+}
+
+/// Whether a restore needs the version and the settings of the user's inventory instead of the `running` ones. It does if the
+/// user asks for that, if it takes back an upgrade, or if the data does not fit the running version or quota.
+fn must_use_user_inventory(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    running: &Inventory,
+    snapshot: Option<&Snapshot>,
+) -> bool {
+    if request.as_inventory {
+        return true;
+    }
+    if let Some(snapshot) = snapshot
+        && (is_return_from_upgrade(request, &running.version, snapshot) || !can_run_snapshot(running, snapshot))
+    {
+        return true;
+    }
+    raises_quota(&request.inventory, running) && is_recovery_of_full_database(&request.intent, cluster, running)
+}
+
+/// Whether the user's inventory allows a larger database than the running cluster does.
+fn raises_quota(user_inventory: &Inventory, running: &Inventory) -> bool {
+    find_smallest_quota(user_inventory) > find_smallest_quota(running)
 }
 
 /// Returns the smallest database quota of the inventory's hosts, in bytes.
@@ -105,9 +129,8 @@ fn is_recovery_of_full_database(intent: &Intent, cluster: &Cluster<'_>, running:
         return false;
     }
     let reports = cluster.members.iter().flat_map(|health| health.reports());
-    let smallest_database = reports.map(|(_, report)| report.status.db_size).min();
-    // False if no member reports a size, since `None` is less than any quota.
-    smallest_database >= find_smallest_quota(running)
+    let Some(smallest_database) = reports.map(|(_, report)| report.status.db_size).min() else { return false };
+    find_smallest_quota(running).is_some_and(|quota| smallest_database >= quota)
 }
 
 /// Returns the user's inventory with the endpoints and the TLS settings of the `running` cluster. The user's own could let clients

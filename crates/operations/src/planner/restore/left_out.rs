@@ -66,11 +66,8 @@ pub(super) fn find_answering_member(
     Ok(None)
 }
 
-/// Tells `restore` about the former members that take no part in it: `gone_hosts`, which the user has named, and hosts that the
-/// user has only deleted from the inventory. The restore will disable etcd on those that can be reached.
-///
-/// Refuses if a member still runs on a deleted host, and warns of deleted hosts that cannot be reached. The caller has checked
-/// `gone_hosts` already.
+/// Notes in `restore` which former members take no part in it, so that it disables their etcd where it can. The user has either
+/// declared those hosts gone (`gone_hosts`), or deleted them from the inventory.
 pub(super) fn add_left_out_hosts(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
@@ -79,13 +76,8 @@ pub(super) fn add_left_out_hosts(
     restore: &mut Restore,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let mut deleted_hosts = restore.left_out.clone();
-    deleted_hosts.retain(|deleted| gone_hosts.iter().all(|gone| gone.address != deleted.address));
-    let former_cluster_id = restore.record.former.cluster_id.map(ClusterId);
-    let deleted_members = find_former_members(inventory, cluster, evidence, &deleted_hosts, former_cluster_id)?;
-    require_no_running_member(evidence, &deleted_members)?;
-    warn_of_unreachable_hosts(evidence, &deleted_hosts, remarks);
-
+    let deleted_members =
+        check_hosts_deleted_from_inventory(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
     let former_members = [gone_hosts, &deleted_members].concat();
     restore.to_disable = find_hosts_to_disable(&inventory.cluster, evidence, &former_members)?;
     restore.left_out.extend(gone_hosts.iter().map(OtherHost::of));
@@ -94,6 +86,25 @@ pub(super) fn add_left_out_hosts(
         restore.stay_retired = find_unreachable_outsiders(inventory, evidence, &restore.record.former.left_out)?;
     }
     Ok(())
+}
+
+/// Checks the hosts that a restore leaves out because the user has deleted them from the inventory. Returns those that still have
+/// data of the cluster, and refuses if one of these runs etcd. Skips `gone_hosts`, which have been checked already.
+fn check_hosts_deleted_from_inventory(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    gone_hosts: &[Host],
+    restore: &Restore,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Host>, Halt> {
+    let mut deleted_hosts = restore.left_out.clone();
+    deleted_hosts.retain(|deleted| gone_hosts.iter().all(|gone| gone.address != deleted.address));
+    let former_cluster_id = restore.record.former.cluster_id.map(ClusterId);
+    let deleted_members = find_former_members(inventory, cluster, evidence, &deleted_hosts, former_cluster_id)?;
+    require_no_running_member(evidence, &deleted_members)?;
+    warn_of_unreachable_hosts(evidence, &deleted_hosts, remarks);
+    Ok(deleted_members)
 }
 
 /// Returns those of the hosts that can be reached, and have a member of the cluster `cluster_name` that could start again.

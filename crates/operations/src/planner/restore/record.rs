@@ -24,13 +24,13 @@ use time::OffsetDateTime;
 ///
 /// A fixed bump is not enough if the hosts are gone, and the backup is older than an earlier restore. So the revision follows the
 /// clock, faster than any cluster writes. It stays below 2^53, up to which JSON's numbers are exact.
-fn bumped(known: i64, now: OffsetDateTime) -> i64 {
+fn compute_bumped_revision(known: i64, now: OffsetDateTime) -> i64 {
     const PER_SECOND: i64 = 100_000;
     known.saturating_add(100 * PER_SECOND).max(now.unix_timestamp() * PER_SECOND)
 }
 
 /// The hosts of a backup's members. They get made-up names, and the inventory's client port.
-fn hosts_in(inventory: &Inventory, peer_urls: &[String]) -> Vec<OtherHost> {
+fn hosts_from_peer_urls(inventory: &Inventory, peer_urls: &[String]) -> Vec<OtherHost> {
     let host = |(number, url): (usize, &String)| {
         let port = inventory.hosts.first()?.client_port;
         OtherHost::new(&format!("former{number}"), url.parse::<MemberUrl>().ok()?.host(), port)
@@ -138,7 +138,7 @@ fn choose_bumped_revision(
     let revision_of_last_restore = cluster.last_restore().map_or(0, |last_restore| last_restore.record.revision);
     let highest_known_revision = revision_of_members.max(revision_of_last_restore).max(snapshot.newest);
     let now = cluster.local.begun;
-    Ok(Some(bumped(highest_known_revision, now)))
+    Ok(Some(compute_bumped_revision(highest_known_revision, now)))
 }
 
 /// Builds the record of a new restore: its source, the new cluster's ID, and the revision and the hash that the restored members
@@ -153,6 +153,8 @@ fn build_restore_record(
     let NewRestore { snapshot, inventory, nonce, .. } = new_restore;
     let last_number = cluster.last_restore().map_or(0, |last_restore| last_restore.record.number);
     let token = format!("{}-{nonce:016x}", inventory.cluster);
+    let revision_of_newest_key = snapshot.revision;
+    let revision_without_bump = snapshot.newest;
     Ok(RestoreRecord {
         number: last_number.saturating_add(1),
         begun: cluster.local.begun,
@@ -164,9 +166,8 @@ fn build_restore_record(
         members: inventory.hosts.len(),
         cluster_id: compute_cluster_id(inventory, &token),
         token,
-        // `snapshot.revision` is that of its newest key; `snapshot.newest` is what a member reports after a plain restore.
-        bump: bumped_revision.map_or(0, |revision| revision - snapshot.revision),
-        revision: bumped_revision.unwrap_or(snapshot.newest),
+        bump: bumped_revision.map_or(0, |revision| revision - revision_of_newest_key),
+        revision: bumped_revision.unwrap_or(revision_without_bump),
         hash: evidence.hash(bumped_revision)?,
         keys: snapshot.keys,
         compacted: bumped_revision.unwrap_or(snapshot.compacted),
@@ -259,19 +260,25 @@ fn list_left_out_hosts(cluster: &Cluster<'_>, snapshot: &Snapshot, gone_hosts: &
     let has_member_list = cluster.members.as_ref().is_some_and(|health| !health.list().is_empty());
     let is_snapshot_of_this_cluster = snapshot.foreign.is_none();
     if !has_member_list && is_snapshot_of_this_cluster {
-        for (_, facts) in cluster.observed() {
-            // A host that was removed from the cluster has recorded the members that stayed: its successors.
-            if facts.is_retired() || facts.retirement.mark.is_some() {
-                candidates.extend(facts.retirement.successors.clone());
-            }
-        }
-        candidates.extend(hosts_in(cluster.inventory, &snapshot.peer_urls));
+        candidates.extend(list_members_known_to_removed_hosts(cluster));
+        candidates.extend(hosts_from_peer_urls(cluster.inventory, &snapshot.peer_urls));
     }
     // These include the former address of a host that has moved.
     let unknown_members = cluster.members.iter().flat_map(|health| health.unknown_members());
     candidates.extend(unknown_members.filter_map(host_of));
     // Drops duplicates, and the hosts that the inventory has.
     outside(cluster.inventory, candidates)
+}
+
+/// A host that is removed from the cluster records the members that stay: its successors. Returns those of all removed hosts.
+fn list_members_known_to_removed_hosts(cluster: &Cluster<'_>) -> Vec<OtherHost> {
+    let mut members = Vec::new();
+    for (_, facts) in cluster.observed() {
+        if facts.is_retired() || facts.retirement.mark.is_some() {
+            members.extend(facts.retirement.successors.clone());
+        }
+    }
+    members
 }
 
 #[cfg(test)]
@@ -281,7 +288,7 @@ mod tests {
     #[test]
     fn the_revision_rises_even_if_the_last_one_is_unknown_or_the_clock_is_wrong() {
         let (now, hour) = (time::macros::datetime!(2026-12-24 12:00 UTC), time::Duration::HOUR);
-        let seen = bumped(9, now) + 3600 * 50_000;
-        assert!(bumped(9, now + hour) > seen && bumped(seen, now - hour) > seen);
+        let seen = compute_bumped_revision(9, now) + 3600 * 50_000;
+        assert!(compute_bumped_revision(9, now + hour) > seen && compute_bumped_revision(seen, now - hour) > seen);
     }
 }

@@ -16,7 +16,7 @@ use hosts::fleet::{main_cluster, survivors};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
-use model::cluster::restore::{Action, Restore, Unfinished};
+use model::cluster::restore::{Action, LastRestore, Restore, Unfinished};
 use model::cluster::{Cluster, Fact, Survivor};
 use model::host::RestoreRecord;
 use model::inventory::{Host, Inventory};
@@ -129,17 +129,23 @@ fn find_diverged_source<'a>(
         return Ok(None);
     }
     let Some(name) = from_host else {
-        for host in &cluster.inventory.hosts {
-            if let OwnWrites::Found(_) = own_writes(cluster, evidence, host)? {
-                return Err(Obstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
-            }
-        }
+        refuse_if_any_host_has_diverged(cluster, evidence)?;
         return Ok(None);
     };
     let Some(host) = cluster.inventory.host(name) else { return Ok(None) };
     let OwnWrites::Found(histories) = own_writes(cluster, evidence, host)? else { return Ok(None) };
     remarks.push(Remark::Note(histories.describe().join("\n") + "\n"));
     Ok(Some(host))
+}
+
+/// Refuses if a host has writes that the majority lacks. Only the user can choose which of the two histories to keep.
+fn refuse_if_any_host_has_diverged(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    for host in &cluster.inventory.hosts {
+        if let OwnWrites::Found(_) = own_writes(cluster, evidence, host)? {
+            return Err(Obstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
+        }
+    }
+    Ok(())
 }
 
 /// Refuses to recover from a host that has left the cluster, since the cluster went on without its data.
@@ -174,8 +180,8 @@ fn warn_of_newer_databases(
     Ok(())
 }
 
-/// Returns a snapshot of the surviving member's data, and checks whether a backup would lose less. Before the copy, that is an
-/// estimate, and only a warning. Afterwards the revisions prove it, and it is a refusal unless the user has chosen the member.
+/// Returns a copy of the data of `source`, the member from which the cluster is recovered. Refuses if a backup is newer than the
+/// copy, since restoring that would lose less. If the user has chosen the member, a newer backup is only a warning.
 fn ask_for_copy_of_source<'e>(
     evidence: &'e Evidence,
     source: &RecoverySource<'_>,
@@ -187,25 +193,29 @@ fn ask_for_copy_of_source<'e>(
         // The backups are of another history, so their revisions say nothing about which is newer.
         return evidence.snapshot(origin);
     }
-    let suggest_restore =
-        |newer_backup: &str| Remark::Warning(format!("{newer_backup}; `etcd-ha restore` may lose less"));
-    let revision_not_known_yet = None;
-    if let Some(newer_backup) = evidence.newer_backup(source.host, revision_not_known_yet)? {
-        remarks.push(suggest_restore(newer_backup));
+    warn_if_backup_seems_newer(evidence, source.host, remarks)?;
+    let copy = evidence.snapshot(origin)?;
+    let revision_of_copy = copy.newest;
+    let Some(why) = evidence.newer_backup(source.host, Some(revision_of_copy))? else { return Ok(copy) };
+    if is_chosen_by_user {
+        remarks.push(suggest_restore_of_backup(why));
+        return Ok(copy);
     }
-    // At first this halts the planning: the run asks the user, copies the data, and plans again.
-    let snapshot = evidence.snapshot(origin)?;
-    let copied_revision = snapshot.newest;
-    if let Some(newer_backup) = evidence.newer_backup(source.host, Some(copied_revision))? {
-        if !is_chosen_by_user {
-            return Err(refused(RestoreObstacle::NewerBackup {
-                why: newer_backup.to_owned(),
-                name: source.host.name.clone(),
-            }));
-        }
-        remarks.push(suggest_restore(newer_backup));
+    Err(refused(RestoreObstacle::NewerBackup { why: why.to_owned(), name: source.host.name.clone() }))
+}
+
+/// Warns if a backup seems newer than the host's data. This is an estimate: the data's revision is known only once it is copied.
+fn warn_if_backup_seems_newer(evidence: &Evidence, host: &Host, remarks: &mut Vec<Remark>) -> Result<(), Halt> {
+    let unknown_revision = None;
+    if let Some(why) = evidence.newer_backup(host, unknown_revision)? {
+        remarks.push(suggest_restore_of_backup(why));
     }
-    Ok(snapshot)
+    Ok(())
+}
+
+/// Builds the warning that the restore of a backup may lose less data than a recovery.
+fn suggest_restore_of_backup(why: &str) -> Remark {
+    Remark::Warning(format!("{why}; `etcd-ha restore` may lose less"))
 }
 
 /// A recovery normally stops if the other members have a quorum, or if their logs grow. If the user has chosen `source` against
@@ -230,32 +240,43 @@ fn overrule_other_sides(record: &mut RestoreRecord, split: &Split, survivor: &Ho
     record.former.is_overruled = cluster.members.as_deref().and_then(main_cluster).is_some();
 }
 
-/// The interrupted recovery to go on with, unless the restored cluster has lost its quorum, too. Fails for an interrupted restore.
+/// Returns the record of an interrupted recovery that can go on, or `None` if a new recovery has to begin. Fails if the
+/// interrupted work is an undo or the restore of a backup: the user has to finish that first.
 fn find_recovery_to_resume<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a RestoreRecord>, Unfinished> {
-    let Some(last) = cluster.last_restore() else { return Ok(None) };
-    let has_lost_data = cluster.observed().filter(|(_, facts)| facts.has_data()).count() < quorum(last.record.members);
-    match last.unfinished() {
-        Some(_) if last.is_stranded() || (last.allows_another() && has_lost_data) => Ok(None),
-        Some(unfinished) if unfinished.undoing || !last.record.recovers => Err(unfinished),
-        unfinished => Ok(unfinished.map(|_| last.record)),
+    let Some(last_restore) = cluster.last_restore() else { return Ok(None) };
+    let Some(unfinished) = last_restore.unfinished() else { return Ok(None) };
+    if needs_new_recovery(cluster, &last_restore) {
+        return Ok(None);
     }
+    let is_recovery = last_restore.record.recovers && !unfinished.undoing;
+    if is_recovery { Ok(Some(last_restore.record)) } else { Err(unfinished) }
 }
 
-/// A table of the survivors, and then of the hosts without data.
+/// Whether an unfinished restore cannot lead to a quorum any more: too few of its hosts are left, or too many have lost the
+/// restored data after it was verified.
+fn needs_new_recovery(cluster: &Cluster<'_>, unfinished_restore: &LastRestore<'_>) -> bool {
+    let has_too_few_hosts = unfinished_restore.is_stranded();
+    let was_verified = unfinished_restore.allows_another();
+    let hosts_with_data = cluster.observed().filter(|(_, facts)| facts.has_data()).count();
+    has_too_few_hosts || (was_verified && hosts_with_data < quorum(unfinished_restore.record.members))
+}
+
+/// Formats a table of the hosts: first the survivors, which still have a member's data, and then those without data.
 fn format_survivor_table(inventory: &Inventory, survivors: &[Survivor<'_>]) -> String {
-    let row = |host: &str, last: &str, data: &str| vec![host.to_owned(), last.to_owned(), data.to_owned()];
+    let row = |host: &str, last_entry: &str, data: &str| vec![host.to_owned(), last_entry.to_owned(), data.to_owned()];
     let mut rows = vec![row("HOST", "LAST LOG ENTRY", "DATA")];
-    for Survivor { host, last, damage, .. } in survivors {
-        let last = last.map_or("unreadable".to_owned(), |last| format!("term {}, index {}", last.term, last.index));
-        rows.push(row(&host.name, &last, damage.unwrap_or("present")));
+    for survivor in survivors {
+        let last_entry = match survivor.last {
+            Some(entry) => format!("term {}, index {}", entry.term, entry.index),
+            None => "unreadable".to_owned(),
+        };
+        rows.push(row(&survivor.host.name, &last_entry, survivor.damage.unwrap_or("present")));
     }
-    let is_empty = |host: &&Host| survivors.iter().all(|survivor| survivor.host.name != host.name);
-    rows.extend(
-        inventory
-            .hosts
-            .iter()
-            .filter(is_empty)
-            .map(|host| row(&host.name, "-", "none; check that the data disk is mounted")),
-    );
+    for host in &inventory.hosts {
+        let has_data = survivors.iter().any(|survivor| survivor.host.name == host.name);
+        if !has_data {
+            rows.push(row(&host.name, "-", "none; check that the data disk is mounted"));
+        }
+    }
     table(&rows) + "\n"
 }

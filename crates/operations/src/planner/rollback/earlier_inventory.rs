@@ -57,6 +57,16 @@ fn apply_earlier_shared_keys(
     if loses_client_networks && records.iter().all(|record| record.is_open_to_all) {
         inventory.client_networks = Some(ClientNetworks::All);
     }
+    warn_of_missing_backup_targets(members, &missing_backup_targets, remarks);
+}
+
+/// Warns if a rollback rewrites the backup job without some of its earlier targets. The hosts' records hold no credentials, so
+/// only the user can bring those targets back.
+fn warn_of_missing_backup_targets(
+    members: &[Member<'_>],
+    missing_backup_targets: &[String],
+    remarks: &mut Vec<Remark>,
+) {
     let rewrites_backup_job = members.iter().any(Member::changes_more_than_files);
     if rewrites_backup_job && !missing_backup_targets.is_empty() {
         remarks.push(Remark::Warning(format!(
