@@ -22,7 +22,7 @@ pub(crate) enum BackupFilter<'a> {
     /// All but the rewound ones.
     Ordinary,
     /// Like `Ordinary`, but of a bucket only those that decide about the newest one.
-    Sample,
+    NewestAndSomeOlder,
     Rewound,
     All,
     /// The backup with this file name, and perhaps others with a similar one.
@@ -71,7 +71,7 @@ impl Store<'_> {
     /// cluster.
     pub(crate) async fn list_backups(&self, filter: BackupFilter<'_>) -> Result<Vec<Stored>, TaskError> {
         let files = match filter {
-            BackupFilter::Sample => return self.sample_backups().await,
+            BackupFilter::NewestAndSomeOlder => return self.sample_backups().await,
             BackupFilter::Ordinary => self.list_ordinary_files().await?,
             BackupFilter::NamedLike(file) => list_files_named_like(self, file).await?,
             BackupFilter::Rewound => {
@@ -169,7 +169,7 @@ async fn list_files_named_like(store: &Store<'_>, file: &str) -> Result<FileSize
 }
 
 /// The name of the manifest that a file is, or that belongs to it.
-pub(super) fn manifest_of(file: &str) -> String {
+pub(super) fn manifest_name_for(file: &str) -> String {
     manifest_name(file.trim_end_matches(".json"))
 }
 
@@ -261,7 +261,7 @@ fn apply_marker_files(manifests: &mut Manifests, files: &FileSizes) {
 
 /// Marks a backup as damaged, in memory only, if its file has another size than its manifest says.
 fn mark_damaged_if_size_differs(backup: &mut Stored) {
-    if let Some(reason) = backup.wrong_size()
+    if let Some(reason) = backup.describe_size_mismatch()
         && let Some(manifest) = &mut backup.manifest
     {
         manifest.set_proof(Proof::Damaged { reason, kind: Some(DamageKind::Mismatch) });

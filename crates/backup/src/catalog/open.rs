@@ -1,7 +1,7 @@
 //! Fetches a stored backup, decrypts it, and checks it against its manifest.
 
 use super::Catalog;
-use super::store::{Store, on_thread};
+use super::store::{Store, run_on_blocking_thread};
 use super::stored::Stored;
 use crate::snapshot::unpack::open_without_manifest;
 use crate::snapshot::{LocalFile, Opened, open_snapshot};
@@ -25,26 +25,16 @@ impl Catalog<'_> {
 }
 
 impl Store<'_> {
-    /// Fetches, decrypts and checks a backup at this place. Its manifest gets the revision and the number of keys, in memory only.
+    /// Fetches, decrypts and checks a backup at this place. Also notes the revision and the number of keys that it finds in
+    /// `backup.manifest`, which may lack them. The stored manifest is not changed.
     #[boxed(?Send)]
     pub(crate) async fn open_backup(&self, backup: &mut Stored) -> Result<Opened, VerifyError> {
         let workspace = self.catalog.workspace;
         backup.require_known_format()?;
-        if self.lacks_key_for(backup) {
-            let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
-            return Err(TaskError::problem(ExitStatus::Usage, format!("`{backup}` is encrypted"), hint).into());
-        }
-        let mut file = self.fetch_backup(backup).await?;
-        if backup.is_encrypted()
-            && let Some(private_key) = &self.catalog.inventory.backup.identity
-        {
-            // The manifest has the SHA-256 of the encrypted file, so the check comes before the decryption.
-            check_digest(workspace.notifier, backup, &file.path).await?;
-            file = decrypt_backup(workspace, backup, file.path.clone(), private_key.clone()).await?;
-        }
+        let file = self.fetch_and_decrypt(backup).await?;
         let mut opened = match &backup.manifest {
             None => open_without_manifest(workspace, backup.to_string(), file).await?,
-            // Its SHA-256 was checked above.
+            // The SHA-256 of an encrypted backup was checked before its decryption.
             Some(_) if backup.is_encrypted() => open_snapshot(workspace.notifier, backup.to_string(), file).await?,
             Some(manifest) => open_and_check_digest(workspace.notifier, backup, file, &manifest.sha256).await?,
         };
@@ -55,13 +45,28 @@ impl Store<'_> {
         Ok(opened)
     }
 
+    /// Returns a backup as an unencrypted local file. An encrypted backup needs the user's private key, and must have the SHA-256
+    /// in its manifest.
+    async fn fetch_and_decrypt(&self, backup: &mut Stored) -> Result<LocalFile, VerifyError> {
+        if !backup.is_encrypted() {
+            return self.fetch_backup(backup).await;
+        }
+        let Some(private_key) = &self.catalog.inventory.backup.identity else {
+            let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
+            return Err(TaskError::problem(ExitStatus::Usage, format!("`{backup}` is encrypted"), hint).into());
+        };
+        // The manifest has the SHA-256 of the encrypted file, so the check comes before the decryption.
+        let encrypted = self.fetch_and_check_digest(backup).await?;
+        Ok(decrypt_backup(self.catalog.workspace, backup, encrypted.path.clone(), private_key.clone()).await?)
+    }
+
     /// Whether a backup is encrypted, and the user has named no private key.
     pub(crate) fn lacks_key_for(&self, backup: &Stored) -> bool {
         backup.is_encrypted() && self.catalog.inventory.backup.identity.is_none()
     }
 
     /// Fetches a backup as it is, without decrypting it, and checks that it has the SHA-256 in its manifest.
-    pub(crate) async fn fetch_unchanged(&self, backup: &Stored) -> Result<LocalFile, VerifyError> {
+    pub(crate) async fn fetch_and_check_digest(&self, backup: &Stored) -> Result<LocalFile, VerifyError> {
         let file = self.fetch_backup(backup).await?;
         check_digest(self.catalog.workspace.notifier, backup, &file.path).await?;
         Ok(file)
@@ -69,7 +74,7 @@ impl Store<'_> {
 
     /// Downloads a backup, unless it is in a local folder. Fails at once if its size is not the one in its manifest.
     async fn fetch_backup(&self, backup: &Stored) -> Result<LocalFile, VerifyError> {
-        if let Some(reason) = backup.wrong_size() {
+        if let Some(reason) = backup.describe_size_mismatch() {
             return Err(VerifyError::Damaged { name: backup.to_string(), reason, kind: DamageKind::Mismatch });
         }
         let workspace = self.catalog.workspace;
@@ -93,7 +98,7 @@ async fn decrypt_backup(
 ) -> Result<LocalFile, TaskError> {
     let plain = workspace.folder.create_temporary()?;
     let plain_path = plain.path().to_owned();
-    let decrypting = on_thread(move || decrypt(&private_key, &encrypted_path, &plain_path));
+    let decrypting = run_on_blocking_thread(move || decrypt(&private_key, &encrypted_path, &plain_path));
     let result = workspace.notifier.show_writing("decrypting", plain.path(), backup.size, decrypting).await;
     if let Some(manifest) = &mut backup.manifest {
         match &result {
@@ -128,7 +133,7 @@ async fn open_and_check_digest(
                 check_digest(notifier, backup, &file.path).await?;
             }
             // The result takes over the temporary file, and deletes it when dropped.
-            Ok(opened.in_file(file.temporary))
+            Ok(opened.with_temporary_file(file.temporary))
         }
         Err(open_error) => {
             // A changed file is reported first, since that explains why it does not open.

@@ -1,7 +1,7 @@
 //! Finds the newest backups in a bucket without a request for each manifest.
 
 use super::Catalog;
-use super::listing::{FileSizes, manifest_of};
+use super::listing::{FileSizes, manifest_name_for};
 use super::name::{BackupName, has_backup_extension};
 use super::store::Store;
 use super::stored::Stored;
@@ -87,7 +87,7 @@ fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
             continue;
         }
         // `STEM.db`, `STEM.db.age` and `STEM.json` all lead to `STEM.json`, which identifies the group.
-        let manifest = manifest_of(&file);
+        let manifest = manifest_name_for(&file);
         let backup_file = format!("{}.db", manifest.trim_end_matches(".json"));
         let Some(name) = BackupName::parse(&backup_file) else {
             undated.insert(file, size);
@@ -141,7 +141,11 @@ impl Store<'_> {
 impl Catalog<'_> {
     /// Lists the newest backups and samples of the older ones, at all `places` at once. The result has an item for each place,
     /// which is `None` if the place fails, or takes longer than `limit`.
-    pub(crate) async fn sample_within(&self, places: &[Place], limit: Duration) -> Vec<Option<Vec<Stored>>> {
+    pub(crate) async fn sample_backups_with_timeout(
+        &self,
+        places: &[Place],
+        limit: Duration,
+    ) -> Vec<Option<Vec<Stored>>> {
         let searches = places.iter().map(async |place| {
             let result = tokio::time::timeout(limit, self.store_at(place).sample_backups()).await.ok()?;
             result.ok()

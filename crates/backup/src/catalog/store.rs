@@ -80,7 +80,7 @@ impl<'a> Store<'a> {
             }
             Place::S3(settings) => {
                 let retries = self.retries.0.clone();
-                Access::S3(Rc::new(on_thread(move || Bucket::new(&settings, retries)).await?))
+                Access::S3(Rc::new(run_on_blocking_thread(move || Bucket::new(&settings, retries)).await?))
             }
         };
         Ok(self.access.borrow_mut().insert(access).clone())
@@ -156,7 +156,7 @@ impl<'a> Store<'a> {
             match access {
                 Access::Folder(folder) => {
                     let head = move |name: &String| Ok(folder.head(name, MAX_MANIFEST)?);
-                    on_thread(move || Ok(names.iter().map(head).collect())).await
+                    run_on_blocking_thread(move || Ok(names.iter().map(head).collect())).await
                 }
                 Access::Shell(connection, folder) => {
                     Ok(shell::heads(&connection, &folder, &names, MAX_MANIFEST).await?.into_iter().map(Ok).collect())
@@ -182,7 +182,9 @@ impl<'a> Store<'a> {
         self.attempt("download from", &RETRIES, async |access| {
             let (name, to) = (name.to_owned(), to.to_owned());
             match access {
-                Access::Folder(folder) => on_thread(move || Ok(std::fs::copy(folder.path(&name), to).map(drop)?)).await,
+                Access::Folder(folder) => {
+                    run_on_blocking_thread(move || Ok(std::fs::copy(folder.path(&name), to).map(drop)?)).await
+                }
                 Access::Shell(connection, folder) => shell::get(&connection, &folder, &name, size, &to).await,
                 Access::S3(bucket) => {
                     let mut file = tokio::fs::File::create(to).await.map_err(StorageError::Io)?;
@@ -210,7 +212,7 @@ impl<'a> Store<'a> {
                         }
                         Ok(())
                     };
-                    on_thread(store).await?
+                    run_on_blocking_thread(store).await?
                 }
                 Access::Shell(connection, folder) => {
                     shell::put(&connection, &folder, name, sha256, &from, Arc::new(progress)).await?
@@ -234,7 +236,7 @@ impl<'a> Store<'a> {
         self.attempt(&format!("delete `{name}` from"), &[], async |access| {
             let name = name.to_owned();
             match access {
-                Access::Folder(folder) => on_thread(move || Ok(folder.delete(&name)?)).await,
+                Access::Folder(folder) => run_on_blocking_thread(move || Ok(folder.delete(&name)?)).await,
                 Access::Shell(connection, folder) => shell::delete(&connection, &folder, &name).await,
                 Access::S3(bucket) => Ok(bucket.delete(&name).await?),
             }
@@ -245,13 +247,13 @@ impl<'a> Store<'a> {
 
 async fn list(access: Access, beginning: &str) -> Result<BTreeMap<String, u64>, TaskError> {
     match access {
-        Access::Folder(folder) => on_thread(move || Ok(folder.files()?)).await,
+        Access::Folder(folder) => run_on_blocking_thread(move || Ok(folder.files()?)).await,
         Access::Shell(connection, folder) => shell::list(&connection, &folder).await,
         Access::S3(bucket) => Ok(bucket.list(beginning).await?),
     }
 }
 
-pub(crate) async fn on_thread<T: Send + 'static>(
+pub(crate) async fn run_on_blocking_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T, TaskError> {
     Ok(blocking(work).await??)

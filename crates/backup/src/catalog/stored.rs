@@ -109,7 +109,7 @@ impl Stored {
     }
 
     /// Why the file cannot be the one that its manifest describes.
-    pub(crate) fn wrong_size(&self) -> Option<String> {
+    pub(crate) fn describe_size_mismatch(&self) -> Option<String> {
         let expected = self.manifest.as_ref().map(|manifest| manifest.size).filter(|size| *size != self.size)?;
         let what = if self.size == 0 {
             "missing or truncated"

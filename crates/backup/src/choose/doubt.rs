@@ -24,7 +24,7 @@ pub(crate) enum Doubt {
 }
 
 /// The doubt about the first backup, and the position of the best other candidate. `backups` has one copy of each, the newest first.
-pub(crate) fn doubt(backups: &[Stored], live: Option<Live>) -> Option<(Doubt, Option<usize>)> {
+pub(crate) fn find_doubt_about_newest(backups: &[Stored], live: Option<Live>) -> Option<(Doubt, Option<usize>)> {
     let entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();
     let (newest, now) = (backups.first()?, entries[0].point);
     let earlier = || (1..entries.len()).filter(|index| entries[*index].is_usable());
@@ -109,7 +109,11 @@ mod tests {
             ("empty after unknown content", "a:5:4:bare a:6:0", None, Some((Empty, 1))),
             ("no manifest", "a:5:4 a:6:4:bare", None, Some((Undescribed, 1))),
         ] {
-            assert_eq!(doubt(&history(backups), live), want.map(|(doubt, other)| (doubt, Some(other))), "{what}");
+            assert_eq!(
+                find_doubt_about_newest(&history(backups), live),
+                want.map(|(doubt, other)| (doubt, Some(other))),
+                "{what}"
+            );
         }
     }
 }

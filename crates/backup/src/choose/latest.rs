@@ -1,6 +1,6 @@
 //! Finds the backup that `latest` means, and refuses it if a restore of it may be a mistake.
 
-use super::doubt::{Doubt, doubt};
+use super::doubt::{Doubt, find_doubt_about_newest};
 use super::{LAST_REWOUND, LATEST, Purpose, fail_if_search_is_inconclusive};
 use crate::catalog::listing::BackupFilter;
 use crate::catalog::member_folders::Unreachable;
@@ -30,35 +30,58 @@ pub(super) async fn find_latest(
     catalog: &Catalog<'_>,
     purpose: Purpose,
 ) -> Result<Vec<Stored>, TaskError> {
-    let notifier = catalog.workspace.notifier;
-    let is_restore = purpose == Purpose::Restore;
     let places = catalog.add_member_folders(catalog.places.searched(), Unreachable::Report).await;
-    let listing = catalog.list(&places, BackupFilter::Sample).await;
-    check_listing_failures(notifier, &fleet.inventory, &listing)?;
+    let listing = catalog.list(&places, BackupFilter::NewestAndSomeOlder).await;
+    check_listing_failures(catalog.workspace.notifier, &fleet.inventory, &listing)?;
+    let newest = match purpose {
+        Purpose::Restore => choose_newest_to_restore(fleet, catalog, &listing).await?,
+        Purpose::Read => choose_newest_to_read(fleet, catalog, &listing).await?,
+    };
+    let Some(newest) = newest else { return Ok(Vec::new()) };
+    Ok(listing.backups.into_iter().filter(|copy| copy.file == newest.file).collect())
+}
 
-    // One copy of each backup, the newest first.
-    let mut backups = distinct(&listing.backups);
-    // `latest` never means a result of `backup rewind`, which may be what the user is looking for.
-    if is_restore || backups.is_empty() {
-        warn_of_newer_rewound_backup(catalog, backups.first()).await;
-    }
-    let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
+/// Returns the newest backup in `listing`, or `None` if there is none. Refuses it if a comparison with the older backups and the
+/// running cluster suggests that restoring it is a mistake.
+async fn choose_newest_to_restore(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    listing: &Listing,
+) -> Result<Option<Stored>, TaskError> {
+    let mut newest_first = pick_one_copy_of_each(&listing.backups);
+    warn_of_newer_rewound_backup(catalog, newest_first.first()).await;
+    let Some(newest) = newest_first.first().cloned() else { return Ok(None) };
     newest.require_known_format()?;
-    if is_restore {
-        // This fills in the revisions and numbers of keys in `backups`, which the checks below compare.
-        read_backups_of_unknown_content(catalog, &mut backups).await;
-        mention_newer_snapshot(catalog, &newest).await;
-    }
+    fill_in_revisions_and_key_counts(catalog, &mut newest_first).await;
+    mention_newer_snapshot(catalog, &newest).await;
+    check_newest_against_hosts(fleet, catalog.workspace.notifier, &newest, &newest_first, Purpose::Restore).await?;
+    Ok(Some(newest))
+}
 
-    // Asking the members takes time. A read skips it unless the backups may be from different clusters.
-    let may_mix_clusters = do_members_take_backups(&fleet.inventory, &listing) || has_several_clusters(&backups);
-    if is_restore || may_mix_clusters {
-        check_newest_against_hosts(fleet, notifier, &newest, &backups, purpose).await?;
+/// Returns the newest backup in `listing` for a command that only reads it, or `None` if there is none.
+/// Tells the user of doubts about that backup, and refuses one from a stray member or a replaced cluster.
+async fn choose_newest_to_read(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    listing: &Listing,
+) -> Result<Option<Stored>, TaskError> {
+    let notifier = catalog.workspace.notifier;
+    let newest_first = pick_one_copy_of_each(&listing.backups);
+    let Some(newest) = newest_first.first().cloned() else {
+        // The listing leaves out the results of `backup rewind`, which may be what the user is looking for.
+        warn_of_newer_rewound_backup(catalog, None).await;
+        return Ok(None);
+    };
+    newest.require_known_format()?;
+    // Asking the hosts takes time, so it is skipped unless the backups may be from different clusters.
+    let may_mix_clusters = do_members_take_backups(&fleet.inventory, listing) || has_several_clusters(&newest_first);
+    if may_mix_clusters {
+        check_newest_against_hosts(fleet, notifier, &newest, &newest_first, Purpose::Read).await?;
     } else {
         let unknown_live_cluster = None;
-        check_newest(notifier, &backups, unknown_live_cluster, purpose)?;
+        check_newest(notifier, &newest_first, unknown_live_cluster, Purpose::Read)?;
     }
-    Ok(listing.backups.into_iter().filter(|copy| copy.file == newest.file).collect())
+    Ok(Some(newest))
 }
 
 /// Checks the `newest` of `backups` against the cluster that the hosts run. If the hosts are split into several clusters, each
@@ -73,7 +96,7 @@ async fn check_newest_against_hosts(
     let Some(split) = fleet.health_cache.find_split().await else {
         return check_newest(notifier, backups, identify_live_cluster(fleet).await, purpose);
     };
-    let candidates = with_newest_of_each_side(&split, backups);
+    let candidates = describe_newest_of_each_side(&split, backups);
     if purpose == Purpose::Restore {
         return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates }));
     }
@@ -93,7 +116,7 @@ fn check_listing_failures(notifier: Notifier<'_>, inventory: &Inventory, listing
         if !matches!(place, Place::Member { .. }) {
             let problem = format!("it is not known which backup is the latest: {}", line(error));
             let no_alternative = None;
-            let problem = with_candidates(&problem, &distinct(&listing.backups), no_alternative);
+            let problem = append_candidate_list(&problem, &pick_one_copy_of_each(&listing.backups), no_alternative);
             return Err(TaskError::problem(ExitStatus::Failed, problem, NAME_THE_BACKUP));
         }
         // If the members take no backups, their folders are worth a warning only when no other place has one.
@@ -113,9 +136,9 @@ fn check_newest(
     live: Option<Live>,
     purpose: Purpose,
 ) -> Result<(), TaskError> {
-    let Some((objection, alternative)) = doubt(backups, live) else { return Ok(()) };
+    let Some((objection, alternative)) = find_doubt_about_newest(backups, live) else { return Ok(()) };
     let problem = format!("the newest backup {}; the candidates are:", describe_doubt(objection));
-    let candidates = with_candidates(&problem, backups, alternative);
+    let candidates = append_candidate_list(&problem, backups, alternative);
     let message = format!("{candidates}\n    `latest` takes the first one");
     match choose_reaction(objection, purpose) {
         DoubtReaction::Refuse => return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates })),
@@ -188,7 +211,7 @@ async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: &Stored) {
 
 /// Opens the backups whose manifests lack the revision or the number of keys, which fills those in. A loss of data shows only by
 /// comparing these numbers. The effort is limited, and a warning counts the backups that stay unknown.
-async fn read_backups_of_unknown_content(catalog: &Catalog<'_>, backups: &mut [Stored]) {
+async fn fill_in_revisions_and_key_counts(catalog: &Catalog<'_>, backups: &mut [Stored]) {
     let has_nothing_to_compare = backups.len() <= 1;
     if has_nothing_to_compare {
         return;
@@ -219,12 +242,12 @@ fn has_unknown_content(backup: &Stored) -> bool {
 /// Finds the backup to try if the latest one turns out to be unusable.
 pub(super) async fn find_backup_before_latest(catalog: &Catalog<'_>) -> Option<Stored> {
     let places = catalog.discover_places().await;
-    let newest_first = distinct(&catalog.list(&places, BackupFilter::Sample).await.backups);
+    let newest_first = pick_one_copy_of_each(&catalog.list(&places, BackupFilter::NewestAndSomeOlder).await.backups);
     newest_first.into_iter().skip(1).find(|backup| backup.entry().is_usable())
 }
 
 /// The most informative copy of each backup, the newest first.
-pub(super) fn distinct(backups: &[Stored]) -> Vec<Stored> {
+pub(super) fn pick_one_copy_of_each(backups: &[Stored]) -> Vec<Stored> {
     let rank = |copy: &&Stored| {
         let entry = copy.entry();
         (!entry.is_usable(), copy.manifest.is_none(), entry.mark.is_none(), !entry.point.is_known())
@@ -237,7 +260,7 @@ pub(super) fn distinct(backups: &[Stored]) -> Vec<Stored> {
 }
 
 /// A problem with `latest`, and a line for each candidate: the newest backup, `other`, and those before the last breaks.
-fn with_candidates(problem: &str, backups: &[Stored], other: Option<usize>) -> String {
+fn append_candidate_list(problem: &str, backups: &[Stored], other: Option<usize>) -> String {
     let breaks = breaks(&backups.iter().map(Stored::entry).collect::<Vec<_>>());
     let positions: BTreeSet<usize> =
         (0..backups.len()).filter(|index| breaks[*index].is_some()).take(3).chain(other).chain([0]).collect();
@@ -246,7 +269,7 @@ fn with_candidates(problem: &str, backups: &[Stored], other: Option<usize>) -> S
 }
 
 /// Why `latest` has no meaning while the hosts are split, and a line with the newest backup of each side.
-fn with_newest_of_each_side(split: &Split, backups: &[Stored]) -> String {
+fn describe_newest_of_each_side(split: &Split, backups: &[Stored]) -> String {
     let mut text = split.to_string();
     for side in &split.sides {
         if let Some(newest) = backups.iter().find(|backup| backup.entry().point.cluster == Some(side.cluster.0)) {

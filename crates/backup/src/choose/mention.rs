@@ -1,7 +1,7 @@
 //! Quick searches for commands that only mention backups.
 
-use super::doubt::{Doubt, doubt};
-use super::latest::distinct;
+use super::doubt::{Doubt, find_doubt_about_newest};
+use super::latest::pick_one_copy_of_each;
 use crate::catalog::name::BackupKind;
 use crate::catalog::{Catalog, Stored};
 use common::boxed;
@@ -17,7 +17,7 @@ const STATUS_LIMIT: Duration = Duration::from_secs(1);
 /// Finds out when `etcd-ha backup` last stored a usable backup. Only the targets that answer at once count.
 #[boxed(?Send)]
 pub async fn find_time_of_last_manual_backup(catalog: &Catalog<'_>) -> Option<OffsetDateTime> {
-    let answers = catalog.sample_within(&catalog.places.targets(), STATUS_LIMIT).await;
+    let answers = catalog.sample_backups_with_timeout(&catalog.places.targets(), STATUS_LIMIT).await;
     let backups = answers.iter().flatten().flatten();
     let manual_backups =
         backups.filter(|backup| backup.entry().is_usable() && backup.kind() == Some(BackupKind::Manual));
@@ -37,7 +37,7 @@ pub async fn find_backup_with_data(
 ) -> Result<Option<Stored>, String> {
     let mut backups = Vec::new();
     let mut silent_place = None;
-    for (place, answer) in places.iter().zip(catalog.sample_within(places, ADVICE_LIMIT).await) {
+    for (place, answer) in places.iter().zip(catalog.sample_backups_with_timeout(places, ADVICE_LIMIT).await) {
         match answer {
             Some(backups_at_place) => backups.extend(backups_at_place),
             // No restore could read a backup there, and the caller reports the host itself.
@@ -47,7 +47,7 @@ pub async fn find_backup_with_data(
     }
     backups.retain(|backup| backup.taken().is_none_or(|taken| taken < before) && may_have_data(backup));
     drop_backups_before_adoption(&mut backups, inventory);
-    let one_copy_of_each = distinct(&backups);
+    let one_copy_of_each = pick_one_copy_of_each(&backups);
     let best = pick_best_backup(one_copy_of_each);
     if best.is_none()
         && let Some(place) = silent_place
@@ -81,7 +81,7 @@ fn drop_backups_before_adoption(backups: &mut Vec<Stored>, inventory: &Inventory
 fn pick_best_backup(newest_first: Vec<Stored>) -> Option<Stored> {
     let unknown_live_cluster = None;
     // A settled doubt does not count: a restore has caused the loss, or the data is back.
-    if let Some((objection, Some(alternative_position))) = doubt(&newest_first, unknown_live_cluster)
+    if let Some((objection, Some(alternative_position))) = find_doubt_about_newest(&newest_first, unknown_live_cluster)
         && !matches!(objection, Doubt::Settled(_))
     {
         return newest_first.into_iter().nth(alternative_position);

@@ -98,8 +98,9 @@ async fn open_first_intact_copy(
     Err(error)
 }
 
-/// Finds the copies of the backup that `name` means: `latest`, a local path, `rewound`, a URL, or a file name, in this order.
-/// Empty if there is no such backup.
+/// Finds the copies of the backup that `name` means. Empty if there is no such backup. The meanings are tried in this order:
+/// the word `latest`, an existing local path, the word `rewound` (the newest result of `backup rewind`), a URL, and a file name.
+/// `purpose` only decides how strictly `latest` is checked.
 #[boxed(?Send)]
 async fn resolve_name(
     fleet: &Fleet,
@@ -110,22 +111,28 @@ async fn resolve_name(
     if name == LATEST {
         return find_latest(fleet, catalog, purpose).await;
     }
-    if let Some(path) = local_file(Path::new(name))?
+    if let Some(path) = find_local_database_file(Path::new(name))?
         && let Some(folder) = path.parent()
         && let Some(file) = path.file_name()
     {
-        let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-        return catalog.store_at(&Place::Folder(folder.into())).find_file(&file.to_string_lossy()).await;
+        return find_in_local_folder(catalog, folder, &file.to_string_lossy()).await;
     }
     if name == LAST_REWOUND {
         let Some(rewound) = find_last_rewound(catalog).await? else { return Ok(Vec::new()) };
         return Ok(vec![rewound]);
     }
+    // Any other name with a slash says where the backup is, such as `s3://BUCKET/FILE` or `HOST:FOLDER/FILE`.
     if let Some((folder, file)) = name.rsplit_once('/') {
         let place = catalog.places.parse_folder(folder)?;
         return catalog.store_at(&place).find_file(file).await;
     }
     find_by_file_name(catalog, name).await
+}
+
+/// Finds the backup `file` in a folder on this machine. An empty `folder`, as a bare file name has, means the working directory.
+async fn find_in_local_folder(catalog: &Catalog<'_>, folder: &Path, file: &str) -> Result<Vec<Stored>, TaskError> {
+    let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
+    catalog.store_at(&Place::Folder(folder.into())).find_file(file).await
 }
 
 /// Finds the newest result of `backup rewind`, or `None`. A place that cannot be listed is a warning. It is an error if nothing
@@ -169,7 +176,7 @@ fn no_such_backup(name: &str, searched: &[Place]) -> TaskError {
 }
 
 /// The file that a path on the controller means: itself, or the database in a data folder. `None` if there is no such path.
-fn local_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
+fn find_local_database_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
     if !path.is_dir() {
         return Ok(path.is_file().then(|| path.to_owned()));
     }

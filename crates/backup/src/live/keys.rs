@@ -108,7 +108,7 @@ impl<'a> LiveKeys<'a> {
     }
 
     /// Those of these leases that have not ended.
-    pub async fn living(&self, leases: BTreeSet<i64>) -> Result<BTreeSet<i64>, TaskError> {
+    pub async fn find_living_leases(&self, leases: BTreeSet<i64>) -> Result<BTreeSet<i64>, TaskError> {
         let ask = |id| async move { Ok::<_, CallError>(self.client.lease_lives(id).await?.then_some(id)) };
         let answers: Vec<Option<i64>> = futures::stream::iter(leases)
             .map(ask)

@@ -2,7 +2,7 @@
 
 use super::entries::Entry;
 use super::plan::{Plan, Scene};
-use super::related::read_related;
+use super::related::download_related_keys;
 use super::sides::{Present, Selected};
 use super::source::Source;
 use super::{PutBack, Values, Wanted, find_prerequisites, refusal, require_readable, warn_of_large_values};
@@ -48,12 +48,9 @@ pub async fn plan_put_back(
     is_dry_run: bool,
     stop: watch::Receiver<bool>,
 ) -> Result<Option<PutBack>, TaskError> {
-    let OldKeys { mut source, backup_revision } = match &wanted.values {
-        Values::Backup(name) => read_keys_of_backup(fleet, workspace, name, wanted).await?,
-        Values::Deleted(values) => read_deleted_keys(values.clone(), wanted.selection.clone()).await?,
-    };
-    let key_positions = source.selected.places();
-    if key_positions.is_empty() {
+    let OldKeys { mut source, backup_revision } = read_old_keys(fleet, workspace, wanted).await?;
+    let is_nothing_selected = source.selected.places().is_empty();
+    if is_nothing_selected {
         return Ok(None);
     }
     let live = LiveKeys::connect(fleet).await?;
@@ -63,26 +60,32 @@ pub async fn plan_put_back(
         note_living_leases(&mut source, &live).await?;
     }
     let source = Arc::new(source);
-    let present = read_live_versions(workspace, &live, Arc::clone(&source), wanted).await?;
-    let mut plan = plan_transactions(&source.selected, &present, wanted, &fleet.inventory)?;
-    // Unlike the values from `undelete`, those of a backup may not be the last ones that the keys had.
+    let live_versions = read_live_versions(workspace, &live, Arc::clone(&source), wanted).await?;
+    let mut plan = plan_transactions(&source.selected, &live_versions, wanted, &fleet.inventory)?;
+    // Warn if keys were written after the backup: its values are then not the last ones that they had.
     if is_same_cluster
         && !plan.transactions.is_empty()
         && let Some(revision) = backup_revision
     {
-        plan.warnings
-            .extend(describe_later_values(&live, &wanted.selection, revision, &source.selected, &present).await);
+        let warning = describe_later_values(&live, &wanted.selection, revision, &source.selected, &live_versions).await;
+        plan.warnings.extend(warning);
     }
-    let mut writes = create_write_queue(&workspace.folder, &source.selected, &plan, stop)?;
-    if is_dry_run {
-        return Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }));
+    let writes = create_write_queue(&workspace.folder, &source.selected, &plan, stop)?;
+    let mut queued = QueuedPlan { plan, writes };
+    if !is_dry_run {
+        // These are the Kubernetes owners and claims on which the planned objects depend.
+        queued.writes.prerequisites = find_prerequisites(&source.selected, &queued.plan);
+        queued = fill_write_queue(workspace, queued, source, live_versions, wanted.selection.registry.clone()).await?;
     }
-    // These are the Kubernetes owners and claims on which the planned objects depend.
-    writes.prerequisites = find_prerequisites(&source.selected, &plan);
-    let registry = wanted.selection.registry.clone();
-    let QueuedPlan { plan, writes } =
-        fill_write_queue(workspace, QueuedPlan { plan, writes }, source, present, registry).await?;
-    Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }))
+    Ok(Some(PutBack { plan: queued.plan, revision: live.revision, writes: Arc::new(queued.writes) }))
+}
+
+/// Reads the selected keys with their old values, from a backup or from what `undelete` has collected.
+async fn read_old_keys(fleet: &Fleet, workspace: &Workspace<'_>, wanted: &Wanted) -> Result<OldKeys, TaskError> {
+    match &wanted.values {
+        Values::Backup(name) => read_keys_of_backup(fleet, workspace, name, wanted).await,
+        Values::Deleted(values) => read_deleted_keys(values.clone(), wanted.selection.clone()).await,
+    }
 }
 
 /// Reads the selected keys of the backup with this name. Refuses a damaged backup, and one of another cluster unless the user
@@ -121,7 +124,7 @@ async fn read_deleted_keys(values: Arc<KeyFile>, selection: Selection) -> Result
 /// Asks the cluster which leases of the old keys still live, and notes the keys that can be attached to theirs again.
 async fn note_living_leases(source: &mut Source, live: &LiveKeys<'_>) -> Result<(), TaskError> {
     let all_leases = source.leases.iter().map(|(_row, lease)| *lease).collect();
-    let living_leases = live.living(all_leases).await?;
+    let living_leases = live.find_living_leases(all_leases).await?;
     let with_living_lease = source.leases.iter().filter(|(_row, lease)| living_leases.contains(lease));
     source.selected.attached = with_living_lease.map(|(row, _lease)| *row).collect();
     Ok(())
@@ -137,7 +140,7 @@ async fn read_live_versions(
 ) -> Result<Present, TaskError> {
     let registry = wanted.selection.registry.clone();
     let mut live_keys = workspace.folder.create_key_file()?;
-    let downloading = read_related(live, &source.selected, &registry, wanted.overwrite, &mut live_keys);
+    let downloading = download_related_keys(live, &source.selected, &registry, wanted.overwrite, &mut live_keys);
     workspace.notifier.show_waiting("reading the live keys", downloading).await?;
 
     let source_name = source.name.clone();

@@ -53,7 +53,7 @@ impl Interest {
 }
 
 /// Adds the selected keys, the objects that those can refer to or own, and a sample of each kind and encryption.
-pub(super) async fn read_related(
+pub(super) async fn download_related_keys(
     live: &LiveKeys<'_>,
     backup: &Selected,
     registry: &Registry,

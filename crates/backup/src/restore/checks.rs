@@ -1,7 +1,7 @@
 //! Checks that a backup fits the inventory and the cluster.
 
-use crate::catalog::Catalog;
 use crate::catalog::listing::BackupFilter;
+use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use crate::take::download_snapshot;
 use crate::take::salvage::read_member_revision;
@@ -16,7 +16,7 @@ use model::cluster::bootstrap::Found;
 use model::cluster::health::MemberHealth;
 use model::desired::config::{has_place_of, peer_url};
 use model::inventory::{Host, Inventory};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA files have had these digests.
 fn foreign(
@@ -47,7 +47,7 @@ pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, resto
         return manifests;
     }
     let places = catalog.discover_places().await;
-    for backup in catalog.list(&places, BackupFilter::Sample).await.backups {
+    for backup in catalog.list(&places, BackupFilter::NewestAndSomeOlder).await.backups {
         let Some(manifest) = backup.manifest else { continue };
         if is_same_cluster(&manifest, restored) && manifest.taken > restored.taken {
             manifests.push(manifest);
@@ -110,40 +110,68 @@ pub async fn refuse_damaged_backup<'a>(
 
 /// Returns a warning if a backup has a higher revision than the member on `host`: a recovery from that member would lose writes.
 /// `None` if no backup has, or that cannot be told.
-/// `revision_with_log` counts the member's write-ahead log, too. If it is unknown, the revision of the database is read.
+/// `revision_with_log` is the revision that the member reaches with its write-ahead log applied, if that is known.
 pub async fn describe_newer_backup(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
     host: &Host,
     revision_with_log: Option<i64>,
 ) -> Option<String> {
+    let backups = list_undamaged_backups_of_cluster(fleet, catalog, host).await?;
+    match revision_with_log {
+        Some(member_revision) => find_highest_revision(backups)?.describe_if_ahead_of(host, member_revision),
+        None => describe_backup_newer_than_database(fleet, host, backups).await,
+    }
+}
+
+/// Returns a warning if one of `backups` has a higher revision than the database file on `host`, without its write-ahead log.
+/// `None` if no backup has, or the database cannot be read.
+async fn describe_backup_newer_than_database(fleet: &Fleet, host: &Host, mut backups: Vec<Stored>) -> Option<String> {
+    // A backup that includes this member's own log would look newer, although the member has all of its writes.
+    backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| !may_include_log_of(manifest, host)));
+    let newest = find_highest_revision(backups)?;
+    let database_revision = read_member_revision(fleet, host).await?;
+    newest.describe_if_ahead_of(host, database_revision)
+}
+
+/// Lists the backups of the cluster whose data is on `host`, except those that are marked as damaged or lack a manifest.
+/// `None` if the host does not tell which cluster that is.
+async fn list_undamaged_backups_of_cluster(fleet: &Fleet, catalog: &Catalog<'_>, host: &Host) -> Option<Vec<Stored>> {
     let facts = fleet.facts(host).await.ok()?;
     let data_dir = Found::on(host, &facts);
     let cluster_id = data_dir.cluster()?.to_string();
     let places = catalog.discover_places().await;
-    let mut backups_by_revision = BTreeMap::new();
-    for backup in catalog.list(&places, BackupFilter::Ordinary).await.backups {
-        let Some(manifest) = &backup.manifest else { continue };
-        if manifest.cluster_id != cluster_id || matches!(manifest.proof, Proof::Damaged { .. }) {
-            continue;
+    let mut backups = catalog.list(&places, BackupFilter::Ordinary).await.backups;
+    backups.retain(|backup| {
+        let Some(manifest) = &backup.manifest else { return false };
+        manifest.cluster_id == cluster_id && !matches!(manifest.proof, Proof::Damaged { .. })
+    });
+    Some(backups)
+}
+
+struct BackupAtRevision {
+    backup: Stored,
+    revision: i64,
+}
+
+impl BackupAtRevision {
+    /// Returns a warning if this backup has a higher revision than the member on `host`.
+    fn describe_if_ahead_of(&self, host: &Host, member_revision: i64) -> Option<String> {
+        let Self { backup, revision } = self;
+        if member_revision >= *revision {
+            return None;
         }
-        // Against the member's database alone, a copy that includes its log would wrongly look newer.
-        if revision_with_log.is_none() && may_include_log_of(manifest, host) {
-            continue;
-        }
-        if let Some(revision) = manifest.point().revision {
-            backups_by_revision.insert(revision, backup);
-        }
+        Some(format!("the backup `{backup}` has revision {revision}, and {} has only {member_revision}", host.name))
     }
-    let (backup_revision, backup) = backups_by_revision.pop_last()?;
-    let member_revision = match revision_with_log {
-        Some(revision) => revision,
-        None => read_member_revision(fleet, host).await?,
-    };
-    if member_revision >= backup_revision {
-        return None;
-    }
-    Some(format!("the backup `{backup}` has revision {backup_revision}, and {} has only {member_revision}", host.name))
+}
+
+/// Finds the backup with the highest revision. `None` if no manifest gives a revision.
+fn find_highest_revision(backups: Vec<Stored>) -> Option<BackupAtRevision> {
+    let candidates = backups.into_iter().filter_map(|backup| {
+        let revision = backup.manifest.as_ref()?.point().revision?;
+        Some(BackupAtRevision { backup, revision })
+    });
+    candidates.max_by_key(|candidate| candidate.revision)
 }
 
 /// Whether a backup may have been made from the files on `host`, with the write-ahead log applied. The sign of this is that it

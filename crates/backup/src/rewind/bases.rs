@@ -40,14 +40,14 @@ pub(super) struct Candidate {
 }
 
 /// The manifest of a backup that this cluster's members have given.
-pub(super) fn of_cluster<'a>(backup: &'a Stored, cluster_id: &str) -> Option<&'a Manifest> {
+pub(super) fn manifest_if_of_cluster<'a>(backup: &'a Stored, cluster_id: &str) -> Option<&'a Manifest> {
     let manifest = backup.manifest.as_ref().filter(|_| backup.entry().is_usable())?;
     (manifest.cluster_id == cluster_id && manifest.rewound.is_none()).then_some(manifest)
 }
 
 /// Lists this cluster's backups, the oldest first, as candidates for the start of a replay of the write-ahead log.
 /// Also copies the backups that the logs need to this machine.
-pub(super) async fn find_candidates(logs: &mut Logs<'_>) -> Vec<Candidate> {
+pub(super) async fn find_and_keep_base_backups(logs: &mut Logs<'_>) -> Vec<Candidate> {
     let copies = list_backup_copies(logs).await;
     let mut candidates = group_copies(copies, &logs.present.cluster_id);
     // A saved log is useless if retention deletes the backup on which its replay begins.
@@ -77,7 +77,7 @@ fn group_copies(mut copies: Vec<Stored>, cluster_id: &str) -> Vec<Candidate> {
     copies.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
     let mut by_time_and_name = BTreeMap::new();
     for copy in copies {
-        let Some(manifest) = of_cluster(&copy, cluster_id) else { continue };
+        let Some(manifest) = manifest_if_of_cluster(&copy, cluster_id) else { continue };
         let candidate = by_time_and_name.entry((manifest.taken, copy.file.clone())).or_insert_with(|| Candidate {
             copies: Vec::new(),
             manifest: manifest.clone(),
@@ -104,7 +104,7 @@ impl Candidate {
                     self.is_read = true;
                     return Some(opened);
                 }
-                Err(error) => logs.note_failure(&error),
+                Err(error) => logs.note_fixable_error(&error),
             }
             self.copies.remove(0);
         }

@@ -19,9 +19,9 @@ use std::time::Duration;
 use storage::StorageError;
 
 /// The last write to a file can make it larger than it was listed, by less than so many bytes.
-const GROWTH: u64 = 128 << 20;
+const MAX_FILE_GROWTH: u64 = 128 << 20;
 /// The time limit for the next part of a file.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A smaller difference of clocks, in seconds, may be the time that an answer took.
 const MAX_SKEW: u64 = 5;
 
@@ -117,7 +117,7 @@ impl LogPlace<'_> {
     }
 
     /// Reads only the first entries of a WAL file. `None` if it has no intact entry.
-    pub(super) async fn read_beginning(
+    pub(super) async fn read_first_entries(
         &self,
         fleet: &Fleet,
         folder: &StateFolder,
@@ -162,14 +162,14 @@ impl LogPlace<'_> {
             }
             Ok::<_, TaskError>(())
         };
-        let progress = || ByteProgress { done: received.get(), total: size_of_all(files) };
+        let progress = || ByteProgress { done: received.get(), total: sum_file_sizes(files) };
         workspace.notifier.show_progress("downloading the log", progress, downloading).await?;
         let parts = scanner.finish();
         Ok(Download { is_whole: has_no_gap(&parts, files), file: copy, logs: parts, damage })
     }
 
-    /// Feeds a WAL file to `scanner`, and stops after its last record, since most of the newest file is zeros. Adds the bytes to
-    /// `received`. Returns how the file ends, or `None` if the host did not send it completely.
+    /// Downloads a WAL file into `scanner`, which parses its records, and counts the bytes in `received`.
+    /// Returns whether the file's end is complete, torn or damaged. `None` if the transfer broke off before that was known.
     async fn stream_file(
         &self,
         fleet: &Fleet,
@@ -180,21 +180,25 @@ impl LogPlace<'_> {
         let script = self.build_script(fleet, &format!("send {}", quote(&file.name))).await?;
         let mut stream = fleet.connection(self.host).await?.stream_secrets("send a WAL file", &script).await?;
         // The file may have grown since it was listed, but a host must not send without end.
-        let byte_limit = received.get() + file.size + GROWTH;
+        let byte_limit = received.get() + file.size + MAX_FILE_GROWTH;
         while received.get() < byte_limit {
             let Some(output) = read_unless_idle(&mut stream).await? else { break };
             // Error output counts towards the limit, too, but is no part of the file.
             let (Said::Out(bytes) | Said::Err(bytes)) = &output;
             received.set(received.get() + bytes.len() as u64);
-            let is_file_content = matches!(output, Said::Out(_)) && !bytes.is_empty();
-            if is_file_content && let Some(end) = scanner.read(bytes).map_err(StorageError::Io)? {
-                return Ok(Some(end));
+            if matches!(output, Said::Err(_)) || bytes.is_empty() {
+                continue;
+            }
+            // Stop as soon as the scanner finds the end of the records, since most of the newest file is padding.
+            if let Some(file_end) = scanner.read(bytes).map_err(StorageError::Io)? {
+                return Ok(Some(file_end));
             }
         }
-        // The output has ended, stalled or reached the limit. An empty slice tells the scanner that nothing follows.
-        let end = scanner.read(&[]).map_err(StorageError::Io)?;
-        let has_succeeded = stream.status() == Some(0);
-        Ok(if has_succeeded { end } else { None })
+        // The output has ended, stalled or reached the limit. In each case, the scanner has to finish this file.
+        const END_OF_INPUT: &[u8] = &[];
+        let file_end = scanner.read(END_OF_INPUT).map_err(StorageError::Io)?;
+        let has_sent_whole_file = stream.status() == Some(0);
+        Ok(if has_sent_whole_file { file_end } else { None })
     }
 }
 
@@ -207,7 +211,7 @@ fn has_no_gap(parts: &[Log], files: &[WalFile]) -> bool {
 
 /// Waits for a script's next output. `None` if the script has ended, or stays silent for too long.
 async fn read_unless_idle(stream: &mut Stream) -> Result<Option<Said>, TaskError> {
-    Ok(tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?)
+    Ok(tokio::time::timeout(IDLE_TIMEOUT, stream.next()).await.unwrap_or(Ok(None))?)
 }
 
 /// Creates a parser of WAL files that keeps their intact records in the temporary file `copy`.
@@ -250,7 +254,7 @@ pub async fn download_log_since(
     // If the member has purged that entry already, all remaining files are read.
     let first_needed = all_files.iter().rposition(|file| file.first <= index).unwrap_or(0);
     let needed_files = &all_files[first_needed..];
-    if size_of_all(needed_files) > max_size {
+    if sum_file_sizes(needed_files) > max_size {
         return Ok(None);
     }
     let mut download = place.download_files(fleet, workspace, needed_files).await?;
@@ -263,6 +267,6 @@ pub async fn download_log_since(
 }
 
 /// In bytes.
-pub(super) fn size_of_all(files: &[WalFile]) -> u64 {
+pub(super) fn sum_file_sizes(files: &[WalFile]) -> u64 {
     files.iter().map(|file| file.size).sum()
 }

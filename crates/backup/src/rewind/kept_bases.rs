@@ -1,7 +1,7 @@
 //! Keeps the backups that saved logs continue. The members' job, other controllers and a bucket's own rules delete backups without
 //! knowing these logs, so this machine has a copy.
 
-use super::bases::{Candidate, of_cluster};
+use super::bases::{Candidate, manifest_if_of_cluster};
 use super::logs::{Chain, Logs};
 use super::saved::{Saved, list_saved_logs};
 use crate::catalog::listing::BackupFilter;
@@ -20,7 +20,7 @@ const KEPT_BASES: usize = 3;
 
 /// The position of the cluster's oldest backup that has applied one of these entries last.
 fn oldest_within(backups: &[Stored], cluster_id: &str, indexes: &RangeInclusive<u64>) -> Option<usize> {
-    let applied = |position: usize| Some((of_cluster(&backups[position], cluster_id)?.applied?, position));
+    let applied = |position: usize| Some((manifest_if_of_cluster(&backups[position], cluster_id)?.applied?, position));
     let within = (0..backups.len()).filter_map(applied).filter(|(index, _)| indexes.contains(index));
     within.min().map(|(_, position)| position)
 }
@@ -42,7 +42,7 @@ pub(crate) fn find_bases_of_saved_logs(folder: &StateFolder, backups: &[Stored])
 /// Copies to this machine the oldest backup that each write-ahead log continues. `candidates` has the oldest first.
 /// The manifests decide, so this needs neither the private key nor a replay, which may both be missing.
 pub(super) async fn keep_oldest_bases(candidates: &mut [Candidate], logs: &Logs<'_>) {
-    for Chain { log, .. } in logs.chains() {
+    for Chain { log, .. } in logs.build_gapless_chains() {
         // A log with all writes is replayed on an empty database, and needs no backup.
         let has_all_writes = log.earliest_base() == 0;
         if has_all_writes {
@@ -86,7 +86,7 @@ async fn copy_to_base_folder(catalog: &Catalog<'_>, source: &Stored, manifest: M
     const COPIES: u64 = 3;
     let folder = &catalog.workspace.folder;
     folder.require_space("the copy", source.size.saturating_mul(COPIES))?;
-    let file = catalog.store_at(&source.place).fetch_unchanged(source).await?;
+    let file = catalog.store_at(&source.place).fetch_and_check_digest(source).await?;
     let mut destination = catalog.store_at(&folder.base_place());
     // A download is a copy already, so a hard link to it is enough.
     destination.may_link = file.temporary.is_some();

@@ -1,7 +1,7 @@
 //! Replays only as much as the last deletion of some keys needs: from the newest backup before it, with the log files since.
 
-use super::bases::{Base, find_candidates};
-use super::download::{LogPlace, WalFile, size_of_all};
+use super::bases::{Base, find_and_keep_base_backups};
+use super::download::{LogPlace, WalFile, sum_file_sizes};
 use super::logs::{Chain, Logs, Search};
 use super::marks::Marks;
 use super::periods::{Period, replay_period};
@@ -39,7 +39,7 @@ impl Tail<'_> {
             return Ok(false);
         };
         let files = self.unread_files.split_off(oldest);
-        logs.workspace.folder.require_space("the log", size_of_all(&files))?;
+        logs.workspace.folder.require_space("the log", sum_file_sizes(&files))?;
         let mut download = self.place.download_files(logs.fleet, logs.workspace, &files).await?;
         // Gaps split a download into parts, and only the last part can join the entries that are here already.
         let Some(earlier) = download.logs.pop() else { return Ok(false) };
@@ -85,7 +85,7 @@ pub(crate) async fn replay_last_deletion(
     before_revision: i64,
     before_time: Option<i64>,
 ) -> Result<Option<Period>, TaskError> {
-    let (mut logs, members) = Logs::empty(fleet, workspace, search).await?;
+    let (mut logs, members) = Logs::observe_without_download(fleet, workspace, search).await?;
     let Some(place) = logs.unread_hosts.pop_front() else { return Ok(None) };
     let max_index = before_time.map_or(u64::MAX, |time| find_last_entry_before(time, &logs.marks));
     let mut tail =
@@ -121,7 +121,7 @@ async fn find_base_before_deletion(
     before_revision: i64,
     max_index: u64,
 ) -> Result<Option<Base>, TaskError> {
-    let mut oldest_first = find_candidates(logs).await;
+    let mut oldest_first = find_and_keep_base_backups(logs).await;
     for backup in oldest_first.iter_mut().rev() {
         // A manifest without a log index does not tell how much of the log to download.
         let Some(index) = backup.index else { continue };

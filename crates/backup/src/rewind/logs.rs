@@ -1,7 +1,7 @@
 //! The logs that a run has at hand. It begins with that of one member, and reads further ones only if they are needed.
 
 use super::aside::{find_earlier_clusters, find_earlier_logs};
-use super::download::{Download, LogPlace, size_of_all};
+use super::download::{Download, LogPlace, sum_file_sizes};
 use super::kept_bases::delete_unneeded_bases;
 use super::marks::{Mark, Marks};
 use super::present::{LogHolders, NamedClient, Present, collect_hashes, find_log_holders};
@@ -75,9 +75,14 @@ pub(super) struct Logs<'a> {
 }
 
 impl<'a> Logs<'a> {
-    /// Saves the log of a member, and the hashes that prove a replay of it.
-    pub async fn save(fleet: &'a Fleet, workspace: &'a Workspace<'a>, search: &'a Search) -> Result<Self, TaskError> {
-        let (mut logs, clients) = Self::empty(fleet, workspace, search).await?;
+    /// Downloads the log of one member or, without a quorum, of all, and collects the hashes that prove a replay.
+    /// Except in a dry run, the current cluster's logs are also saved on this machine.
+    pub async fn download_and_save(
+        fleet: &'a Fleet,
+        workspace: &'a Workspace<'a>,
+        search: &'a Search,
+    ) -> Result<Self, TaskError> {
+        let (mut logs, clients) = Self::observe_without_download(fleet, workspace, search).await?;
         let hashes = collect_hashes(workspace.notifier, clients, logs.present.revision.unwrap_or_default());
         let mut next;
         (next, logs.present.witnesses) = tokio::join!(logs.download_next(), hashes);
@@ -98,7 +103,7 @@ impl<'a> Logs<'a> {
     }
 
     /// The present and the time marks without any log yet, and the members to ask for their hashes.
-    pub async fn empty(
+    pub async fn observe_without_download(
         fleet: &'a Fleet,
         workspace: &'a Workspace<'a>,
         search: &'a Search,
@@ -172,7 +177,7 @@ impl<'a> Logs<'a> {
     }
 
     /// Notes an error that the user can correct.
-    pub fn note_failure(&mut self, error: &TaskError) {
+    pub fn note_fixable_error(&mut self, error: &TaskError) {
         let known = self.problems.len();
         self.note_error(error);
         self.failures.extend_from_slice(&self.problems[known..]);
@@ -191,8 +196,8 @@ impl<'a> Logs<'a> {
                 Ok(files) if self.has_all_from(files.first().map_or(0, |oldest| oldest.first)) => continue,
                 Ok(files) => {
                     // As it arrives, encrypted, and saved. The history may fit nevertheless.
-                    if let Err(error) = self.workspace.folder.require_space("the log", 3 * size_of_all(&files)) {
-                        self.note_failure(&error);
+                    if let Err(error) = self.workspace.folder.require_space("the log", 3 * sum_file_sizes(&files)) {
+                        self.note_fixable_error(&error);
                         continue;
                     }
                     place.download_files(self.fleet, self.workspace, &files).await
@@ -225,11 +230,12 @@ impl<'a> Logs<'a> {
             self.workspace.notifier.warn(format!("the log of {} is not saved: {}", host.name, line(&error)));
         }
         download.damage.into_iter().for_each(|problem| self.note(problem));
-        self.has_gapless_log |= self.add(host.name.clone(), self.present.clone(), download.logs) && download.is_whole;
+        self.has_gapless_log |=
+            self.add_log_copy(host.name.clone(), self.present.clone(), download.logs) && download.is_whole;
     }
 
     /// Returns whether the copy reaches its present.
-    fn add(&mut self, member: String, present: Present, parts: Vec<Log>) -> bool {
+    fn add_log_copy(&mut self, member: String, present: Present, parts: Vec<Log>) -> bool {
         let end = parts.last().filter(|log| log.last().index >= present.index).cloned();
         self.parts.extend(parts);
         let Some(log) = end else {
@@ -252,8 +258,8 @@ impl<'a> Logs<'a> {
     pub async fn read_next_saved_log(&mut self) -> bool {
         let Some(saved) = self.find_unread_saved_log() else { return false };
         match saved.open(self.workspace, self.fleet.inventory.backup.identity.as_ref()).await {
-            Ok(parts) => _ = self.add(saved.member, saved.present, parts),
-            Err(error) => self.note_failure(&error),
+            Ok(parts) => _ = self.add_log_copy(saved.member, saved.present, parts),
+            Err(error) => self.note_fixable_error(&error),
         }
         self.read_files.push(saved.file);
         true
@@ -280,7 +286,7 @@ impl<'a> Logs<'a> {
     }
 
     /// A sentence on logs from before a restore.
-    pub async fn other_cluster(&self) -> Option<String> {
+    pub async fn suggest_log_before_restore(&self) -> Option<String> {
         let (aside, live) = (
             find_earlier_clusters(self.fleet).await,
             identify_live_cluster(self.fleet).await.map(|live| ClusterId(live.cluster).to_string()),
@@ -294,7 +300,7 @@ impl<'a> Logs<'a> {
     }
 
     /// The longest log up to each time at which one was saved, the newest first.
-    pub fn chains(&self) -> Vec<Chain> {
+    pub fn build_gapless_chains(&self) -> Vec<Chain> {
         let (mut ends, parts) = (self.ends.clone(), self.parts.iter().collect::<Vec<_>>());
         ends.sort_by_key(|end| Reverse((end.present.time, end.log.last())));
         ends.dedup_by_key(|end| end.present.time);

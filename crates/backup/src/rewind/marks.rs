@@ -62,7 +62,7 @@ impl Marks {
     }
 
     /// The same for a rewind, and the number of seconds whose writes it may lack.
-    pub fn rewind_to(&self, time: i64) -> Result<(Mark, i64), TaskError> {
+    pub fn find_last_mark_before(&self, time: i64) -> Result<(Mark, i64), TaskError> {
         let Some(mark) = self.before(time) else {
             return Err(TaskError::refused(match self.0.first() {
                 Some(first) => BackupObstacle::BeforeTimeMarks { since: shown(first.time) },
@@ -99,7 +99,7 @@ mod tests {
     fn a_member_that_is_cut_off_does_not_show_an_idle_cluster() {
         let mut marks = Marks::new(Mark::read_all("99 5\n109 8\n499 8\n509 8\n", 0));
         marks.drop_idle_end();
-        assert!(marks.text() == "99 5\n109 8\n" && marks.rewind_to(505).is_err(), "{marks:?}");
+        assert!(marks.text() == "99 5\n109 8\n" && marks.find_last_mark_before(505).is_err(), "{marks:?}");
     }
 
     #[test]
@@ -115,7 +115,7 @@ mod tests {
             ("writes without marks", 900, None),
             ("after the last mark", 1030, Some((20, 30))),
         ] {
-            assert_eq!(marks.rewind_to(time).ok().map(|(mark, age)| (mark.index, age)), want, "{what}");
+            assert_eq!(marks.find_last_mark_before(time).ok().map(|(mark, age)| (mark.index, age)), want, "{what}");
         }
         assert_eq!(
             [5, 9, 21].map(|index| marks.around(index)),

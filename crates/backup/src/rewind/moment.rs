@@ -1,6 +1,6 @@
 //! Makes the backup of a past moment.
 
-use super::bases::{Base, Candidate, MAX_FAILURES, find_candidates};
+use super::bases::{Base, Candidate, MAX_FAILURES, find_and_keep_base_backups};
 use super::history::{cache_live_history, confirming_members, drop_changes_after, find_snapshot_with_revision};
 use super::logs::{Chain, Logs, Search};
 use super::marks::{Marks, shown};
@@ -77,29 +77,41 @@ pub async fn rewind_to(
     moment: Moment,
     search: &Search,
 ) -> Result<Opened, TaskError> {
-    let mut logs = Logs::save(fleet, workspace, search).await?;
+    let mut logs = Logs::download_and_save(fleet, workspace, search).await?;
     let goal = match moment {
         Moment::BeforeRevision(revision) => find_goal_before_revision(revision, &logs.present)?,
         Moment::At(time) => find_goal_at_time(workspace.notifier, time, &logs.present, &logs.marks)?,
     };
-    let mut backups = find_candidates(&mut logs).await;
+    let mut backups = find_and_keep_base_backups(&mut logs).await;
     let replay_error = match replay_any_log(goal, &mut backups, &mut logs).await {
         Ok(Some(data)) => return finish_rewind(data, &logs).await,
         Ok(None) => None,
-        // The fallback below runs no etcd, so it may still work. This error is returned only if that finds no snapshot.
+        // The fallback runs no etcd, so it may still work.
         Err(error) => Some(error),
     };
-    // The fallback cannot serve a time, since revisions have none. The search lists the revisions that it saw, for the refusal.
+    rewind_without_replay(moment, goal, replay_error, &mut backups, logs).await
+}
+
+/// The fallback when no replay of the log reaches `moment`: takes the keys from the old revisions in a later snapshot.
+/// That works only if the goal is a revision, since etcd stores no times. Without such a snapshot, it fails with `replay_error`
+/// if there is one, and otherwise with a refusal that explains why the moment is out of reach.
+async fn rewind_without_replay(
+    moment: Moment,
+    goal: Goal,
+    replay_error: Option<TaskError>,
+    backups: &mut [Candidate],
+    mut logs: Logs<'_>,
+) -> Result<Opened, TaskError> {
+    // The search fills this with the revisions that it sees, for the refusal.
     let mut available_revisions = Vec::new();
     if let Goal::Revision(revision) = goal
-        && let Some(later) =
-            find_snapshot_with_revision(revision, &mut backups, &mut logs, &mut available_revisions).await
+        && let Some(later) = find_snapshot_with_revision(revision, backups, &mut logs, &mut available_revisions).await
     {
-        let data = rewind_keys_only(fleet, workspace, &later, revision, &logs.present.cluster_id).await?;
+        let data = rewind_keys_only(logs.fleet, logs.workspace, &later, revision, &logs.present.cluster_id).await?;
         if let Some(error) = &replay_error {
             logs.note_error(error);
         }
-        workspace.notifier.warn(format!(
+        logs.workspace.notifier.warn(format!(
             "no replay leads to this moment, so the keys come from etcd's history; leases, users and roles are those of revision {}",
             later.contents.newest
         ));
@@ -107,7 +119,7 @@ pub async fn rewind_to(
     }
     match replay_error {
         Some(error) => Err(error),
-        None => Err(refuse_moment(moment, available_revisions, &mut backups, logs).await),
+        None => Err(refuse_moment(moment, available_revisions, backups, logs).await),
     }
 }
 
@@ -137,7 +149,7 @@ fn find_goal_at_time(
         let hint = "a time without a day and a zone is of today in UTC; `2026-11-26T14:02:00+01:00` has both";
         return Err(TaskError::problem(ExitStatus::Usage, problem, hint));
     }
-    let (mark, missing_seconds) = marks.rewind_to(time.unix_timestamp())?;
+    let (mark, missing_seconds) = marks.find_last_mark_before(time.unix_timestamp())?;
     let mut message = format!("the last noted time is {}", shown(mark.time));
     if missing_seconds > 0 {
         message += &format!("; writes of the {missing_seconds} s after that are left out");
@@ -202,7 +214,7 @@ async fn replay_untried_chains(
     backups: &mut [Candidate],
     logs: &mut Logs<'_>,
 ) -> Result<Option<PastData>, TaskError> {
-    let mut chains = logs.chains();
+    let mut chains = logs.build_gapless_chains();
     // Those that the members' hashes can confirm come first.
     chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
     for chain in chains {

@@ -24,7 +24,7 @@ pub(super) async fn refuse_moment(
     }];
     problems.extend(explain_missing_replay(&logs));
     // If a replay has differed from the members' data, no other replay is promised to work.
-    let trusted_chains = if logs.is_contradicted { Vec::new() } else { logs.chains() };
+    let trusted_chains = if logs.is_contradicted { Vec::new() } else { logs.build_gapless_chains() };
     for chain in trusted_chains {
         let Some(range) = find_replayable_range(&chain, backups, &mut logs).await else { continue };
         available.push(range.revisions);
@@ -35,7 +35,7 @@ pub(super) async fn refuse_moment(
         }
     }
     problems.append(&mut logs.problems);
-    let hint_at_log_before_restore = logs.other_cluster().await;
+    let hint_at_log_before_restore = logs.suggest_log_before_restore().await;
     problems.extend(hint_at_log_before_restore);
     if !available.is_empty() {
         problems.push(format!("`--before-revision` can be {}", describe_reachable(available)));
@@ -71,7 +71,7 @@ async fn find_replayable_range(
 /// Says why no replay of the write-ahead log leads to a moment: no intact log, an upgrade within it, or no fitting backup.
 /// `None` if the cause is instead a replay that differed from the members' data, which `logs.problems` explains already.
 fn explain_missing_replay(logs: &Logs<'_>) -> Option<String> {
-    let chains = logs.chains();
+    let chains = logs.build_gapless_chains();
     let Some(newest) = chains.first() else { return Some("there is no intact log up to the present".to_owned()) };
     if newest.log.upgrade().is_some() {
         return Some("a replay does not cross a change of etcd's minor version".to_owned());

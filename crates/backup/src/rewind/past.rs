@@ -1,7 +1,7 @@
 //! Reads all of the past that logs, backups and the members still have, and says why the rest cannot be seen.
 
 use super::aside::{find_earlier_clusters, find_restored_revision};
-use super::bases::{Candidate, find_candidates};
+use super::bases::{Candidate, find_and_keep_base_backups};
 use super::history::{cache_live_history, take_live_history};
 use super::logs::{Logs, Search};
 use super::out_of_reach::quote_searched_places;
@@ -13,6 +13,7 @@ use crate::workspace::Workspace;
 use common::boxed;
 use common::error::line;
 use diagnosis::refusal::BackupObstacle;
+use etcd::identity::ClusterId;
 use hosts::fleet::{Fleet, TaskError};
 
 /// Why the time before a revision was not read.
@@ -38,6 +39,29 @@ pub struct Past {
     pub unseen: Option<Unseen>,
 }
 
+impl Past {
+    /// Puts the history of a cluster that a restore has replaced before this one. Only the newest gap of the two is kept.
+    fn prepend_earlier_cluster(&mut self, earlier_id: ClusterId, mut earlier: Self) {
+        for period in &mut earlier.periods {
+            period.timeline.earlier_cluster = Some(earlier_id);
+        }
+        self.periods.splice(..0, earlier.periods);
+        if self.unseen.is_none() {
+            self.unseen = earlier.unseen;
+        }
+    }
+
+    /// Records the time before a restore as a gap in the history, with `error` as its cause, unless a newer gap is recorded.
+    fn note_unreadable_earlier_cluster(&mut self, error: &TaskError) {
+        if self.unseen.is_some() {
+            return;
+        }
+        let first_known_revision = self.periods.first().map_or(0, |oldest| oldest.timeline.first);
+        let cause = format!("before a restore, {}", line(error));
+        self.unseen = Some(Unseen { before: first_known_revision, causes: vec![cause], is_fixable: false });
+    }
+}
+
 /// Saves the members' write-ahead log, and finds out what happened to the selected keys. Unless the user names a cluster ID,
 /// that includes the time before restores, when the cluster had other IDs.
 ///
@@ -56,30 +80,18 @@ pub async fn read_past(
     }
     for earlier_id in find_earlier_clusters(fleet).await {
         let earlier_search = Search { cluster_id: Some(earlier_id), ..search.clone() };
-        let gap = match read_past_of_one_cluster(fleet, workspace, selection, &earlier_search).await {
-            Ok(mut earlier) => {
-                for period in &mut earlier.periods {
-                    period.timeline.earlier_cluster = Some(earlier_id);
-                }
-                // The periods are sorted by time, so those of an earlier cluster go to the front.
-                past.periods.splice(..0, earlier.periods);
-                earlier.unseen
-            }
-            // An unreadable earlier cluster is only a gap, since the newer history is still useful.
-            Err(error) => Some(Unseen {
-                before: past.periods.first().map_or(0, |oldest| oldest.timeline.first),
-                causes: vec![format!("before a restore, {}", line(&error))],
-                is_fixable: false,
-            }),
-        };
-        // Only the newest gap is reported.
-        past.unseen = past.unseen.or(gap);
+        let earlier_past = read_past_of_one_cluster(fleet, workspace, selection, &earlier_search).await;
+        match earlier_past {
+            Ok(earlier_past) => past.prepend_earlier_cluster(earlier_id, earlier_past),
+            // The newer history is still useful, so this is no failure.
+            Err(error) => past.note_unreadable_earlier_cluster(&error),
+        }
     }
     Ok(past)
 }
 
-/// Reads the history of the selected keys under one cluster ID by replaying write-ahead logs. If no replay reaches the present,
-/// it adds the old revisions that the newest snapshot still has. Fails if neither source yields anything.
+/// Reads the history of the selected keys under one cluster ID, by replaying write-ahead logs on backups.
+/// The result also explains the newest gap in that history. Fails if no history can be read at all.
 #[boxed(?Send)]
 async fn read_past_of_one_cluster(
     fleet: &Fleet,
@@ -87,12 +99,14 @@ async fn read_past_of_one_cluster(
     selection: &Selection,
     search: &Search,
 ) -> Result<Past, TaskError> {
-    let mut logs = Logs::save(fleet, workspace, search).await?;
+    let mut logs = Logs::download_and_save(fleet, workspace, search).await?;
     read_member_logs_until_gapless(&mut logs).await;
     read_saved_logs_back_to_first_write(&mut logs).await;
-    let mut backups = find_candidates(&mut logs).await;
-    let ReplayedPeriods { mut periods, has_reached_present } = replay_chains(&mut backups, &mut logs, selection).await;
-    if !has_reached_present && let Some(snapshot) = find_newest_snapshot(&mut backups, &mut logs).await? {
+    let mut backups = find_and_keep_base_backups(&mut logs).await;
+    let ReplayedPeriods { mut periods, has_reached_present } =
+        replay_gapless_log_parts(&mut backups, &mut logs, selection).await;
+    // etcd keeps old revisions until a compaction, so a snapshot can supply recent history that no replay has reached.
+    if !has_reached_present && let Some(snapshot) = fetch_newest_snapshot(&mut backups, &mut logs).await? {
         periods.push(read_history_in_snapshot(workspace.notifier, &snapshot, selection, search).await?);
     }
     let Some(first_revision) = find_start_after_last_gap(&periods) else {
@@ -100,7 +114,8 @@ async fn read_past_of_one_cluster(
         logs.problems.insert(0, summary.to_owned());
         return Err(TaskError::refused(BackupObstacle::NoPast { problems: logs.problems }));
     };
-    Ok(Past { periods, unseen: explain_unseen_time(first_revision, logs).await })
+    let newest_gap = explain_missing_history(first_revision, logs).await;
+    Ok(Past { periods, unseen: newest_gap })
 }
 
 /// The history that replays have yielded.
@@ -112,12 +127,16 @@ struct ReplayedPeriods {
 
 /// Replays each chain (a stretch of write-ahead log without a gap) that reaches further back than those replayed before it.
 /// Each successful replay yields one period of the selected keys' history.
-async fn replay_chains(backups: &mut Vec<Candidate>, logs: &mut Logs<'_>, selection: &Selection) -> ReplayedPeriods {
+async fn replay_gapless_log_parts(
+    backups: &mut Vec<Candidate>,
+    logs: &mut Logs<'_>,
+    selection: &Selection,
+) -> ReplayedPeriods {
     let mut periods = Vec::new();
     let mut oldest_replayed_entry = u64::MAX;
     let mut has_reached_present = false;
     // The newest chain comes first.
-    for chain in logs.chains() {
+    for chain in logs.build_gapless_chains() {
         let first_entry = chain.log.earliest_base();
         if first_entry >= oldest_replayed_entry {
             continue;
@@ -131,7 +150,7 @@ async fn replay_chains(backups: &mut Vec<Candidate>, logs: &mut Logs<'_>, select
             }
             Ok(None) => {}
             // Another chain may still work. The noted failure later explains what is missing.
-            Err(error) => logs.note_failure(&error),
+            Err(error) => logs.note_fixable_error(&error),
         }
     }
     ReplayedPeriods { periods, has_reached_present }
@@ -154,7 +173,7 @@ async fn read_member_logs_until_gapless(logs: &mut Logs<'_>) {
 /// Adds the write-ahead logs that earlier runs have saved, until `logs` reaches back to the first write, or none is left.
 async fn read_saved_logs_back_to_first_write(logs: &mut Logs<'_>) {
     loop {
-        let has_all_writes = logs.chains().first().is_some_and(|newest| newest.log.earliest_base() == 0);
+        let has_all_writes = logs.build_gapless_chains().first().is_some_and(|newest| newest.log.earliest_base() == 0);
         if has_all_writes || !logs.read_next_saved_log().await {
             break;
         }
@@ -163,7 +182,7 @@ async fn read_saved_logs_back_to_first_write(logs: &mut Logs<'_>) {
 
 /// Returns the cluster's newest snapshot, for the old revisions in it. It comes from the running members or, for a cluster
 /// that a restore has replaced, from its last backup. `None` if that source is not available.
-async fn find_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -> Result<Option<Opened>, TaskError> {
+async fn fetch_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -> Result<Option<Opened>, TaskError> {
     if let Some(mut snapshot) = take_live_history(logs).await {
         if !logs.search.is_dry {
             keep_on_controller(logs.fleet, logs.workspace, &mut snapshot).await?;
@@ -206,7 +225,7 @@ fn find_start_after_last_gap(periods: &[Period]) -> Option<i64> {
 
 /// Says why the history before `first_revision` could not be read. `None` if nothing is missing: the cluster began there, or was
 /// restored there, and the hosts have the log from before.
-async fn explain_unseen_time(first_revision: i64, logs: Logs<'_>) -> Option<Unseen> {
+async fn explain_missing_history(first_revision: i64, logs: Logs<'_>) -> Option<Unseen> {
     let restored_revision = find_restored_revision(logs.fleet, &logs.present.cluster_id).await;
     let begins_with_restore = restored_revision.is_some_and(|restored| first_revision <= restored);
     let begins_with_creation = first_revision <= 1;
@@ -231,7 +250,7 @@ async fn explain_unseen_time(first_revision: i64, logs: Logs<'_>) -> Option<Unse
 
 /// Says why a replay of the newest write-ahead log cannot begin earlier.
 fn explain_limit_of_replay(logs: &Logs<'_>) -> String {
-    let chains = logs.chains();
+    let chains = logs.build_gapless_chains();
     let Some(newest) = chains.first() else { return "there is no intact log up to the present".to_owned() };
     let no_backup = format!("no earlier backup in {} is continued by the log", quote_searched_places(logs));
     if newest.log.upgrade().is_some() {

@@ -75,7 +75,7 @@ async fn extend_chain_to_base(chain: &mut Chain, backups: &mut [Candidate], logs
         if !logs.read_next_member_log().await {
             return None;
         }
-        let chain_with_same_end = logs.chains().into_iter().find(|other| other.present == chain.present);
+        let chain_with_same_end = logs.build_gapless_chains().into_iter().find(|other| other.present == chain.present);
         if let Some(extended) = chain_with_same_end {
             *chain = extended;
         }

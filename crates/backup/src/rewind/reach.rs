@@ -1,6 +1,6 @@
 //! How far back a rewind reaches, judged by the beginning of the log and by manifests. `timeline` reads everything.
 
-use super::bases::of_cluster;
+use super::bases::manifest_if_of_cluster;
 use super::download::LogPlace;
 use super::logs::MIN_REWIND_VERSION;
 use super::present::{LogHolders, find_log_holders, find_oldest_running_version};
@@ -75,12 +75,12 @@ pub async fn estimate_reach(fleet: &Fleet, catalog: &Catalog<'_>, limit: Duratio
 /// `Unknown` if the hosts do not answer within `limit`, or their etcd is too old for a rewind.
 async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Place], limit: Duration) -> Reach {
     let asking_hosts = tokio::time::timeout(limit, find_log_starts(fleet, catalog.workspace));
-    let (log_starts, backups_by_place) = tokio::join!(asking_hosts, catalog.sample_within(places, limit));
+    let (log_starts, backups_by_place) = tokio::join!(asking_hosts, catalog.sample_backups_with_timeout(places, limit));
     let Ok(Some(LogStarts { cluster_id, minor, starts })) = log_starts else { return Reach::Unknown };
     let has_silent_place = backups_by_place.iter().any(Option::is_none);
     let received_lists = backups_by_place.iter().flatten();
     let backups = received_lists.flatten();
-    let manifests = backups.filter_map(|backup| of_cluster(backup, &cluster_id));
+    let manifests = backups.filter_map(|backup| manifest_if_of_cluster(backup, &cluster_id));
     let estimate = compute_reach(starts, manifests, minor);
     // A place that did not answer may have the backup that the log continues.
     if estimate == Reach::Nothing && has_silent_place {
@@ -102,8 +102,8 @@ async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<Log
     Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().collect() })
 }
 
-/// Finds where the write-ahead log on `host` begins. A replay of that log needs a backup with all entries up to `required_index`.
-/// `None` if the log cannot be read.
+/// Finds where the write-ahead log on `host` begins: returns the last entry that a backup must contain for the log to continue
+/// it, and a time after which the log has all writes. `None` if the log cannot be read, or is empty.
 async fn find_log_start(fleet: &Fleet, folder: &StateFolder, host: &Host, running_minor: u64) -> Option<Start> {
     let place = LogPlace::of(host);
     let files = place.list_files(fleet).await.ok()?;
@@ -113,8 +113,8 @@ async fn find_log_start(fleet: &Fleet, folder: &StateFolder, host: &Host, runnin
         return Some(Start { required_index: oldest_file.first - 1, time: oldest_file.modified });
     }
     // Each member's first file is named with index 0, so only its content shows whether it has all writes.
-    let beginning = place.read_beginning(fleet, folder, oldest_file).await.ok()??;
-    Some(Start { required_index: find_required_index(&beginning, running_minor), time: oldest_file.modified })
+    let Ok(Some(first_entries)) = place.read_first_entries(fleet, folder, oldest_file).await else { return None };
+    Some(Start { required_index: find_required_index(&first_entries, running_minor), time: oldest_file.modified })
 }
 
 /// Returns the index up to which a backup must have the entries, for a replay of `log` on it. With 0, no backup is needed.

@@ -2,7 +2,7 @@
 
 use super::download::{Download, create_scanner};
 use super::present::Present;
-use crate::catalog::store::on_thread;
+use crate::catalog::store::run_on_blocking_thread;
 use crate::workspace::{StateFolder, Workspace};
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::ENCRYPTED;
@@ -127,7 +127,7 @@ impl Saved {
         let mut scanner = create_scanner(&intact_records)?;
         let decrypted = folder.create_temporary()?;
         let private_key = private_key.cloned();
-        let reading = on_thread(move || {
+        let reading = run_on_blocking_thread(move || {
             if is_encrypted && let Some(private_key) = private_key {
                 decrypt(&private_key, &path, decrypted.path())?;
                 path = decrypted.path().to_owned();
@@ -195,7 +195,7 @@ pub(super) async fn save_log(
     replaced_logs.retain(|old| old.is_replaced_by(newest_part, present));
     let folder = workspace.folder.saved_logs();
     let saved_path = folder.path(&saved.file);
-    let writing = on_thread(move || {
+    let writing = run_on_blocking_thread(move || {
         saved.write(&folder, &log_path, &time_marks)?;
         Ok(replaced_logs.iter().try_for_each(|old| old.delete(&folder))?)
     });

@@ -1,6 +1,6 @@
 //! Keeps the way back open across a restore and an upgrade, neither of which a replay can cross.
 
-use super::bases::find_candidates;
+use super::bases::find_and_keep_base_backups;
 use super::kept_bases::delete_unneeded_bases;
 use super::logs::{Logs, MIN_REWIND_VERSION, Search};
 use super::present::{find_log_holders, find_oldest_running_version};
@@ -33,9 +33,9 @@ pub async fn save_log_before_upgrade(
         return Ok(());
     }
     let search = Search::default();
-    let mut logs = Logs::save(fleet, workspace, &search).await?;
+    let mut logs = Logs::download_and_save(fleet, workspace, &search).await?;
     // Called only for its side effect: it copies the oldest backup that the log continues to this machine.
-    find_candidates(&mut logs).await;
+    find_and_keep_base_backups(&mut logs).await;
     Ok(())
 }
 

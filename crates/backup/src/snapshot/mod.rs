@@ -54,7 +54,7 @@ impl Opened {
     }
 
     /// Keeps the temporary file at its path for as long as it lives.
-    pub(crate) fn in_file(self, temporary: Option<NewSnapshot>) -> Self {
+    pub(crate) fn with_temporary_file(self, temporary: Option<NewSnapshot>) -> Self {
         Self { _temporary: temporary, ..self }
     }
 

@@ -2,7 +2,7 @@
 
 use super::download_snapshot;
 use super::keep::make_manifest;
-use crate::catalog::store::{download, on_thread};
+use crate::catalog::store::{download, run_on_blocking_thread};
 use crate::scripts::SalvageScript;
 use crate::snapshot::{LocalFile, Opened, open_snapshot};
 use crate::verify::proof::prove_without_members;
@@ -197,7 +197,7 @@ async fn receive_database(
     workspace.notifier.show_writing("downloading", file.path(), size, downloading).await?;
     // A snapshot is a database with a checksum at its end.
     let path = file.path().to_owned();
-    on_thread(move || Ok(add_checksum(&path)?)).await?;
+    run_on_blocking_thread(move || Ok(add_checksum(&path)?)).await?;
     open_snapshot(workspace.notifier, format!("data of {}", files.host.name), LocalFile::temporary(file)).await
 }
 

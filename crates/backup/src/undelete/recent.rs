@@ -163,7 +163,8 @@ impl<'a> Recent<'a> {
                 Ok(())
             })
             .await?;
-        let living = self.live.living(leases.values().copied().filter(|lease| *lease != 0).collect()).await?;
+        let living =
+            self.live.find_living_leases(leases.values().copied().filter(|lease| *lease != 0).collect()).await?;
         self.expired
             .extend(leases.into_iter().map(|(revision, lease)| (revision, lease != 0 && !living.contains(&lease))));
         Ok(())

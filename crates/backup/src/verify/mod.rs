@@ -79,7 +79,7 @@ fn record_proof(manifest: &mut Manifest, proof: &Proof) {
 /// Compares a backup's file with the checksum in its manifest, without decrypting it. A mismatch is a result, not an error.
 async fn verify_checksum_only(store: &Store<'_>, backup: &Stored) -> Result<Proof, TaskError> {
     let is_marked_damaged = !backup.entry().is_usable();
-    let checked_file = store.fetch_unchanged(backup).await;
+    let checked_file = store.fetch_and_check_digest(backup).await;
     match checked_file {
         // The earlier verdict stays: a file with the right checksum can still contain damaged data.
         Ok(_) if is_marked_damaged => Ok(backup.proof()),

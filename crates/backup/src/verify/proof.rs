@@ -43,8 +43,13 @@ fn is_outvoted(confirming: usize, differing: usize) -> bool {
 }
 
 /// Whether one member contradicts a stored backup, and no other says which is right. The member may have been damaged since.
-fn is_undecided(is_stored: bool, confirming: usize, differing: usize) -> bool {
+fn is_lone_objection_to_stored_backup(is_stored: bool, confirming: usize, differing: usize) -> bool {
     is_stored && (confirming, differing) == (0, 1)
+}
+
+/// Says that the data of the member `source` differs from that of the `differing` members. The text ends with their names.
+fn describe_disagreement(source: &str, revision: i64, differing: &[String]) -> String {
+    format!("at revision {revision}, the data of {source} {DIFFERS} {}", differing.join(" and "))
 }
 
 /// What a member says about the data of a snapshot.
@@ -171,15 +176,15 @@ impl MemberCheck<'_> {
         is_stored: bool,
     ) -> Result<(), VerifyError> {
         let source = self.source;
-        let revision = snapshot.contents.newest;
-        let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {}", differing.join(" and "));
-        if is_undecided(is_stored, confirming.len(), differing.len()) {
+        let reason = describe_disagreement(source, snapshot.contents.newest, differing);
+        if is_lone_objection_to_stored_backup(is_stored, confirming.len(), differing.len()) {
             self.notifier.warn(format!("{reason}, and no other member can say which is right"));
             return Ok(());
         }
         if is_outvoted(confirming.len(), differing.len()) {
             return Err(VerifyError::Damaged { name: snapshot.name.clone(), reason, kind: DamageKind::Contradicted });
         }
+        // With its source, the snapshot has the majority, so the warning blames the differing members.
         self.notifier
             .warn(format!("{reason}, which is stale or damaged: {} confirms {source}", confirming.join(" and ")));
         Ok(())
@@ -319,7 +324,11 @@ mod tests {
         for (is_stored, confirming, differing, want) in
             [(true, 0, 1, true), (false, 0, 1, false), (true, 0, 2, false), (true, 1, 1, false)]
         {
-            assert_eq!(is_undecided(is_stored, confirming, differing), want, "{is_stored} {confirming} {differing}");
+            assert_eq!(
+                is_lone_objection_to_stored_backup(is_stored, confirming, differing),
+                want,
+                "{is_stored} {confirming} {differing}"
+            );
         }
     }
 

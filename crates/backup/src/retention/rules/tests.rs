@@ -1,5 +1,5 @@
 use super::*;
-use crate::choose::doubt::{Doubt, doubt};
+use crate::choose::doubt::{Doubt, find_doubt_about_newest};
 use crate::live::identity::Live;
 use crate::testing::{backup, history, minute};
 use etcd::snapshot::history::{Point, breaks};
@@ -146,7 +146,7 @@ proptest! {
                     backups.insert(0, backup(&format!("{cluster:x}:{content}"), now));
                     truths.insert(0, Truth { data: (cluster, revision, keys), intact: true, before_break: false });
                     if is_described && keys == 0 && backups.iter().any(|backup| backup.entry().point.keys > Some(0)) {
-                        let doubt = doubt(&backups, Some(Live { cluster, restored }));
+                        let doubt = find_doubt_about_newest(&backups, Some(Live { cluster, restored }));
                         prop_assert!(matches!(doubt, Some((Doubt::Lost(_), Some(_)))), "{doubt:?} of {truths:?}");
                     }
                 }
