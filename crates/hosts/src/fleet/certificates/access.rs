@@ -4,7 +4,9 @@
 //! a member's own from its host. The inventory's password goes with any of them.
 
 use super::member_certificate::{MemberTlsFiles, read_member_tls_files};
-use super::pki_record::{do_members_trust_other_cas, is_configured_for_cluster, is_rotation_aborted_elsewhere};
+use super::pki_record::{
+    does_any_member_ca_differ_from_folder, is_configured_for_cluster, is_rotation_aborted_elsewhere,
+};
 use crate::fleet::{Connections, Controller, FactsCache, FleetOptions, TaskError};
 use common::boxed;
 use common::error::{Explain as _, line};
@@ -120,15 +122,16 @@ impl MemberCredentials {
         if is_valid_from_any_host && is_issuer_trusted { Some(access) } else { None }
     }
 
-    /// Whether all observed members trust the CA that has issued the run's client certificate.
+    /// Whether all observed members trust the CA that has issued the client certificate in `access`.
+    /// `access` has to be the run's valid credentials, which are taken to fit the CA file in this machine's PKI folder.
     async fn do_members_trust_issuer_of(&self, access: &Access) -> bool {
         let observed_hosts = self.facts_cache.observed_hosts().await;
-        // The issuer is in doubt only if a member's CA file differs from the one in this machine's PKI folder.
-        if do_members_trust_other_cas(&self.controller, &self.facts_cache).await {
-            let mut member_cas = observed_hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
-            return member_cas.all(|ca| pki::is_issued_by(&access.certificate, ca));
+        if !does_any_member_ca_differ_from_folder(&self.controller, &self.facts_cache).await {
+            return true;
         }
-        true
+        // A member has another CA file than the folder, so verify the certificate against each member's own file.
+        let mut member_ca_files = observed_hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
+        member_ca_files.all(|ca_file| pki::is_issued_by(&access.certificate, ca_file))
     }
 
     /// Returns etcd credentials to send to a program on `host`. They never have the key of another host's member.

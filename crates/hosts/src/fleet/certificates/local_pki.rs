@@ -1,6 +1,6 @@
 //! Describes the PKI folder for the planner and the diagnosis, which read no files.
 
-use super::pki_record::{do_members_trust_other_cas, merge_pki_records};
+use super::pki_record::{does_any_member_ca_differ_from_folder, merge_pki_records};
 use crate::fleet::{Connections, Controller, FactsCache, TaskError, read_past_runs};
 use model::cluster::{LocalPki, Needs};
 use model::desired::sha256;
@@ -21,7 +21,7 @@ pub(crate) async fn inspect_pki_folder(
     facts_cache: &FactsCache,
     needs: Needs,
 ) -> Result<Option<LocalPki>, TaskError> {
-    let is_folder_suspect = do_members_trust_other_cas(controller, facts_cache).await
+    let is_folder_suspect = does_any_member_ca_differ_from_folder(controller, facts_cache).await
         || do_hosts_record_a_rotation(inventory, facts_cache).await;
     let is_summary_wanted = needs.pki || is_folder_suspect;
     if !is_summary_wanted {

@@ -22,7 +22,7 @@ pub enum PkiRecordScope {
 }
 
 /// Whether an observed member has another CA file than the PKI folder would give it. If the folder is lost, any CA counts.
-pub(super) async fn do_members_trust_other_cas(controller: &Controller, facts_cache: &FactsCache) -> bool {
+pub(super) async fn does_any_member_ca_differ_from_folder(controller: &Controller, facts_cache: &FactsCache) -> bool {
     let observed_hosts = facts_cache.observed_hosts().await;
     let trusted_digests: Vec<&str> = observed_hosts.iter().filter_map(|(_, facts)| facts.trusted_ca()).collect();
     if trusted_digests.is_empty() {

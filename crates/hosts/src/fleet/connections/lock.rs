@@ -60,7 +60,7 @@ impl Connections {
 
     /// Whether this run has taken the lock of the host.
     pub async fn holds_lock(&self, host: &Host) -> bool {
-        let Some(link) = self.link(host) else { return false };
+        let Some(link) = self.find_link(host) else { return false };
         link.lock.lock().await.is_some()
     }
 
@@ -121,7 +121,7 @@ impl Connections {
         run: &RunName,
         required: bool,
     ) -> Result<bool, Arc<HostError>> {
-        let Some(link) = self.link(host) else { return Ok(false) };
+        let Some(link) = self.find_link(host) else { return Ok(false) };
         match async { self.hold_lock(link, host, connection?, run).await }.await.map_err(Arc::new) {
             Ok(()) => Ok(true),
             Err(error) if !required && !error.is_of_lock() => Ok(false),
@@ -158,7 +158,7 @@ impl Connections {
 
     /// Locks a host that this run reaches only now, or again.
     pub(super) async fn lock_late(&self, host: &Host, connection: &Connection) -> Result<(), HostError> {
-        match (&self.options.run, self.link(host)) {
+        match (&self.options.run, self.find_link(host)) {
             (Some(run), Some(link)) if self.rules.locking.load(Ordering::SeqCst) => {
                 self.hold_lock(link, host, connection, run).await
             }

@@ -67,13 +67,13 @@ impl Connections {
         }
     }
 
-    fn link(&self, host: &Host) -> Option<&Link> {
+    fn find_link(&self, host: &Host) -> Option<&Link> {
         self.links.get(&host.name).map(AsRef::as_ref)
     }
 
     /// A permit to connect to a host or to observe it. Take it before locking the connection, so that no task waits for
     /// another while holding one.
-    pub(crate) async fn permit(&self) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn acquire_permit(&self) -> Option<SemaphorePermit<'_>> {
         // The semaphore is never closed.
         self.rules.permits.acquire().await.ok()
     }
@@ -83,19 +83,19 @@ impl Connections {
     /// # Errors
     /// The host cannot be reached. Later calls fail with the same cause, without another attempt.
     pub async fn get(&self, host: &Host) -> Result<Connection, TaskError> {
-        let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
+        let link = self.find_link(host).ok_or_else(|| TaskError::unobserved(host))?;
         if let Some(result) = reuse_last_attempt(&*link.connection.lock().await) {
             return result;
         }
         // The permit limits how many hosts are connected to at once.
-        let _permit = self.permit().await;
-        self.connected(host).await
+        let _permit = self.acquire_permit().await;
+        self.connect_with_held_permit(host).await
     }
 
     /// The connection to `host`, opened with the permit of the caller.
     #[boxed]
-    pub(crate) async fn connected(&self, host: &Host) -> Result<Connection, TaskError> {
-        let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
+    pub(crate) async fn connect_with_held_permit(&self, host: &Host) -> Result<Connection, TaskError> {
+        let link = self.find_link(host).ok_or_else(|| TaskError::unobserved(host))?;
         let mut slot = link.connection.lock().await;
         if let Some(result) = reuse_last_attempt(&slot) {
             return result;
@@ -121,12 +121,12 @@ impl Connections {
 
     /// The connection to `host` if it is open, without waiting.
     pub fn existing(&self, host: &Host) -> Option<Connection> {
-        reuse_last_attempt(&*self.link(host)?.connection.try_lock().ok()?)?.ok()
+        reuse_last_attempt(&*self.find_link(host)?.connection.try_lock().ok()?)?.ok()
     }
 
     /// Drops the connection to a host that boots. Its lock goes with the host.
     pub(crate) async fn disconnect(&self, host: &Host) {
-        let Some(link) = self.link(host) else { return };
+        let Some(link) = self.find_link(host) else { return };
         drop(link.lock.lock().await.take());
         if let Some(Ok(connection)) = link.connection.lock().await.take() {
             connection.close().await;

@@ -119,7 +119,7 @@ impl Controller {
     }
 
     /// Takes in the former names of a member.
-    pub(crate) async fn see_names(&self, host: &Host, facts: &HostFacts) {
+    pub(crate) async fn remember_former_names(&self, host: &Host, facts: &HostFacts) {
         let Some(claim) = NameClaim::of(host, facts) else { return };
         let known = self.claims.lock().await.insert(host.name.clone(), claim.clone());
         if known != Some(claim) {

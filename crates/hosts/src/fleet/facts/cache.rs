@@ -114,7 +114,7 @@ impl FactsCache {
             return Err(TaskError::Host(error));
         }
         entry.was_asked.store(true, Ordering::Relaxed);
-        let _permit = self.connections.permit().await;
+        let _permit = self.connections.acquire_permit().await;
         let raw_facts = self.observe_with_one_retry(host, entry).await?;
         let facts = self.complete_facts(host, raw_facts).await;
         *current = Some(facts.clone());
@@ -144,7 +144,7 @@ impl FactsCache {
     /// Runs the script that collects the host's facts. The caller has to hold a permit to connect.
     async fn run_observation(&self, host: &Host) -> Result<HostFacts, TaskError> {
         let observer = make_observer(&self.inventory, host);
-        let connection = self.connections.connected(host).await?;
+        let connection = self.connections.connect_with_held_permit(host).await?;
         Ok(observer.observe(&connection).await?)
     }
 
@@ -168,7 +168,7 @@ impl FactsCache {
 
     /// Passes the member's former names and its revocation list to the controller, which keeps both when it issues certificates.
     async fn remember_for_new_certificates(&self, host: &Host, facts: &HostFacts) {
-        self.controller.see_names(host, facts).await;
+        self.controller.remember_former_names(host, facts).await;
         if let Some(ca) = facts.tls.certificates.get("ca") {
             self.controller.see_list(Some(ca), &facts.tls.revocation_list).await;
         }
@@ -296,7 +296,7 @@ impl FactsCache {
     }
 
     /// Returns the current facts by host name, without waiting. Leaves out hosts that have none, or are being observed.
-    pub(crate) fn all_current(&self) -> BTreeMap<&str, Arc<HostFacts>> {
+    pub(crate) fn current_facts_by_host(&self) -> BTreeMap<&str, Arc<HostFacts>> {
         let mut facts_by_host = BTreeMap::new();
         for (host_name, entry) in &self.entries {
             if let Ok(current) = entry.current.try_lock()
@@ -318,7 +318,7 @@ impl FactsCache {
     }
 
     /// Fails if a newer etcd-ha manages one of the hosts. Such a host must not count as one that is down.
-    pub(crate) fn require_known_formats(&self) -> Result<(), TaskError> {
+    pub(crate) fn refuse_hosts_of_newer_etcd_ha(&self) -> Result<(), TaskError> {
         match self.entries.values().find_map(|entry| entry.newer_format_error.get()) {
             Some(error) => Err(TaskError::Host(error.clone())),
             None => Ok(()),

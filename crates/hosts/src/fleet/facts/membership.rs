@@ -12,6 +12,14 @@ use tokio::sync::Mutex;
 /// The cluster to which the hosts belong, or why this is unclear.
 type MembershipOrConflicts = Result<Membership, Vec<BootstrapError>>;
 
+/// Why the hosts do not tell to which cluster they belong.
+enum UnclearMembership {
+    /// Their data directories contradict each other.
+    Conflicts(Vec<BootstrapError>),
+    /// A host cannot be observed, and the others do not suffice to decide.
+    UnobservedHost(TaskError),
+}
+
 /// Keeps the decision until the facts about a host change.
 pub(crate) struct MembershipCache {
     facts_cache: Arc<FactsCache>,
@@ -51,36 +59,70 @@ impl MembershipCache {
         }
     }
 
-    /// Decides from the hosts' data directories whether they belong to an existing cluster, or are to form a new one.
-    /// Returns the conflicts if the directories contradict each other. The decision is cached until a host's facts change.
+    /// Returns the cluster to which the hosts belong: an existing one, or one that they are to form.
     ///
     /// # Errors
-    /// A host cannot be observed, and the others do not suffice to decide.
-    pub(crate) async fn get(&self) -> Result<MembershipOrConflicts, TaskError> {
+    /// The hosts' data directories contradict each other, or too few hosts can be observed to tell.
+    pub(crate) async fn require_membership(&self) -> Result<Membership, TaskError> {
+        match self.decide_membership().await {
+            Ok(membership) => Ok(membership),
+            Err(UnclearMembership::Conflicts(conflicts)) => Err(conflicts.into()),
+            Err(UnclearMembership::UnobservedHost(error)) => Err(error),
+        }
+    }
+
+    /// Returns the cluster to which the hosts belong, or the conflicts between their data directories.
+    /// `None` if too few hosts can be observed to tell.
+    pub(crate) async fn find_membership_or_conflicts(&self) -> Option<MembershipOrConflicts> {
+        match self.decide_membership().await {
+            Ok(membership) => Some(Ok(membership)),
+            Err(UnclearMembership::Conflicts(conflicts)) => Some(Err(conflicts)),
+            Err(UnclearMembership::UnobservedHost(_)) => None,
+        }
+    }
+
+    /// Decides whether the hosts belong to an existing ("standing") cluster, or are to form a new one.
+    async fn decide_membership(&self) -> Result<Membership, UnclearMembership> {
         // During a restore, the hosts have data of two clusters. The restored one counts as the existing cluster.
         if let Some(cluster_id) = self.restored_cluster {
-            let existing_cluster: MembershipOrConflicts = Ok(Membership::Standing(cluster_id));
-            return Ok(existing_cluster);
+            return Ok(Membership::Standing(cluster_id));
         }
+        self.decide_from_data_dirs().await
+    }
+
+    /// Decides from etcd's data directories to which cluster the hosts belong. The decision is cached until a host's facts
+    /// change.
+    async fn decide_from_data_dirs(&self) -> Result<Membership, UnclearMembership> {
         let mut cached = self.cached.lock().await;
         let facts_epoch = self.facts_cache.epoch();
         if let Some(cached) = &*cached
             && cached.facts_epoch == facts_epoch
         {
-            return Ok(cached.membership.clone());
+            return cached.membership.clone().map_err(UnclearMembership::Conflicts);
         }
         let data_dirs = inspect_data_dirs(&self.facts_cache).await;
         if let Some(error) = data_dirs.unobserved_host_error {
-            // Some hosts have no facts. The others suffice if they prove that the cluster exists. That result is not cached.
-            let decision_of_observed_hosts = membership_of_some(&data_dirs.contents, self.new_cluster_settings.clone());
-            return decision_of_observed_hosts.ok_or(error);
+            return self.decide_despite_unobserved_host(&data_dirs.contents, error);
         }
         let membership = membership(&data_dirs.contents, self.new_cluster_settings.clone());
         // Cache only a decision from current facts: a host that cannot be observed now may answer the next time.
         if !data_dirs.has_outdated_facts {
             *cached = Some(CachedMembership { facts_epoch, membership: membership.clone() });
         }
-        Ok(membership)
+        membership.map_err(UnclearMembership::Conflicts)
+    }
+
+    /// Decides to which cluster the hosts belong, although observing one of them has failed with `host_error`.
+    /// The observed hosts suffice only if each has data, and they prove that the cluster exists.
+    fn decide_despite_unobserved_host(
+        &self,
+        observed_data_dirs: &[Found],
+        host_error: TaskError,
+    ) -> Result<Membership, UnclearMembership> {
+        let Some(decision) = membership_of_some(observed_data_dirs, self.new_cluster_settings.clone()) else {
+            return Err(UnclearMembership::UnobservedHost(host_error));
+        };
+        decision.map_err(UnclearMembership::Conflicts)
     }
 }
 

@@ -62,7 +62,7 @@ impl HealthCache {
     /// # Errors
     /// A certificate is missing or has expired.
     pub async fn get(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.get_not_older_than(None).await
+        self.get_health_not_older_than(None).await
     }
 
     /// Returns the health of all members. Asks them again if the cached answers are from before `since`.
@@ -70,9 +70,9 @@ impl HealthCache {
     /// # Errors
     /// A certificate is missing or has expired.
     #[boxed]
-    pub async fn get_not_older_than(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+    pub async fn get_health_not_older_than(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
         self.credentials.get_valid().await?;
-        self.get_with_any_credentials(since).await
+        self.get_health_with_any_credentials(since).await
     }
 
     /// Returns the health of all members, and tries to ask them even if the admin certificate is invalid.
@@ -81,7 +81,10 @@ impl HealthCache {
     /// # Errors
     /// The certificates cannot be read.
     #[boxed]
-    pub async fn get_with_any_credentials(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+    pub async fn get_health_with_any_credentials(
+        &self,
+        since: Option<Instant>,
+    ) -> Result<Arc<ClusterHealth>, TaskError> {
         let mut cached = self.answers.lock().await;
         // A host that was observed meanwhile may have shown that the admin certificate is revoked, which outdates the cache.
         let refused_admin = self.credentials.explain_refused_admin().await;

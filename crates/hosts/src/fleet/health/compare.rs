@@ -102,7 +102,7 @@ async fn compare_once(
     let revision_ranges: Vec<_> = answering_members.map(|member| member.revisions.clone()).collect();
     let revision = shared_revision(&revision_ranges);
 
-    let requests = members.into_iter().map(|member| describe_data_at(member, revision, method));
+    let requests = members.into_iter().map(|member| collect_answer_at_revision(member, revision, method));
     let answers: Vec<Answer> = stream::iter(requests).buffered(max_parallel_hashes).collect().await;
     let answers_by_host: Vec<_> = hosts.iter().map(|host| host.name.clone()).zip(answers).collect();
     Comparison::of(revision, &answers_by_host)
@@ -134,7 +134,11 @@ async fn read_last_revision(member: SampledMember) -> Result<SampledMember, Call
 
 /// Returns one member's part of a comparison: its error, its own revision if it was never seen at `revision`, or else its
 /// hash at `revision` if `method` asks for one.
-async fn describe_data_at(member: Result<SampledMember, CallError>, revision: i64, method: ComparedBy) -> Answer {
+async fn collect_answer_at_revision(
+    member: Result<SampledMember, CallError>,
+    revision: i64,
+    method: ComparedBy,
+) -> Answer {
     let member = match member {
         Ok(member) => member,
         Err(error) => return Answer::Failed(error),

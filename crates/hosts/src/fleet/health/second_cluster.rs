@@ -64,7 +64,7 @@ impl HealthCache {
     /// Asks the members again, since the cached health may count strays: members that turned out to be in another cluster.
     /// Every new assessment leaves out the strays that are known by then.
     pub(super) async fn reassess_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.get_not_older_than(Some(Instant::now())).await
+        self.get_health_not_older_than(Some(Instant::now())).await
     }
 
     /// Returns the members' health, for a command that must not choose between two clusters on the hosts.

@@ -21,13 +21,13 @@ pub async fn wait_for_starting_members(
 ) -> Result<Arc<ClusterHealth>, TaskError> {
     let started = Instant::now();
     let of_any_age = None;
-    let mut health = health_cache.get_with_any_credentials(of_any_age).await?;
+    let mut health = health_cache.get_health_with_any_credentials(of_any_age).await?;
     while started.elapsed() < START_LIMIT {
         let Some(host) = find_starting_host(facts_cache, &health).await else { break };
         let message = format!("waiting: member `{}` is starting", host.name);
         report_progress(reporter, "controller", "compare_members", &message);
         tokio::time::sleep(RETRY_PAUSE).await;
-        health = health_cache.get_with_any_credentials(Some(Instant::now())).await?;
+        health = health_cache.get_health_with_any_credentials(Some(Instant::now())).await?;
     }
     Ok(health)
 }

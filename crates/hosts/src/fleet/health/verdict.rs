@@ -66,8 +66,8 @@ impl HealthCache {
     /// # Errors
     /// There are no certificates to ask the members with, or a newer etcd-ha manages one of the hosts.
     #[boxed(?Send)]
-    pub async fn get_with_data_compared(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.facts_cache.require_known_formats()?;
+    pub async fn compare_data_and_assess_health(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.facts_cache.refuse_hosts_of_newer_etcd_ha()?;
         let health =
             if self.has_several_clusters().await { self.reassess_without_strays().await? } else { self.get().await? };
 
@@ -78,14 +78,14 @@ impl HealthCache {
             self.collect_and_store_findings(&health, method, &mut history.silent_left_out_hosts).await;
             history.record(scope);
         }
-        self.get_with_stored_findings().await
+        self.apply_findings_and_get_health().await
     }
 
     /// Adds the problems that were found earlier, such as differing data, to the cached health, and returns that health.
-    async fn get_with_stored_findings(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+    async fn apply_findings_and_get_health(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         self.apply_findings_to_cached_health().await;
         let of_any_age = None;
-        self.get_with_any_credentials(of_any_age).await
+        self.get_health_with_any_credentials(of_any_age).await
     }
 
     /// Looks for the problems that a member's status does not show, and stores them: differing data, rivals (members that
@@ -119,7 +119,7 @@ impl HealthCache {
     /// There are no certificates to ask the members with.
     #[boxed(?Send)]
     pub async fn get_for_end_of_run(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        let health = self.get_with_data_compared(Depth::Quick).await?;
+        let health = self.compare_data_and_assess_health(Depth::Quick).await?;
         let any_member_answers = health.reports().next().is_some();
         if !any_member_answers {
             return Ok(health);
@@ -133,17 +133,21 @@ impl HealthCache {
         Ok(Arc::new(health.with_relayed(&relayed_answers)))
     }
 
-    /// Compares the hashes of the members' data, unless the last such comparison included all members that serve now.
-    /// `since` is the earliest time from which the members' cached answers count.
+    /// Compares the hashes of the members' data, and stores any mismatch in this cache. Skips the comparison if the last one
+    /// by hash included all members that serve reads, according to a health that is not older than `since`.
     pub(crate) async fn ensure_hashes_are_compared(&self, since: Option<Instant>) -> Result<(), TaskError> {
-        let health = self.get_not_older_than(since).await?;
-        let hashed_hosts = self.comparisons.lock().await.hashed_hosts.clone();
-        let are_all_hashed = find_readable_hosts(&health).iter().all(|host| hashed_hosts.contains(host));
-        if !are_all_hashed {
-            // The findings go into the cached health, where the caller reads them.
-            self.get_with_data_compared(Depth::Hashes).await?;
+        let health = self.get_health_not_older_than(since).await?;
+        let serving_hosts = find_readable_hosts(&health);
+        if !self.did_last_hash_comparison_include(&serving_hosts).await {
+            self.compare_data_and_assess_health(Depth::Hashes).await?;
         }
         Ok(())
+    }
+
+    /// Whether the members on all these hosts took part in the last comparison of data hashes.
+    async fn did_last_hash_comparison_include(&self, host_names: &[String]) -> bool {
+        let history = self.comparisons.lock().await;
+        host_names.iter().all(|host_name| history.hashed_hosts.contains(host_name))
     }
 
     pub(crate) async fn forget_last_comparison(&self) {

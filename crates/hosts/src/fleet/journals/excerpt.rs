@@ -32,15 +32,15 @@ pub enum Excerpt {
 impl Excerpt {
     fn read(line: &str) -> Option<Self> {
         if let Some(oldest) = line.strip_prefix("begins ") {
-            return Some(Self::Begins(parts(oldest)?.0));
+            return Some(Self::Begins(split_log_line(oldest)?.0));
         }
-        let (time, program, message) = parts(line)?;
+        let (time, program, message) = split_log_line(line)?;
         Some(Self::Event(time, Event::read(program, message)?))
     }
 }
 
 /// The time, the program and the message.
-fn parts(line: &str) -> Option<(f64, &str, &str)> {
+fn split_log_line(line: &str) -> Option<(f64, &str, &str)> {
     if let Some(time) = own_time(line) {
         return Some((time, "etcd", line));
     }

@@ -35,7 +35,7 @@ pub async fn find_cause_in_journals(
     let (facts, journal_results) = tokio::join!(facts_cache.get_or_observe(unhealthy_host), join_all(journal_reads));
     let facts = facts.ok()?;
     let of_any_age = None;
-    let health = health_cache.get_with_any_credentials(of_any_age).await.ok()?;
+    let health = health_cache.get_health_with_any_credentials(of_any_age).await.ok()?;
     let mut journals = Vec::new();
     for (host, result) in hosts.iter().zip(&journal_results) {
         // Hosts that time out or fail are left out.

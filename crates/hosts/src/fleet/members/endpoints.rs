@@ -7,6 +7,7 @@ use etcd::api::Admission;
 use model::cluster::offer::Endpoint;
 use model::inventory::Host;
 use rpc::handshake::{Handshake, probe};
+use ssh::Tunnel;
 use std::time::Duration;
 
 /// Tests whether a client on the host `from` can connect to `endpoint`, including the TLS handshake.
@@ -21,21 +22,32 @@ pub async fn test_endpoint(
 ) -> Option<CallOutcome> {
     let ssh = connections.existing(from)?;
     let address = endpoint.address.to_string();
-    let Ok(tunnel) = tokio::time::timeout(limit, ssh.session().reach(&address, endpoint.port)).await else {
+    let open_tunnel = ssh.session().reach(&address, endpoint.port);
+    let Ok(tunnel_result) = tokio::time::timeout(limit, open_tunnel).await else {
         let reason = format!("it or the SSH server of `{}` did not answer within {} s", from.name, limit.as_secs());
         return Some(Err(reason));
     };
-    let stream = match tunnel {
-        Ok(stream) => stream,
-        Err(error) if error.is_tunnel_refused() => return Some(Err("the connection is refused".to_owned())),
+    match tunnel_result {
+        Ok(tunnel) if endpoint.has_tls => test_tls_handshake(tunnel, credentials, endpoint, limit).await,
+        Ok(_plain_tunnel) => Some(Ok(())),
+        Err(error) if error.is_tunnel_refused() => Some(Err("the connection is refused".to_owned())),
         // A failure of SSH itself says nothing about the endpoint.
-        Err(_) => return None,
-    };
-    if !endpoint.has_tls {
-        return Some(Ok(()));
+        Err(_) => None,
     }
-    let client_certificate = if endpoint.has_certificate { Some(credentials.get_valid().await.ok()?) } else { None };
-    match probe(stream, &address, client_certificate.as_ref(), NO_PADDING, limit).await {
+}
+
+/// Tests the TLS handshake with `endpoint` over an open tunnel. A failure has the reason as text.
+/// `None` if the test needs a client certificate and the run has no valid one, or if the handshake is inconclusive.
+async fn test_tls_handshake(
+    tunnel: Tunnel,
+    credentials: &MemberCredentials,
+    endpoint: &Endpoint,
+    limit: Duration,
+) -> Option<CallOutcome> {
+    let needs_client_certificate = endpoint.has_certificate;
+    let client_certificate = if needs_client_certificate { Some(credentials.get_valid().await.ok()?) } else { None };
+    let address = endpoint.address.to_string();
+    match probe(tunnel, &address, client_certificate.as_ref(), NO_PADDING, limit).await {
         Ok(handshake) => judge_client_handshake(handshake, endpoint),
         Err(error) => Some(Err(error.to_string())),
     }

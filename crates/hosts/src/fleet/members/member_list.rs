@@ -47,8 +47,10 @@ async fn choose_host_for_change<'a>(
     leaving_host: Option<&str>,
 ) -> Result<&'a Host, TaskError> {
     // The check of the quorum has just asked the members, so their answers are still good.
-    let health = health_cache.get_not_older_than(Instant::now().checked_sub(RECENT)).await?;
-    let Some(host) = recipient(&health, leaving_host).and_then(|host_name| inventory.host(host_name)) else {
+    let health = health_cache.get_health_not_older_than(Instant::now().checked_sub(RECENT)).await?;
+    let Some(host) =
+        choose_leader_or_forwarding_host(&health, leaving_host).and_then(|host_name| inventory.host(host_name))
+    else {
         let hint = "`etcd-ha explain` says why no member serves";
         return Err(TaskError::problem(ExitStatus::Unhealthy, "the cluster has no leader", hint));
     };
@@ -57,7 +59,7 @@ async fn choose_host_for_change<'a>(
 
 /// The host to call: the leader's, or one that forwards the call if the inventory lacks the leader. Never the one that leaves, which
 /// may have won an election since it was checked, and stops in the middle of its own removal.
-fn recipient<'a>(members: &'a ClusterHealth, leaving: Option<&str>) -> Option<&'a str> {
+fn choose_leader_or_forwarding_host<'a>(members: &'a ClusterHealth, leaving: Option<&str>) -> Option<&'a str> {
     let mut staying = members.members.iter().filter(|member| Some(member.probe.host.as_str()) != leaving);
     let leader = staying.clone().find(|member| member.id.is_some() && member.id == members.leader());
     leader.or_else(|| staying.find(|member| member.serves())).map(|member| member.probe.host.as_str())
@@ -72,7 +74,7 @@ mod tests {
     #[test]
     fn no_member_is_asked_to_remove_itself() {
         let members = cluster(&[Down, Follows, Follows, Leads]);
-        assert_eq!(recipient(&members, None), Some("node04"));
-        assert_eq!(recipient(&members, Some("node04")), Some("node02"));
+        assert_eq!(choose_leader_or_forwarding_host(&members, None), Some("node04"));
+        assert_eq!(choose_leader_or_forwarding_host(&members, Some("node04")), Some("node02"));
     }
 }

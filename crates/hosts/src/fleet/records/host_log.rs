@@ -76,7 +76,9 @@ impl Note {
         let notes = lines(file).filter(|line| FORMAT.check("", line["format"].as_u64()).is_ok());
         let notes = notes.filter_map(|line| serde_json::from_value::<Self>(line).ok());
         notes
-            .filter_map(|note| Some(Self { time: note.time.checked_to_offset(UtcOffset::UTC)?, ..note.limited() }))
+            .filter_map(|note| {
+                Some(Self { time: note.time.checked_to_offset(UtcOffset::UTC)?, ..note.shorten_texts() })
+            })
             .collect()
     }
 
@@ -96,14 +98,14 @@ impl Note {
             result: None,
             from: String::new(),
         };
-        note.limited()
+        note.shorten_texts()
     }
 
     /// The record of the run's end. `failure` is the error on this host.
     #[must_use]
     pub fn ends(self, time: OffsetDateTime, exit: ExitStatus, failure: Option<&str>) -> Self {
         let result = failure.unwrap_or_else(|| exit.word()).to_owned();
-        Self { time, exit: Some(exit.code()), result: Some(result), ..self }.limited()
+        Self { time, exit: Some(exit.code()), result: Some(result), ..self }.shorten_texts()
     }
 
     /// Whether this is the record of a deploy that has failed before it changed any host.
@@ -113,7 +115,7 @@ impl Note {
     }
 
     /// Makes every text a single line of limited width.
-    fn limited(mut self) -> Self {
+    fn shorten_texts(mut self) -> Self {
         let texts = [&mut self.run, &mut self.by, &mut self.command, &mut self.version, &mut self.from];
         for text in texts.into_iter().chain(&mut self.inventory).chain(&mut self.specs).chain(&mut self.result) {
             *text = cut(&one_line(text), MAX_WIDTH, "…");
@@ -148,7 +150,7 @@ pub async fn read_host_log(
     host: &Host,
 ) -> Result<(Vec<Note>, Option<NewerFormat>), TaskError> {
     let log_path = file(cluster_name);
-    let script = tail(&log_path);
+    let script = make_tail_script(&log_path);
     let connection = connections.get(host).await?;
     let content = connection.run(Script::read_only("read the log of runs", &script)).await?;
     let records = Note::all(&content);
@@ -171,7 +173,7 @@ pub async fn read_past_runs(
 }
 
 /// The script that prints the last records.
-fn tail(file: &str) -> String {
+fn make_tail_script(file: &str) -> String {
     let file = quote(file);
     format!("{VISIBLE}require_visible {file}\nif [ -f {file} ]; then tail -c {TAIL} {file}; fi\n")
 }
@@ -205,7 +207,7 @@ mod tests {
         assert_eq!(end.result.as_deref(), Some("it \"broke\" / '$(id)' `x`"));
         let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&file).unwrap().permissions());
         assert_eq!(mode & 0o777, 0o640);
-        let ran = sh(&format!("{{\n{}}} >{}", tail(&file), quote(&format!("{file}.tail"))), b"", None);
+        let ran = sh(&format!("{{\n{}}} >{}", make_tail_script(&file), quote(&format!("{file}.tail"))), b"", None);
         assert_eq!((ran.status, std::fs::read(format!("{file}.tail")).unwrap()), (0, text));
     }
 

@@ -30,7 +30,13 @@ pub(super) fn digest(inventory: &Inventory) -> String {
 /// The warning if this inventory may be an older copy. `options` are the etcd options that it changes. `notes` are the
 /// records of a host, which are not trusted: they only lead to a warning.
 #[must_use]
-pub(super) fn warning(notes: &[Note], digest: &str, specs: &str, by: &str, options: &[String]) -> Option<String> {
+pub(super) fn describe_possible_revert(
+    notes: &[Note],
+    digest: &str,
+    specs: &str,
+    by: &str,
+    options: &[String],
+) -> Option<String> {
     let deployed = || notes.iter().rev().filter(|note| note.inventory.is_some());
     let last = deployed().next()?;
     let same = |note: &&Note| {
@@ -57,7 +63,7 @@ pub(super) fn warning(notes: &[Note], digest: &str, specs: &str, by: &str, optio
 ///
 /// Each sign alone has an everyday cause, such as a host that is used again, or an edit that exchanges two hosts.
 #[must_use]
-pub(super) fn returning(
+pub(super) fn describe_returning_host(
     joining: &[&str],
     logs: &[(&str, Vec<Note>)],
     unknown: &[String],
@@ -125,13 +131,13 @@ mod tests {
                 Some(last("bob", 10) + "if this one is older, it reverts later changes"),
             ),
         ] {
-            assert_eq!(warning(&notes(noted), "this", "", "ada", &[]), want, "{what}");
+            assert_eq!(describe_possible_revert(&notes(noted), "this", "", "ada", &[]), want, "{what}");
         }
         let with_specs: Vec<_> =
             notes("ada:this ada:two").into_iter().map(|note| Note { specs: Some("old".into()), ..note }).collect();
-        assert_eq!(warning(&with_specs, "this", "with a unit", "ada", &[]), None);
+        assert_eq!(describe_possible_revert(&with_specs, "this", "with a unit", "ada", &[]), None);
         let options = ["quota-backend-bytes".to_owned()];
-        let text = warning(&notes("bob:two"), "this", "", "ada", &options).unwrap();
+        let text = describe_possible_revert(&notes("bob:two"), "this", "", "ada", &options).unwrap();
         assert!(text.ends_with("later changes (changed options: quota-backend-bytes)"), "{text}");
     }
 
@@ -151,7 +157,7 @@ mod tests {
             ("an earlier cluster", "deploy:this destroy: deploy:one", "deploy:this destroy:", true, false),
         ] {
             let unknown = if lacks_one { vec!["c".to_owned()] } else { Vec::new() };
-            let warning = returning(&["b"], &[("a", log(stays)), ("b", log(joins))], &unknown, "this");
+            let warning = describe_returning_host(&["b"], &[("a", log(stays)), ("b", log(joins))], &unknown, "this");
             assert_eq!(warning.is_some(), want, "{what}");
         }
     }

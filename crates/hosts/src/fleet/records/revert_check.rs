@@ -65,7 +65,13 @@ impl RevertCheck {
         let changed_options = self.list_changed_options(host).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
         let specs_digest = digest_of_specs(&self.inventory);
-        last_inventory::warning(&past_runs, &inventory_digest, &specs_digest, &run.by, &changed_options)
+        last_inventory::describe_possible_revert(
+            &past_runs,
+            &inventory_digest,
+            &specs_digest,
+            &run.by,
+            &changed_options,
+        )
     }
 
     /// Returns the names of the etcd options that the inventory would change on `host`. Empty if its present options are unknown.
@@ -99,7 +105,12 @@ impl RevertCheck {
         });
         let past_runs_by_host = join_all(log_reads).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
-        last_inventory::returning(&joining_hosts, &past_runs_by_host, &members_not_in_inventory, &inventory_digest)
+        last_inventory::describe_returning_host(
+            &joining_hosts,
+            &past_runs_by_host,
+            &members_not_in_inventory,
+            &inventory_digest,
+        )
     }
 
     /// Returns the names of the members that etcd lists but the inventory lacks, and of the host that this run removes, if any.

@@ -110,7 +110,7 @@ async fn read_wals_to_compare(
     facts_cache: &FactsCache,
     snapshots: &[Manifest],
 ) -> BTreeMap<String, Wal> {
-    if snapshots.is_empty() || facts_cache.all_current().values().any(|facts| facts.unit.runs()) {
+    if snapshots.is_empty() || facts_cache.current_facts_by_host().values().any(|facts| facts.unit.runs()) {
         return BTreeMap::new();
     }
     read_all_wals(connections, facts_cache).await.by_host

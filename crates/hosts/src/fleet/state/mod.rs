@@ -92,19 +92,19 @@ impl Fleet {
         self.clients.get(host).await
     }
 
-    /// Short for [`HealthCache::get_with_any_credentials`].
+    /// Short for [`HealthCache::get_health_with_any_credentials`].
     pub async fn cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.health_cache.get_with_any_credentials(since).await
+        self.health_cache.get_health_with_any_credentials(since).await
     }
 
-    /// Short for [`HealthCache::get_not_older_than`].
+    /// Short for [`HealthCache::get_health_not_older_than`].
     pub async fn standing_cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.health_cache.get_not_older_than(since).await
+        self.health_cache.get_health_not_older_than(since).await
     }
 
-    /// Short for [`HealthCache::get_with_data_compared`].
+    /// Short for [`HealthCache::compare_data_and_assess_health`].
     pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.health_cache.get_with_data_compared(depth).await
+        self.health_cache.compare_data_and_assess_health(depth).await
     }
 
     /// Locks the hosts. To save time, it connects to their members meanwhile, but does not wait for those connections.

@@ -34,30 +34,38 @@ impl Fleet {
         needs: Needs,
         since: Option<Instant>,
     ) -> Result<Cluster<'f>, TaskError> {
-        // First fill the caches of facts and health.
-        let mut host_failures = BTreeMap::new();
-        if let Some(host) = only_host {
-            self.facts_cache.get_or_observe(host).await?;
-        } else {
-            host_failures = self.observe_all_hosts().await;
-        }
+        let host_failures = self.observe_one_or_all_hosts(only_host).await?;
         if needs.hashes {
             self.check_data_integrity(since).await;
         }
-        // Whether the hosts have a cluster or are to form one. `None` if too few of them can be observed to tell.
-        let existing_or_new_cluster = self.membership.get().await.ok();
-        self.facts_cache.require_known_formats()?;
-        let health = self.ask_members_if_deployed(needs, since).await?;
-
-        // Then build the result from the caches.
-        let cached_state = self.known(needs).await?;
-        let mut cluster = Cluster { membership: existing_or_new_cluster, members: health, ..cached_state };
+        let mut cluster = self.assemble_cluster_state(needs, since).await?;
         cluster.facts.errors = host_failures;
         if let Some(host) = only_host {
             self.add_host_details(&mut cluster, &host.name, needs).await?;
         }
         cluster.agreed_version = self.find_cluster_version(&cluster, only_host, needs).await;
         Ok(cluster)
+    }
+
+    /// Fills the cache with the facts of `only_host`, or of all hosts if that is `None`. A failure of `only_host` is an error.
+    /// When all hosts are observed, their failures are returned by host name instead.
+    async fn observe_one_or_all_hosts(
+        &self,
+        only_host: Option<&Host>,
+    ) -> Result<BTreeMap<&str, HostFailure>, TaskError> {
+        let Some(host) = only_host else { return Ok(self.observe_all_hosts().await) };
+        self.facts_cache.get_or_observe(host).await?;
+        Ok(BTreeMap::new())
+    }
+
+    /// Combines the hosts' cached facts and this machine's state with the membership (to which cluster the hosts belong) and
+    /// the members' health, not older than `since`. `needs` selects the optional parts.
+    async fn assemble_cluster_state(&self, needs: Needs, since: Option<Instant>) -> Result<Cluster<'_>, TaskError> {
+        let membership = self.membership.find_membership_or_conflicts().await;
+        self.facts_cache.refuse_hosts_of_newer_etcd_ha()?;
+        let health = self.ask_members_if_deployed(needs, since).await?;
+        let cached_state = self.known(needs).await?;
+        Ok(Cluster { membership, members: health, ..cached_state })
     }
 
     /// Searches the files of crashing members for damage, and compares the data hashes of the serving members. The results go
@@ -75,7 +83,7 @@ impl Fleet {
     pub async fn known(&self, needs: Needs) -> Result<Cluster<'_>, TaskError> {
         Ok(Cluster {
             inventory: &self.inventory,
-            facts: self.facts_cache.all_current().into_iter().collect(),
+            facts: self.facts_cache.current_facts_by_host().into_iter().collect(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
             membership: None,
@@ -109,7 +117,7 @@ impl Fleet {
             None => true,
         };
         if keeps_data_of_members {
-            let _ = self.health_cache.get_with_data_compared(Depth::Quick).await;
+            let _ = self.health_cache.compare_data_and_assess_health(Depth::Quick).await;
         }
     }
 
@@ -121,14 +129,14 @@ impl Fleet {
         since: Option<Instant>,
     ) -> Result<Option<Arc<ClusterHealth>>, TaskError> {
         if needs.members {
-            return self.health_cache.get_not_older_than(since).await.map(Some);
+            return self.health_cache.get_health_not_older_than(since).await.map(Some);
         }
-        let facts_by_host = self.facts_cache.all_current();
+        let facts_by_host = self.facts_cache.current_facts_by_host();
         let is_deployed = facts_by_host.values().any(|facts| facts.service.unit_text.is_some() || facts.unit.runs());
         if !is_deployed {
             return Ok(None);
         }
-        Ok(self.health_cache.get_not_older_than(since).await.ok())
+        Ok(self.health_cache.get_health_not_older_than(since).await.ok())
     }
 
     /// Adds the desired state and the installed files of one host to `cluster`, as far as `needs` asks for them.
@@ -183,7 +191,7 @@ impl Fleet {
         let facts = self.facts(host).await?;
         let arch = Arch::from_uname(&facts.system.machine).ok_or_else(|| TaskError::unobserved(host))?;
         let archive = self.controller.archive(arch).await?;
-        let membership = self.membership.get().await??;
+        let membership = self.membership.require_membership().await?;
         let pki = self.load_pki_for(host).await?;
         let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive, OffsetDateTime::now_utc());
         let desired = desired.ok_or_else(|| explain_missing_certificates(host, &facts))?;

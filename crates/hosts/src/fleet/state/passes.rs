@@ -105,7 +105,7 @@ impl Fleet {
     /// Tells the controller, which issues the certificates, which names the members had. New certificates must keep them.
     async fn remember_former_member_names(&self) {
         for (host, facts) in self.facts_cache.observed_hosts().await {
-            self.controller.see_names(host, &facts).await;
+            self.controller.remember_former_names(host, &facts).await;
         }
     }
 

@@ -28,7 +28,7 @@ impl Fleet {
         if depth == Depth::Hashes {
             examine_crashing_members(&self.connections, &self.facts_cache, &self.health_cache).await;
         }
-        let health = self.health_cache.get_with_data_compared(depth).await;
+        let health = self.health_cache.compare_data_and_assess_health(depth).await;
         let controller_state = match self.read_controller_state(Needs::default()).await {
             Ok(state) => state,
             // The PKI folder cannot be read, and `health` has the reason.
@@ -36,8 +36,8 @@ impl Fleet {
         };
         let mut cluster = Cluster {
             inventory: &self.inventory,
-            membership: self.membership.get().await.ok(),
-            facts: self.facts_cache.all_current().into_iter().collect(),
+            membership: self.membership.find_membership_or_conflicts().await,
+            facts: self.facts_cache.current_facts_by_host().into_iter().collect(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
             members: health.as_ref().ok().cloned(),
