@@ -134,17 +134,27 @@ fn check_new_certificates_against_settings(
     action: &CertificateAction,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let stage_of_ongoing_rotation = cluster.local.rotation;
-    let new_certificates = match (action, stage_of_ongoing_rotation) {
-        (CertificateAction::Renew { .. }, None) => Issued::ByRenewal,
-        (CertificateAction::Rotate | CertificateAction::Supersede, None) => Issued::ByRotation,
-        // A rotation pauses at `Clients`, and `--finish` then gives the members certificates of the new CA.
-        (CertificateAction::Finish, Some(Stage::Clients)) => Issued::ByRotation,
-        _ => return Ok(()),
-    };
-    let warnings = require_tls_fit(cluster, inventory, new_certificates)?;
-    remarks.extend(warnings.into_iter().map(Remark::Warning));
+    let Some(new_certificates) = predict_new_member_certificates(action, cluster.local.rotation) else { return Ok(()) };
+    let existing_conflicts = require_tls_fit(cluster, inventory, new_certificates)?;
+    remarks.extend(existing_conflicts.into_iter().map(Remark::Warning));
     Ok(())
+}
+
+/// Returns whether the action starts to replace the members' certificates by a renewal or by a rotation of the CA. `None` if it
+/// starts neither. `ongoing_rotation` is the stage of the CA rotation that is under way, if any.
+fn predict_new_member_certificates(
+    action: &CertificateAction,
+    ongoing_rotation: Option<Stage>,
+) -> Option<Issued<'static>> {
+    let is_rotating = ongoing_rotation.is_some();
+    // A rotation pauses so that clients can get their new files. `--finish` then gives the members certificates of the new CA.
+    let is_rotation_paused = ongoing_rotation == Some(Stage::Clients);
+    match action {
+        CertificateAction::Renew { .. } if !is_rotating => Some(Issued::ByRenewal),
+        CertificateAction::Rotate | CertificateAction::Supersede if !is_rotating => Some(Issued::ByRotation),
+        CertificateAction::Finish if is_rotation_paused => Some(Issued::ByRotation),
+        _ => None,
+    }
 }
 
 /// Plans the next pass of `certs renew`, which gives the members new certificates and, with `extends_ca`, extends the CA first.

@@ -128,7 +128,7 @@ fn plan_upgrade_path(
             let problem = ValueProblem::new(format!("not all members run etcd {version} yet"));
             return Err(Halt::Refused(problem.into()));
         }
-        let mut pass = Pass::new(step, options.playbook.clone(), &inventory).within(&request.limit);
+        let mut pass = Pass::new(step, options.playbook.clone(), &inventory).with_host_limit(&request.limit);
         // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
         pass.decides_again = options.prune || is_stopover;
         pass.warnings = warnings;
@@ -147,7 +147,7 @@ fn choose_stopover_releases(
 ) -> Result<Choice, Halt> {
     let mut choice = user_choice.clone();
     for candidates in unnamed_stopovers {
-        let available_release = evidence.release(candidates)?;
+        let available_release = evidence.ask_for_available_release(candidates)?;
         choice.via.push(available_release);
     }
     Ok(choice)

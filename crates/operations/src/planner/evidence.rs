@@ -142,6 +142,8 @@ pub struct Snapshot {
 }
 
 /// What a run has done and found out so far.
+///
+/// The `ask_*` methods do no I/O. If the answer is missing, they return [`Halt::Needs`]; the run then finds it out and plans again.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// The passes that are complete.
@@ -213,7 +215,7 @@ impl Evidence {
         self.snapshot = Some((origin, snapshot));
     }
 
-    pub(crate) fn own_writes(&self, suspect: Suspect) -> Result<&OwnWrites, Halt> {
+    pub(crate) fn ask_for_own_writes(&self, suspect: Suspect) -> Result<&OwnWrites, Halt> {
         let known = self.own_writes.iter().find(|(known, _)| *known == suspect).map(|(_, found)| found);
         or_ask(known, || Need::OwnWrites(suspect.into()))
     }
@@ -251,14 +253,17 @@ impl Evidence {
     }
 
     /// Those of the hosts that can be reached.
-    pub(crate) fn reached<'h>(&self, hosts: &'h [Host]) -> Result<Vec<(&'h Host, &HostFacts)>, Halt> {
+    pub(crate) fn ask_for_reachable_hosts<'h>(&self, hosts: &'h [Host]) -> Result<Vec<(&'h Host, &HostFacts)>, Halt> {
         let facts = |host: &'h Host| Some(self.hosts.get(&OtherHost::of(host))?.as_deref().map(|facts| (host, facts)));
         let known: Option<Vec<_>> = hosts.iter().map(facts).collect();
         Ok(or_ask(known, || Need::Hosts(hosts.to_vec()))?.into_iter().flatten().collect())
     }
 
     /// Those of the members that answer, with their reports unless they refuse this machine.
-    pub(crate) fn answering<'h>(&self, hosts: &'h [OtherHost]) -> Result<Vec<(&'h OtherHost, Option<&Report>)>, Halt> {
+    pub(crate) fn ask_for_answering_members<'h>(
+        &self,
+        hosts: &'h [OtherHost],
+    ) -> Result<Vec<(&'h OtherHost, Option<&Report>)>, Halt> {
         let known = hosts.iter().map(|host| Some((host, self.answers.get(host)?.as_ref()))).collect();
         let mut known: Vec<_> = or_ask(known, || Need::Answers(hosts.to_vec()))?;
         known.retain(|(host, report)| report.is_some() || self.refusing.contains(host));
@@ -266,23 +271,23 @@ impl Evidence {
     }
 
     /// The members' logs, to choose whose data stays. Fails if a host withholds its own, which may be the newest.
-    pub(crate) fn logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
-        let logs = self.readable_logs()?;
+    pub(crate) fn ask_for_raft_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
+        let logs = self.ask_for_readable_raft_logs()?;
         match &self.withheld_log {
             Some(error) => Err(Halt::Refused(TaskError::explained(&**error))),
             None => Ok(logs),
         }
     }
 
-    pub(crate) fn readable_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
+    pub(crate) fn ask_for_readable_raft_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
         or_ask(self.logs.as_ref(), || Need::Logs)
     }
 
-    pub(crate) fn revision(&self) -> Result<i64, Halt> {
+    pub(crate) fn ask_for_highest_revision(&self) -> Result<i64, Halt> {
         or_ask(self.revision, || Need::Revision)
     }
 
-    pub(crate) fn snapshot(&self, origin: Origin) -> Result<&Snapshot, Halt> {
+    pub(crate) fn ask_for_snapshot(&self, origin: Origin) -> Result<&Snapshot, Halt> {
         let known = self.snapshot.as_ref().filter(|(known, _)| *known == origin);
         or_ask(known.map(|(_, snapshot)| snapshot), || Need::Snapshot(origin))
     }
@@ -291,11 +296,11 @@ impl Evidence {
         or_ask(self.proven.then_some(()), || Need::Proof)
     }
 
-    pub(crate) fn hash(&self, bumped: Option<i64>) -> Result<u32, Halt> {
+    pub(crate) fn ask_for_hash_of_restored_data(&self, bumped: Option<i64>) -> Result<u32, Halt> {
         or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
     }
 
-    pub(crate) fn in_quorum(&self) -> Result<&[String], Halt> {
+    pub(crate) fn ask_for_hosts_in_quorum(&self) -> Result<&[String], Halt> {
         or_ask(self.in_quorum.as_deref(), || Need::Quorum)
     }
 
@@ -306,7 +311,7 @@ impl Evidence {
     }
 
     /// The problem if the members have a quorum that the controller does not see.
-    pub(crate) fn unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
+    pub(crate) fn describe_unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
         let members = cluster.members.as_deref();
         if let Some(refusal) =
             members.filter(|members| members.has_undisputed_quorum()).and_then(|members| members.refused_login())
@@ -321,7 +326,7 @@ impl Evidence {
         if !ready.any(|(host, _)| members.is_none() || issue(host).is_some_and(|issue| issue.error().is_some())) {
             return Ok(None);
         }
-        let hosts = self.in_quorum()?.iter();
+        let hosts = self.ask_for_hosts_in_quorum()?.iter();
         let mut hosts = hosts.filter_map(|name| cluster.inventory.host(name));
         let why = |host: &Host| match members {
             Some(_) => Some(issue(host)?.error()?.to_string()),
@@ -330,19 +335,19 @@ impl Evidence {
         Ok(hosts.find_map(why).map(|why| format!("the members have a quorum, but do not answer this machine: {why}")))
     }
 
-    pub(crate) fn auth(&self) -> Result<Option<&Auth>, Halt> {
+    pub(crate) fn ask_for_auth_state(&self) -> Result<Option<&Auth>, Halt> {
         or_ask(self.auth.as_ref().map(Option::as_ref), || Need::Auth)
     }
 
-    pub(crate) fn put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
+    pub(crate) fn ask_for_keys_to_put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
         or_ask(self.put_back.clone(), || Need::PutBack { wanted: wanted.clone(), dry })
     }
 
-    pub(crate) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
+    pub(crate) fn ask_for_v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
         or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
     }
 
-    pub(crate) fn release(&self, candidates: &Candidates) -> Result<Version, Halt> {
+    pub(crate) fn ask_for_available_release(&self, candidates: &Candidates) -> Result<Version, Halt> {
         if candidates.fallbacks.is_empty() {
             return Ok(candidates.preferred.clone());
         }
@@ -354,23 +359,26 @@ impl Evidence {
         self.releases.insert(candidates.clone(), candidates.preferred);
     }
 
-    pub(crate) fn clients(&self) -> Result<&[Connected], Halt> {
+    pub(crate) fn ask_for_recorded_clients(&self) -> Result<&[Connected], Halt> {
         or_ask(self.clients.as_deref(), || Need::Clients)
     }
 
-    pub(crate) fn connections(&self, leaving: &[Host]) -> Result<&BTreeMap<String, BTreeSet<ClientConnection>>, Halt> {
+    pub(crate) fn ask_for_client_connections(
+        &self,
+        leaving: &[Host],
+    ) -> Result<&BTreeMap<String, BTreeSet<ClientConnection>>, Halt> {
         or_ask(self.connections.as_ref(), || Need::Connections(leaving.to_vec()))
     }
 
-    pub(crate) fn takes_over(&self) -> Result<bool, Halt> {
+    pub(crate) fn ask_whether_to_take_over(&self) -> Result<bool, Halt> {
         or_ask(self.takes_over, || Need::TakeOver)
     }
 
-    pub(crate) fn has_backup(&self) -> Result<bool, Halt> {
+    pub(crate) fn ask_whether_backup_exists(&self) -> Result<bool, Halt> {
         or_ask(self.has_backup, || Need::Backup)
     }
 
-    pub(crate) fn newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
+    pub(crate) fn ask_for_newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
         let known = self.newer_backups.get(&revision).map(Option::as_deref);
         or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
     }

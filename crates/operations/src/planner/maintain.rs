@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The only pass. It is refused unless all members are there, since the need of the others is unknown.
-pub(crate) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
+pub(crate) fn plan_maintenance(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
     let Some(health) = cluster.members.as_deref() else {
         return Err(Halt::Refused(TaskError::refused(ChangeObstacle::SizesUnknown)));
     };
@@ -29,7 +29,8 @@ pub(crate) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass,
     if let Some(Gate::Refuse { reason, fix }) = inventory.hosts.first().map(|host| gate(&input, &host.name)) {
         return Err(Refusal::of_gate(reason, fix).into());
     }
-    let pass = Pass::new(Step::Play, Playbook::built_in("maintain")?, &Arc::new(inventory)).within(&request.limit);
+    let pass =
+        Pass::new(Step::Play, Playbook::built_in("maintain")?, &Arc::new(inventory)).with_host_limit(&request.limit);
     Ok(Pass { warnings: warning(cluster).into_iter().collect(), ..pass })
 }
 

@@ -122,7 +122,7 @@ fn schedule_takeover_of_other_members(
 /// Plans the pass in which the host's member leaves the cluster by `playbook`. The inventory may lack the host.
 pub(super) fn plan_leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook: Playbook) -> Result<Pass, Halt> {
     let inventory = include_leaving_host(inventory, host)?;
-    let mut pass = Pass::new(Step::Leave(host.name.clone()), playbook, &inventory).on(&host.name);
+    let mut pass = Pass::new(Step::Leave(host.name.clone()), playbook, &inventory).limit_to_host(&host.name);
     pass.scope.leaving = Some(host.name.clone());
     Ok(pass)
 }

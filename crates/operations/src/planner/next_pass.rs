@@ -13,7 +13,7 @@ use super::guards::credentials::{
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
-use super::maintain::maintain;
+use super::maintain::plan_maintenance;
 use super::membership::{plan_remove, plan_replace};
 use super::pass::Pass;
 use super::put_back::plan_put_back;
@@ -124,7 +124,7 @@ fn plan_intent(
         Intent::Playbook(playbook) => vec![plan_playbook(request, playbook.clone())],
         Intent::Stop => vec![plan_stop(request)?],
         Intent::Destroy { data } => vec![plan_destroy(request, *data)?],
-        Intent::Maintain => vec![maintain(request, cluster)?],
+        Intent::Maintain => vec![plan_maintenance(request, cluster)?],
         Intent::PutBack(wanted) => plan_put_back(request, cluster, evidence, wanted, remarks)?,
         Intent::Deploy { playbook, upgrade, prune } => {
             let options = DeployOptions { playbook, upgrade, prune: *prune };

@@ -147,19 +147,20 @@ impl Pass {
         }
     }
 
-    /// The same on one host.
-    pub(crate) fn on(self, host: &str) -> Self {
+    /// Lets the pass change only this host.
+    pub(crate) fn limit_to_host(self, host: &str) -> Self {
         Self { limit: vec![host.to_owned()], ..self }
     }
 
-    /// The same within the user's limit. A playbook that stops all members at once asks for an outage.
-    pub(crate) fn within(self, limit: &[String]) -> Self {
+    /// Lets the pass change only these hosts. An empty limit means all hosts; the pass is then an outage if its playbook stops
+    /// all members at once.
+    pub(crate) fn with_host_limit(self, limit: &[String]) -> Self {
         let hosts: Vec<&str> = self.scope.inventory.hosts.iter().map(|host| host.name.as_str()).collect();
         Self { outage: limit.is_empty() && self.playbook.stops_all(&hosts), limit: limit.to_vec(), ..self }
     }
 
     /// The entry that the pass gives a host of the request, unless its limit leaves that host out.
-    pub(crate) fn entry_for(&self, host: &Host) -> Option<&Host> {
+    pub(crate) fn find_planned_host(&self, host: &Host) -> Option<&Host> {
         let entry = self.scope.inventory.hosts.iter().find(|entry| entry.is_at_place_of(host))?;
         (self.limit.is_empty() || self.limit.contains(&entry.name)).then_some(entry)
     }

@@ -22,7 +22,9 @@ pub(super) fn plan_put_back(
         return Err(unfinished_restore.into());
     }
     // `None` means that the backup has none of the wanted keys.
-    let Some(put_back) = evidence.put_back(wanted_keys, request.dry_run)? else { return Ok(Vec::new()) };
+    let Some(put_back) = evidence.ask_for_keys_to_put_back(wanted_keys, request.dry_run)? else {
+        return Ok(Vec::new());
+    };
     remarks.push(Remark::PutBack(put_back.clone()));
     if put_back.plan.transactions.is_empty() {
         return Ok(Vec::new());

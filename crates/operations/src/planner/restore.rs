@@ -27,16 +27,18 @@ use std::sync::Arc;
 
 /// For how long the same command counts as the rerun of a restore. Later, it may come from an old copy of the inventory.
 const RERUN_WITHIN: time::Duration = time::Duration::DAY;
-const SINCE_RESTORE: &str = "The cluster loses everything that was written since that restore.";
-const OF_LOST_MEMBERS: &str = "This stops all members. Writes that only the other members had are gone after this.";
+const LOSS_SINCE_RESTORE: &str = "The cluster loses everything that was written since that restore.";
+const LOSS_BY_RECOVERY: &str = "This stops all members. Writes that only the other members had are gone after this.";
 
 impl Origin {
     /// What the user has to agree to before a copy is made on a host.
     pub(crate) fn loss(&self) -> Option<String> {
         match self {
             Self::Backup(_) => None,
-            Self::Survivor(_) => Some(OF_LOST_MEMBERS.to_owned()),
-            Self::Before(record, _) => Some(format!("This stops all members, and undoes {record}.\n{SINCE_RESTORE}")),
+            Self::Survivor(_) => Some(LOSS_BY_RECOVERY.to_owned()),
+            Self::Before(record, _) => {
+                Some(format!("This stops all members, and undoes {record}.\n{LOSS_SINCE_RESTORE}"))
+            }
         }
     }
 }
@@ -160,7 +162,7 @@ fn has_restored_requested_data(evidence: &Evidence, record: &RestoreRecord, requ
     Ok(match requested {
         Data::Backup { again: true, .. } | Data::Current => false,
         Data::Backup { name: Some(name), .. } => {
-            let snapshot = evidence.snapshot(Origin::Backup(name.clone()))?;
+            let snapshot = evidence.ask_for_snapshot(Origin::Backup(name.clone()))?;
             snapshot.sha256 == record.sha256
         }
         // Without a name, the user wants to finish the last restore, whatever its backup.

@@ -103,7 +103,7 @@ fn differ_in_shared_keys(specs: &[&Deployed]) -> bool {
 fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) -> Vec<(String, KeyChange)> {
     let targets: Vec<&Deployed> = members.iter().filter_map(|member| member.target).collect();
     let mut key_changes = Vec::new();
-    for member in members.iter().filter(|member| pass.entry_for(member.host).is_some()) {
+    for member in members.iter().filter(|member| pass.find_planned_host(member.host).is_some()) {
         let Some(present) = present_state(inventory, member.host, member.facts) else { continue };
         let Some(mut next) = member.next_spec(inventory) else { continue };
         if differ_in_shared_keys(&targets) {
@@ -129,7 +129,7 @@ pub(super) fn plan_rollback(
     let scope = if only_cleans_up { RollbackScope::CleanUp } else { find_scope_of_last_applied_change(cluster) };
     let members = select_members(cluster, &request.limit, scope);
     // Refuses earlier files with which a member would listen on an address that its host has lost.
-    members.iter().try_for_each(require_addresses)?;
+    members.iter().try_for_each(refuse_lost_listen_addresses)?;
 
     // A host normally still has its earlier files. If one cannot use them, they are written anew from its recorded settings.
     let needs_new_files = members.iter().any(|member| matches!(member.rollback, HostRollback::NewFiles(_)));
@@ -167,7 +167,7 @@ fn announce_rollback(
 ) {
     let silent_hosts = find_silent_hosts(cluster);
     remarks.extend(silent_hosts.iter().map(|host| warn_of_silent_host(host)));
-    if silent_hosts.iter().any(|host| pass.entry_for(host).is_some()) {
+    if silent_hosts.iter().any(|host| pass.find_planned_host(host).is_some()) {
         // The pass fails on the silent host before any change, so there is nothing to announce.
         pass.key_changes.clear();
         return;
@@ -217,8 +217,8 @@ fn plan_rollback_to_kept_files(
     tell_tasks_what_to_undo(&mut playbook, scope);
     // A host may have had another name in the earlier inventory.
     let selected_hosts = request.limit.iter().filter_map(|name| request.inventory.host(name));
-    let limit = names_in(&inventory, selected_hosts);
-    let mut pass = Pass::new(Step::Play, playbook, &inventory).within(&limit);
+    let limit = list_host_names_in(&inventory, selected_hosts);
+    let mut pass = Pass::new(Step::Play, playbook, &inventory).with_host_limit(&limit);
 
     let changes_for_clients = list_offer_changes(cluster, &inventory, |host, present_facts| {
         predict_offer_after_rollback(&pass, members, host, present_facts)
@@ -237,7 +237,7 @@ fn predict_offer_after_rollback(
 ) -> Option<Offer> {
     let member = members.iter().find(|member| member.host.name == host.name)?;
     let facts_after_rollback = member.with_kept_files();
-    Offer::present(pass.entry_for(host)?, facts_after_rollback.as_ref().unwrap_or(present_facts))
+    Offer::present(pass.find_planned_host(host)?, facts_after_rollback.as_ref().unwrap_or(present_facts))
 }
 
 /// Chooses the playbook for a rollback to files that the hosts have kept. `rollback` only activates those files. `earlier-spec` also
@@ -295,8 +295,8 @@ fn plan_rollback_with_new_files(
         playbook = playbook.without_backup_job();
     }
     let changed_hosts = members.iter().filter(|member| member.target.is_some()).map(|member| member.host);
-    let limit = names_in(&inventory, changed_hosts);
-    let mut pass = Pass::new(Step::Deploy, playbook, &inventory).within(&limit);
+    let limit = list_host_names_in(&inventory, changed_hosts);
+    let mut pass = Pass::new(Step::Deploy, playbook, &inventory).with_host_limit(&limit);
     pass.client_effects = check_client_effects_of_deploy(request, cluster, evidence, &pass, remarks)?;
     Ok(pass)
 }
@@ -323,7 +323,7 @@ fn build_inventory_for_new_files(
 /// for any other restart is not that deploy.
 fn clean_up_playbook(members: &[Member<'_>], inventory: &Inventory) -> Result<Playbook, Halt> {
     let unconfirmed = members.iter().filter(|member| member.facts.kept().is_some());
-    let unconfirmed_names = names_in(inventory, unconfirmed.map(|member| member.host));
+    let unconfirmed_names = list_host_names_in(inventory, unconfirmed.map(|member| member.host));
     let mut playbook = Playbook::built_in("clean-up")?;
     for play in &mut playbook.plays {
         let Tasks::Hosts { hosts, tasks, .. } = &mut play.tasks else { continue };
@@ -335,13 +335,13 @@ fn clean_up_playbook(members: &[Member<'_>], inventory: &Inventory) -> Result<Pl
 }
 
 /// The names that these hosts have in another inventory.
-fn names_in<'h>(inventory: &Inventory, hosts: impl Iterator<Item = &'h Host>) -> Vec<String> {
+fn list_host_names_in<'h>(inventory: &Inventory, hosts: impl Iterator<Item = &'h Host>) -> Vec<String> {
     let entries = hosts.filter_map(|host| inventory.hosts.iter().find(|entry| entry.is_at_place_of(host)));
     entries.map(|entry| entry.name.clone()).collect()
 }
 
 /// Refuses files with which the member would listen on an address that its host has lost.
-fn require_addresses(member: &Member<'_>) -> Result<(), Halt> {
+fn refuse_lost_listen_addresses(member: &Member<'_>) -> Result<(), Halt> {
     let Some(kept) = member.with_kept_files().and_then(|facts| facts.config.environment) else { return Ok(()) };
     let options = values(&kept);
     let all = ["listen-client-urls", "listen-peer-urls"].into_iter().flat_map(|name| listeners(&options, name));

@@ -7,7 +7,7 @@ use crate::request::Request;
 
 /// Plans one run of `playbook` on the hosts within the user's `--limit`.
 pub(super) fn plan_playbook(request: &Request, playbook: Playbook) -> Pass {
-    Pass::new(Step::Play, playbook, &request.inventory).within(&request.limit)
+    Pass::new(Step::Play, playbook, &request.inventory).with_host_limit(&request.limit)
 }
 
 /// Plans the stop of all members, or of those within the user's `--limit`.

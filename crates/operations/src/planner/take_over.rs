@@ -7,7 +7,7 @@ use super::evidence::{Evidence, Halt, refused};
 use super::guards::adopted::{find_adopted_hosts, require_hosts_fit_for_takeover};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
-use super::repair::deployed;
+use super::repair::build_deployed_inventory;
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request, TakeOver};
 use diagnosis::refusal::AdoptionObstacle;
@@ -16,7 +16,7 @@ use model::cluster::Cluster;
 use semver::Version;
 use std::sync::Arc;
 
-const FOLLOWS: &str =
+const TAKEOVER_FOLLOWS_NOTE: &str =
     "The takeover follows these steps: each member that lacks etcd-ha's unit gets it, and restarts once.\n";
 
 /// Whether the user has agreed to a takeover so far: by `--take-over`, or in answer to a question.
@@ -29,7 +29,7 @@ pub(super) fn ask_consent_to_takeover(take_over: TakeOver, evidence: &Evidence) 
     if take_over != TakeOver::No {
         return Ok(true);
     }
-    evidence.takes_over()
+    evidence.ask_whether_to_take_over()
 }
 
 /// Whether any member lacks etcd-ha's unit, or the restart with that unit.
@@ -90,7 +90,7 @@ fn plan_takeover(
     warn_of_versions_in_takeover(&request.inventory.version, cluster, remarks);
     let playbook = Playbook::built_in("deploy")?.without_backup_job();
     require_takeover_outage_allowed(request.take_over, cluster)?;
-    let deployed_inventory = Arc::new(deployed(cluster, None));
+    let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
     let mut pass = Pass::new(Step::TakeOver, playbook, &deployed_inventory);
     pass.outage = is_takeover_an_outage(cluster);
     pass.decides_again = true;
@@ -152,7 +152,7 @@ pub(super) fn announce_following_takeover(
         return;
     }
     if has_agreed_to_takeover(take_over, evidence) && !find_adopted_hosts(cluster).is_empty() {
-        remarks.push(Remark::Note(FOLLOWS.to_owned()));
+        remarks.push(Remark::Note(TAKEOVER_FOLLOWS_NOTE.to_owned()));
     }
 }
 

@@ -57,13 +57,18 @@ fn was_rotation_aborted_on_any_host(cluster: &Cluster<'_>) -> bool {
     cluster.observed().any(|(_, facts)| pki_folder.is_aborted_on(facts))
 }
 
-/// Refuses a PKI folder with a CA of its own that the members have dropped, or never had. A rotation from that folder would make
-/// them trust that CA.
+/// Refuses if this machine's PKI folder is out of date and holds a CA that the members do not trust: they have dropped that CA, or
+/// never had it. A rotation first makes the members trust both the folder's CA and the new one, so it would let that CA in.
 fn refuse_untrusted_ca(inventory: &Inventory, cluster: &Cluster<'_>) -> Result<(), Halt> {
     let Some(outdated_folder) = cluster.unfit_folder() else { return Ok(()) };
-    if holds_own_ca(inventory, outdated_folder) && cluster.trusts_none_of(&outdated_folder.ca) {
+    // This check does not cover a CA that is yet to be created, or an external one that the inventory names.
+    if !holds_own_ca(inventory, outdated_folder) {
+        return Ok(());
+    }
+    if cluster.trusts_none_of(&outdated_folder.ca) {
         let ca_file = inventory.pki.ca_files().certificate;
-        return Err(refused(CertificateObstacle::NotTrusted { ca: ca_file, since: outdated_folder.since() }));
+        let note_on_last_ca_change = outdated_folder.since();
+        return Err(refused(CertificateObstacle::NotTrusted { ca: ca_file, since: note_on_last_ca_change }));
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use crate::planner::deploy::peer_addresses::has_other_peer_url;
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::repair::deployed;
+use crate::planner::repair::build_deployed_inventory;
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
 use diagnosis::cause::Obstacle;
@@ -33,11 +33,12 @@ pub(super) struct Rollout {
 /// Returns an inventory of the members exactly as they are deployed, so that a pass with it changes only their certificates.
 /// Refuses if a member needs a deploy first, or if no member uses certificates.
 pub(super) fn build_rollout_inventory(cluster: &Cluster<'_>) -> Result<Arc<Inventory>, Halt> {
-    let mut inventory = deployed(cluster, None);
+    let mut inventory = build_deployed_inventory(cluster);
     for host in &mut inventory.hosts {
         let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
-        // This release of etcd-ha may write another unit, which would need a restart.
+        // Pin the host's present systemd unit. Otherwise the pass would generate one, which may differ and force a restart.
         host.kept_unit = find_unmodified_unit(facts);
+        // Only a deploy migrates the file layout of older etcd-ha releases, or changes a member's address.
         if facts.installation() == Installation::Layout1 {
             return Err(Obstacle::OldLayout { host: host.name.clone() }.into());
         }
@@ -96,9 +97,9 @@ pub(super) fn plan_rollout(cluster: &Cluster<'_>, evidence: &Evidence, rollout: 
     let is_outage = needs_restarts && find_reason_for_outage(cluster).is_some();
     let full_playbook = Playbook::built_in(if is_outage { "certs-outage" } else { "certs" })?;
     let playbook = drop_inapplicable_tasks(full_playbook, &members, rollout);
-    // `within` also marks the pass as an outage if its playbook stops all members.
+    // `with_host_limit` also marks the pass as an outage if its playbook stops all members.
     let no_limit = [];
-    Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).within(&no_limit))
+    Ok(Pass::new(Step::Certificates, playbook, &rollout.inventory).with_host_limit(&no_limit))
 }
 
 /// Removes the setup of the backup job and the health check from a certificate playbook, where they do not apply.

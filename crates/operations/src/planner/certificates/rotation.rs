@@ -22,7 +22,7 @@ use model::inventory::{Host, Inventory, without_certificates};
 use pki::Stage;
 use std::sync::Arc;
 
-const NO_ROTATION: &str = "No rotation of the CA is under way.\n";
+const NO_ROTATION_NOTE: &str = "No rotation of the CA is under way.\n";
 
 /// Plans `certs rotate-ca`, which begins a rotation of the CA or goes on with one. It pauses at the stage `Clients`, in which the
 /// members trust both CAs, so that the user can give the clients their new files.
@@ -55,7 +55,7 @@ pub(super) fn plan_finish_of_rotation(
 ) -> Result<Vec<Pass>, Halt> {
     match cluster.local.rotation {
         None => {
-            remarks.push(Remark::Note(NO_ROTATION.to_owned()));
+            remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
             Ok(Vec::new())
         }
         Some(Stage::Abort) => Err(Obstacle::Aborting.into()),
@@ -74,20 +74,32 @@ pub(super) fn plan_abort_of_rotation(
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
     let Some(stage) = cluster.local.rotation else {
-        remarks.push(Remark::Note(NO_ROTATION.to_owned()));
+        remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
         return Ok(Vec::new());
     };
     if matches!(stage, Stage::Switch | Stage::Drop) {
         return Err(Obstacle::Switching.into());
     }
-    // The first pass records the abort in the PKI folder. The planner is then called again, and rolls the folder's stage out.
-    let begin_abort = ChangePki::Enter(Stage::Abort);
-    if !evidence.has_changed_pki(&begin_abort) {
-        return Ok(vec![plan_pki_change_or_rollout(cluster, evidence, &rollout, begin_abort)?]);
+    // An abort takes several calls of the planner. The first only records it in the PKI folder; later ones update the members.
+    let record_abort = ChangePki::Enter(Stage::Abort);
+    if !evidence.has_changed_pki(&record_abort) {
+        return Ok(vec![plan_pki_change_or_rollout(cluster, evidence, &rollout, record_abort)?]);
     }
-    if stage == Stage::Clients {
-        // The folder is still at the pause in which clients get their new files. The next stage would switch to the new CA, so
-        // plan as plain `rotate-ca` does, which keeps the pause.
+    continue_rotation_without_ending_pause(inventory, cluster, evidence, rollout, stage)
+}
+
+/// Plans the next passes of a CA rotation that is at `stage`. A rotation that has paused for clients to get their new files stays
+/// paused, since its next stage would switch the members to the new CA.
+fn continue_rotation_without_ending_pause(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    rollout: Rollout,
+    stage: Stage,
+) -> Result<Vec<Pass>, Halt> {
+    let is_paused = stage == Stage::Clients;
+    if is_paused {
+        // This plans `rotate-ca` without `--finish`, which goes no further than the pause.
         return plan_start_of_rotation(inventory, cluster, evidence, rollout);
     }
     plan_next_rotation_stage(inventory, cluster, evidence, rollout, stage)

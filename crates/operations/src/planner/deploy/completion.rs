@@ -26,7 +26,7 @@ pub(crate) fn complete_deploy_passes(
         return Ok(());
     }
     attach_client_effects(request, cluster, evidence, passes, remarks)?;
-    attach_key_changes(cluster, passes);
+    attach_deploy_and_key_changes(cluster, passes);
     insert_peer_address_passes(&request.inventory, cluster, &evidence.done, passes)?;
     tell_preflight_of_user_tasks(passes);
     if matches!(request.intent, Intent::Deploy { prune: true, .. }) {
@@ -52,20 +52,22 @@ fn attach_client_effects(
     Ok(())
 }
 
-/// Lists in each pass that applies an inventory which inventory keys it changes on the existing members. Also tells the tasks of
-/// those passes which deploy they belong to (their occasion), which the hosts record for a rollback.
-fn attach_key_changes(cluster: &Cluster<'_>, passes: &mut [Pass]) {
+/// Adds two things to each pass that activates new configuration files on the members:
+/// - the deploy that its tasks belong to, which the hosts record so that a rollback knows what to undo;
+/// - the inventory keys (settings) whose values it changes on existing members.
+fn attach_deploy_and_key_changes(cluster: &Cluster<'_>, passes: &mut [Pass]) {
     let mut applying_passes: Vec<&mut Pass> = passes.iter_mut().filter(|pass| pass.applies_inventory()).collect();
     if applying_passes.is_empty() {
         return;
     }
-    let occasion = Occasion::Deploy(cluster.next_deploy());
+    let this_deploy = Occasion::Deploy(cluster.next_deploy());
     for pass in &mut applying_passes {
-        pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&occasion));
+        pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&this_deploy));
     }
     for (host, facts) in cluster.observed() {
-        if facts.has_wal() {
-            attach_key_changes_of_host(cluster.inventory, host, facts, &occasion, &mut applying_passes);
+        let is_existing_member = facts.has_wal();
+        if is_existing_member {
+            attach_key_changes_of_host(cluster.inventory, host, facts, &this_deploy, &mut applying_passes);
         }
     }
 }
@@ -82,7 +84,7 @@ fn attach_key_changes_of_host(
     let Some(state_on_host) = present_state(inventory, host, facts) else { return };
     let mut spec_before = state_on_host.deployed.spec.clone();
     for pass in passes {
-        let Some(entry) = pass.entry_for(host) else { continue };
+        let Some(entry) = pass.find_planned_host(host) else { continue };
         let host_name = entry.name.clone();
         let spec_after = next_spec(occasion, &pass.scope.inventory, entry, Some(&state_on_host));
         for change in spec_before.changes_to(&spec_after) {

@@ -96,7 +96,7 @@ fn find_version_too_old_to_roll(cluster: &Cluster<'_>) -> Option<Version> {
 /// target, or the recommended release if the inventory's is too old to install.
 fn advise_migration(inventory: &Inventory, evidence: &Evidence, old_version: Version) -> Result<Obstacle, Halt> {
     let target = if version::is_old(&inventory.version) {
-        evidence.release(&Candidates::new(version::recommended(), &[]))?
+        evidence.ask_for_available_release(&Candidates::new(version::recommended(), &[]))?
     } else {
         inventory.version.clone()
     };
@@ -139,7 +139,7 @@ fn refuse_loss_of_wanted_v2_keys(inventory: &Inventory, evidence: &Evidence) -> 
     if !inventory.hosts.iter().any(enables_v2) {
         return Ok(());
     }
-    match evidence.v2_keys()? {
+    match evidence.ask_for_v2_keys()? {
         Some(keys) => Err(refused(AdoptionObstacle::V2KeysWouldStay { keys: keys.to_string() })),
         None => Ok(()),
     }
@@ -162,7 +162,7 @@ fn plan_stop_of_old_members(
     let new_version = &inventory.version;
     pass.warnings
         .push(format!("the members are down until the data of etcd {old_version} is restored into {new_version}"));
-    if let Some(v2_keys) = evidence.v2_keys()? {
+    if let Some(v2_keys) = evidence.ask_for_v2_keys()? {
         pass.warnings.push(format!("the new members will lack {v2_keys}"));
     }
     Ok(pass)
@@ -177,14 +177,14 @@ fn prepare_restore_of_old_data(
     remarks: &mut Vec<Remark>,
 ) -> Result<Restore, Halt> {
     let inventory = &request.inventory;
-    let members_newest_first = survivors(cluster, evidence.logs()?);
+    let members_newest_first = survivors(cluster, evidence.ask_for_raft_logs()?);
     let all_have_data = members_newest_first.len() == inventory.hosts.len();
     let all_logs_are_read = members_newest_first.iter().all(|member| member.last.is_some());
     if !all_have_data || !all_logs_are_read || !are_old_members_stopped(cluster) {
         return Err(Obstacle::OldMembersNotStopped.into());
     }
     let newest_member = members_newest_first.first().ok_or(Obstacle::OldMembersNotStopped)?;
-    let snapshot = evidence.snapshot(Origin::Survivor(newest_member.host.clone().into()))?;
+    let snapshot = evidence.ask_for_snapshot(Origin::Survivor(newest_member.host.clone().into()))?;
     let new_restore = NewRestore { snapshot, inventory, is_recovery: true, gone_hosts: &[], nonce: request.nonce };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     // All members count as having served, so that an undo brings them all back.

@@ -42,12 +42,14 @@ fn plan_checks_of(pass: &Pass) -> Result<Pass, Halt> {
     let mut playbook = Playbook::built_in("deploy")?;
     // The first play has the checks.
     playbook.plays.truncate(1);
-    Ok(Pass::new(Step::Play, playbook, &pass.scope.inventory).within(&pass.limit))
+    Ok(Pass::new(Step::Play, playbook, &pass.scope.inventory).with_host_limit(&pass.limit))
 }
 
 /// Whether the pass gives any member another peer URL than the one in its present configuration.
 fn changes_any_peer_url(cluster: &Cluster<'_>, pass: &Pass) -> bool {
-    cluster.observed().any(|(host, facts)| pass.entry_for(host).is_some_and(|entry| has_other_peer_url(facts, entry)))
+    cluster
+        .observed()
+        .any(|(host, facts)| pass.find_planned_host(host).is_some_and(|entry| has_other_peer_url(facts, entry)))
 }
 
 /// Whether the member is configured with another peer URL than the inventory's `entry` gives it.
@@ -74,7 +76,7 @@ fn plan_certificates_for_new_addresses(
     for (host, facts) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
         // Settings that are unknown cannot be kept.
         let Some(mut deployed_host) = deployed_entry(host, facts) else { return Ok(None) };
-        if let Some(moved_host) = moving_pass.entry_for(host)
+        if let Some(moved_host) = moving_pass.find_planned_host(host)
             && lacks_next_address(moved_host, &deployed_host, facts)
         {
             request_certificate_for_new_address(&mut deployed_host, moved_host, facts);
@@ -89,7 +91,7 @@ fn plan_certificates_for_new_addresses(
     let mut deployed_inventory = inventory.at(any_member.version.clone());
     deployed_inventory.hosts = deployed_hosts;
     let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
-    Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).within(&hosts_to_certify)))
+    Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).with_host_limit(&hosts_to_certify)))
 }
 
 /// Changes a member's present entry, `deployed_host`, so that its certificate also gets the peer address of its future entry,

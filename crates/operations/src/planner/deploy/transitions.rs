@@ -66,7 +66,7 @@ pub(super) fn plan_transitions(
     let members = list_member_protocols(desired, cluster);
     members.iter().try_for_each(require_compatible_protocols)?;
     let release_candidates = list_releases_for_transitions(desired, cluster);
-    let version = evidence.release(&release_candidates)?;
+    let version = evidence.ask_for_available_release(&release_candidates)?;
     require_reliable_mixed_port(desired, &members, &version)?;
 
     let mut passes = Vec::new();
@@ -81,7 +81,7 @@ pub(super) fn plan_transitions(
         if evidence.done.contains(&transition.step()) {
             return Err(transition.refuse_as_incomplete());
         }
-        let mut pass = Pass::new(transition.step(), playbook.clone(), &inventory).within(&request.limit);
+        let mut pass = Pass::new(transition.step(), playbook.clone(), &inventory).with_host_limit(&request.limit);
         pass.decides_again = true;
         pass.warnings = warnings;
         pass.warnings.extend(release_candidates.warning(&version));

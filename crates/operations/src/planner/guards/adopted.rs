@@ -54,10 +54,12 @@ fn list_hosts_by_installation(cluster: &Cluster<'_>, is_wanted: fn(Installation)
     wanted_hosts.map(|(host, _)| host.name.clone()).collect()
 }
 
-/// Checks a request on an adopted cluster, whose members another tool has set up. The request has to work within the restriction
-/// on such members, or take them over (give them etcd-ha's systemd unit). Any other request is refused.
+/// Checks a request on an adopted cluster, whose members another tool has set up. etcd-ha restricts what it changes on such members
+/// until it has taken them over, that is, given them its own systemd unit.
 ///
-/// Returns the restriction if the engine has to enforce it on each change. `None` if there is none, or a takeover lifts it.
+/// - Returns `Some` if the request can run under that restriction. The engine then enforces it on each change.
+/// - Returns `None` if the request runs unrestricted: the cluster has no restriction, or the request may take members over.
+/// - Refuses any other request.
 pub(crate) fn check_request_on_adopted_cluster(
     request: &Request,
     cluster: &Cluster<'_>,

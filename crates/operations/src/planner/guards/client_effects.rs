@@ -21,7 +21,7 @@ pub(crate) fn check_client_effects_of_deploy(
 ) -> Result<Vec<ClientEffect>, Halt> {
     let final_inventory = &final_pass.scope.inventory;
     let changes = list_offer_changes(cluster, final_inventory, |host, facts| {
-        let final_entry = final_pass.entry_for(host)?;
+        let final_entry = final_pass.find_planned_host(host)?;
         Some(Offer::desired(final_inventory, final_entry, facts))
     });
     check_client_effects(request, cluster, evidence, &changes, remarks)
@@ -95,12 +95,12 @@ fn ask_for_affected_clients(evidence: &Evidence, changes: &[MemberChange]) -> Re
     let mut clients = Clients::default();
     let possible_effects = compare(changes, &clients);
     if possible_effects.iter().any(|entry| matches!(entry.effect, Effect::Loss(_))) {
-        clients.recorded = evidence.clients()?.to_vec();
+        clients.recorded = evidence.ask_for_recorded_clients()?.to_vec();
         let no_hosts_beyond_inventory = [];
-        clients.connections = evidence.connections(&no_hosts_beyond_inventory)?.clone();
+        clients.connections = evidence.ask_for_client_connections(&no_hosts_beyond_inventory)?.clone();
     }
     if possible_effects.iter().any(|entry| entry.effect.depends_on_auth()) {
-        clients.auth = evidence.auth()?.cloned();
+        clients.auth = evidence.ask_for_auth_state()?.cloned();
     }
     Ok(clients)
 }

@@ -40,13 +40,19 @@ pub(crate) fn protect_clients_of_leaving_members(
         // The removal of the last member is refused later, for its own reason.
         return Ok(());
     }
-    require_endpoint_for_each_client(request, evidence.clients()?, &leaving_hosts, &staying_hosts, remarks)?;
+    require_endpoint_for_each_client(
+        request,
+        evidence.ask_for_recorded_clients()?,
+        &leaving_hosts,
+        &staying_hosts,
+        remarks,
+    )?;
 
     let leaving_hosts_in_service: Vec<Host> =
         leaving_hosts.into_iter().filter(|host| has_serving_member(health, host)).collect();
     if !leaving_hosts_in_service.is_empty() {
         warn_of_clients_with_one_member(
-            evidence.connections(&leaving_hosts_in_service)?,
+            evidence.ask_for_client_connections(&leaving_hosts_in_service)?,
             &leaving_hosts_in_service,
             remarks,
         );
@@ -182,7 +188,7 @@ pub(crate) fn warn_of_patroni_before_upgrade(
     if is_upgraded_already {
         return Ok(());
     }
-    if evidence.clients()?.iter().any(|client| client.kind == "patroni") {
+    if evidence.ask_for_recorded_clients()?.iter().any(|client| client.kind == "patroni") {
         remarks.push(Remark::Warning(warning));
     }
     Ok(())

@@ -16,7 +16,7 @@ use model::inventory::{Host, Inventory};
 use std::sync::Arc;
 
 /// Whether the host's member needs certificates that the PKI folder cannot issue.
-pub(crate) fn is_uncertified(cluster: &Cluster<'_>, host: &Host) -> bool {
+pub(crate) fn needs_unobtainable_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     let has_own = |facts: &HostFacts| {
         facts.generation().is_some_and(|active| active.sha256("ssl/ca.pem").is_some())
             && CertificateFile::active(host, facts).is_some()
@@ -151,7 +151,9 @@ fn require_certificates_to_keep(
     pass: &Pass,
     why_unfit: &str,
 ) -> Result<(), Halt> {
-    let Some(host) = pass.hosts_within_limit().find(|host| is_uncertified(cluster, host)) else { return Ok(()) };
+    let Some(host) = pass.hosts_within_limit().find(|host| needs_unobtainable_certificates(cluster, host)) else {
+        return Ok(());
+    };
     // A host that could not be inspected may well have certificates, so report why the inspection failed.
     if request.inventory.host(&host.name).is_some()
         && let Fact::Unknown(inspection_error) = cluster.node(host).facts()

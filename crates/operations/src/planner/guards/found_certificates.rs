@@ -21,7 +21,7 @@ fn lacks_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
         .is_known_and(|facts| files.by_name().iter().any(|(name, _)| !facts.tls.sources.contains_key(*name)))
 }
 
-pub(crate) fn can_issue(cluster: &Cluster<'_>, host: &Host) -> bool {
+pub(crate) fn can_issue_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     !cluster.local.lacks_ca_key && !host.tls.has_peer_ca()
 }
 
@@ -34,7 +34,10 @@ fn suggest_command_to_fetch_ca_key(cluster: &Cluster<'_>, host: &Host) -> Option
 pub(crate) fn drop_fixes_needing_certificates(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {
     let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return finding };
     let needs_them = |remedy: &Remedy| matches!(remedy, Remedy::Repair(Fix::RestoreFiles | Fix::Remove | Fix::Rebuild));
-    if !finding.remedies.iter().any(needs_them) || !lacks_certificates(cluster, host) || can_issue(cluster, host) {
+    if !finding.remedies.iter().any(needs_them)
+        || !lacks_certificates(cluster, host)
+        || can_issue_certificates(cluster, host)
+    {
         return finding;
     }
     finding.remedies = vec![Remedy::text(
@@ -53,8 +56,8 @@ pub(crate) fn drop_fixes_needing_certificates(cluster: &Cluster<'_>, mut finding
 }
 
 /// Whether a restore has to leave the host out, since it gets no certificates.
-pub(crate) fn stays_without(cluster: &Cluster<'_>, host: &Host) -> bool {
-    lacks_certificates(cluster, host) && !can_issue(cluster, host)
+pub(crate) fn stays_without_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
+    lacks_certificates(cluster, host) && !can_issue_certificates(cluster, host)
 }
 
 /// In a repair, replace or restore, lets etcd-ha issue the certificates of adopted hosts that have lost their own files. The last
@@ -106,7 +109,7 @@ fn find_hosts_with_lost_certificates(
         if !has_lost_certificate_files(user_inventory, cluster, host) {
             continue;
         }
-        if !can_issue(cluster, host) {
+        if !can_issue_certificates(cluster, host) {
             let adopt_command = suggest_command_to_fetch_ca_key(cluster, host);
             return Err(refused(CertificateObstacle::FoundFilesMissing { host: host.name.clone(), adopt_command }));
         }

@@ -3,7 +3,7 @@
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::repair::{dispute, is_left_out, own_writes, suspicion};
+use crate::planner::repair::{diagnose_own_writes, find_own_writes, find_reason_to_compare_data, is_left_out};
 use crate::request::{Data, Intent, Request};
 use crate::tasks::HostTaskKind;
 use common::error::line;
@@ -24,7 +24,7 @@ fn starts_member(task: &HostTaskKind) -> bool {
     matches!(task, HostTaskKind::Start(_) | HostTaskKind::Restart(_) | HostTaskKind::Reboot(_))
 }
 
-fn require_saved(host: &Host, found: &OwnWrites) -> Result<(), Halt> {
+fn require_own_writes_saved(host: &Host, found: &OwnWrites) -> Result<(), Halt> {
     let OwnWrites::Found(Sides { backup: Some(Err(why)), .. }) = found else { return Ok(()) };
     Err(refused(RestoreObstacle::OwnWritesNotSaved { host: host.name.clone(), why: why.to_string() }))
 }
@@ -87,7 +87,7 @@ fn require_own_writes_given_up(
     if !is_given_up {
         return Err(refuse_to_drop_own_writes(request, host, finding));
     }
-    require_saved(host, &comparison)?;
+    require_own_writes_saved(host, &comparison)?;
     warn_with_figures(finding.headline(), &finding.evidence, remarks);
     Ok(())
 }
@@ -107,8 +107,8 @@ fn find_possible_own_writes(
     evidence: &Evidence,
     host: &Host,
 ) -> Result<Option<PossibleOwnWrites>, Halt> {
-    let Some(finding) = dispute(cluster, evidence, host)? else { return Ok(None) };
-    let comparison = own_writes(cluster, evidence, host)?;
+    let Some(finding) = diagnose_own_writes(cluster, evidence, host)? else { return Ok(None) };
+    let comparison = find_own_writes(cluster, evidence, host)?;
     Ok(Some(PossibleOwnWrites { finding, comparison }))
 }
 
@@ -147,7 +147,8 @@ fn is_data_at_risk(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass, host
         return Ok(true);
     }
     // A member is outvoted if the others have restarted without their data, and elected a leader that lacks its writes.
-    Ok(pass.playbook.has_task(starts_member) && suspicion(cluster, host) == Some(Suspicion::MayBeOutvoted))
+    Ok(pass.playbook.has_task(starts_member)
+        && find_reason_to_compare_data(cluster, host) == Some(Suspicion::MayBeOutvoted))
 }
 
 /// Builds the refusal to drop writes that only `host` has. It shows the finding's evidence, how to give the writes up if the
@@ -157,18 +158,26 @@ fn refuse_to_drop_own_writes(request: &Request, host: &Host, finding: Finding) -
     let mut refusal = Refusal::of(finding.cause).text(Joint::Line, finding.evidence.join("\n"));
     refusal.subject = Some(name.clone());
     refusal.file = Some(request.inventory.shell_path());
-    match request.intent {
+    refusal = append_advice_to_discard_writes(refusal, &request.intent, host);
+    let text_before_command = format!("with `{name}` in the inventory, ");
+    let refusal_with_advice = refusal.run(Joint::Line, &text_before_command, Command::Repair, " lists all choices");
+    refusal_with_advice.into()
+}
+
+/// Adds a line to the refusal's message on how to give up the writes that only `host` has. Only intents that remove or replace a
+/// member have a way to do that.
+fn append_advice_to_discard_writes(refusal: Refusal, intent: &Intent, host: &Host) -> Refusal {
+    match intent {
         Intent::Remove { .. } | Intent::Replace { .. } => {
-            refusal = refusal.text(Joint::Line, "to give those writes up, add `--discard-writes`");
+            refusal.text(Joint::Line, "to give those writes up, add `--discard-writes`")
         }
         Intent::Deploy { prune: true, .. } => {
-            let removal = Command::RemoveDiscarding(format!("{name}={}", host.address));
-            refusal = refusal.run(Joint::Line, "to give those writes up, run ", removal, "");
+            let advised_command = Command::RemoveDiscarding(format!("{}={}", host.name, host.address));
+            let text_after_command = "";
+            refusal.run(Joint::Line, "to give those writes up, run ", advised_command, text_after_command)
         }
-        _ => {}
+        _ => refusal,
     }
-    let condition = format!("with `{name}` in the inventory, ");
-    refusal.run(Joint::Line, &condition, Command::Repair, " lists all choices").into()
 }
 
 /// Warns of writes that only one member has, before a restore or a destroy. Both commands first take a safety snapshot, but that
@@ -214,7 +223,7 @@ fn warn_of_own_writes_before_restore(
         if source_host == Some(host.name.as_str()) {
             continue;
         }
-        if let Some(own_writes_finding) = dispute(cluster, evidence, host)? {
+        if let Some(own_writes_finding) = diagnose_own_writes(cluster, evidence, host)? {
             warn_with_figures(own_writes_finding.headline(), &own_writes_finding.evidence, remarks);
         }
     }
@@ -237,7 +246,7 @@ fn require_own_writes_saved_before_destroy(
         if let OwnWrites::Unknown(why) = &comparison {
             return Err(refused(RestoreObstacle::OwnWritesUnknown { dispute: headline, why: why.to_string() }));
         }
-        require_saved(host, &comparison)?;
+        require_own_writes_saved(host, &comparison)?;
         warn_with_figures(headline, &finding.evidence, remarks);
     }
     Ok(())

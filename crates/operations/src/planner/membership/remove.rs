@@ -74,7 +74,7 @@ fn require_forgettable_host(evidence: &Evidence, name: &str, left_out_host: Opti
         let problem = format!("no restore has left out `{name}`");
         return Err(TaskError::problem(ExitStatus::Usage, problem, "run the command without `--forget`").into());
     };
-    let answers = evidence.answering(slice::from_ref(host))?;
+    let answers = evidence.ask_for_answering_members(slice::from_ref(host))?;
     if !answers.is_empty() {
         return Err(refused(RestoreObstacle::ForgottenAnswers { host: name.to_owned() }));
     }

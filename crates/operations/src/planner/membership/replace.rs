@@ -3,9 +3,9 @@
 use super::{build_edit_after_leave, plan_leave};
 use crate::planner::as_running::derive_running_inventory;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::found_certificates::can_issue;
+use crate::planner::guards::found_certificates::can_issue_certificates;
 use crate::planner::pass::{Edit, Pass, Step};
-use crate::planner::repair::{dispute, suspicion};
+use crate::planner::repair::{diagnose_own_writes, find_reason_to_compare_data};
 use crate::playbook::Playbook;
 use crate::request::NamedHost;
 use model::cluster::Cluster;
@@ -137,7 +137,7 @@ fn write_new_host_into_text(
 /// The host's certificate files stay behind on the old machine. If etcd-ha can issue new ones, this tries to drop their paths.
 fn move_entry_to_address(text: &str, cluster: &Cluster<'_>, host: &Host, new_address: &str) -> Option<String> {
     let moved_text = with_address(text, &host.name, new_address)?;
-    if !can_issue(cluster, host) {
+    if !can_issue_certificates(cluster, host) {
         return Some(moved_text);
     }
     let text_without_paths = without_certificates(&moved_text, |name| name == host.name);
@@ -182,7 +182,7 @@ fn plan_leave_then_join(
 fn plan_join(inventory: &Inventory, cluster: &Cluster<'_>, name: &str) -> Result<Pass, Halt> {
     let running = derive_running_inventory(inventory, cluster, Some(name));
     let playbook = Playbook::built_in("replace")?;
-    let mut pass = Pass::new(Step::Join(name.to_owned()), playbook, &Arc::new(running.inventory)).on(name);
+    let mut pass = Pass::new(Step::Join(name.to_owned()), playbook, &Arc::new(running.inventory)).limit_to_host(name);
     pass.warnings.extend(running.warning);
     Ok(pass)
 }
@@ -201,11 +201,11 @@ fn has_intact_but_disputed_data(
     name: &str,
 ) -> Result<bool, Halt> {
     let Some(host) = inventory.host(name) else { return Ok(false) };
-    let is_data_known_to_be_wrong = suspicion(cluster, host) == Some(Suspicion::Differs);
+    let is_data_known_to_be_wrong = find_reason_to_compare_data(cluster, host) == Some(Suspicion::Differs);
     if is_data_known_to_be_wrong {
         return Ok(false);
     }
-    let possible_own_writes = dispute(cluster, evidence, host)?;
+    let possible_own_writes = diagnose_own_writes(cluster, evidence, host)?;
     Ok(possible_own_writes.is_some())
 }
 
@@ -236,7 +236,7 @@ fn serves_outside_inventory(health: &ClusterHealth, name: &str) -> bool {
 /// Whether the member on `host` serves when the other hosts ask it for its status.
 fn serves_as_seen_from_other_hosts(evidence: &Evidence, host: &Host) -> Result<bool, Halt> {
     let asked_members = [OtherHost::of(host)];
-    let answers = evidence.answering(&asked_members)?;
+    let answers = evidence.ask_for_answering_members(&asked_members)?;
     let Some((_member, status_report)) = answers.first() else { return Ok(false) };
     match status_report {
         Some(report) => Ok(report.status.leader.is_some()),
@@ -269,7 +269,7 @@ fn is_member_only_stopped(
 /// Refuses a move if the new host has the old member's data: it is the old host under another address, or a clone of it.
 fn refuse_move_to_same_data(health: &ClusterHealth, evidence: &Evidence, host_move: &HostMove<'_>) -> Result<(), Halt> {
     let new_host = host_move.final_inventory.host(host_move.new_name).ok_or(Refused::NoPlace)?;
-    let reached_hosts = evidence.reached(slice::from_ref(new_host))?;
+    let reached_hosts = evidence.ask_for_reachable_hosts(slice::from_ref(new_host))?;
     // An unreachable host cannot be judged here; the pass that sets it up will fail.
     let Some((_, facts)) = reached_hosts.first() else { return Ok(()) };
     let installed_member = Found::on(new_host, facts);

@@ -1,10 +1,10 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
-use super::suspects::own_writes;
+use super::suspects::find_own_writes;
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_adopted_hosts;
-use crate::planner::guards::credentials::is_uncertified;
-use crate::planner::guards::found_certificates::stays_without;
+use crate::planner::guards::credentials::needs_unobtainable_certificates;
+use crate::planner::guards::found_certificates::stays_without_certificates;
 use common::text::some_of;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
@@ -38,7 +38,7 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
         match &finding.cause {
             Cause::Restoring(unfinished) => finding.remedies = for_restore(cluster, unfinished, evidence)?,
             Cause::NotDeployed | Cause::NotFounded => {
-                let place = if evidence.has_backup()? { 0 } else { finding.remedies.len() };
+                let place = if evidence.ask_whether_backup_exists()? { 0 } else { finding.remedies.len() };
                 finding.remedies.insert(place, restore_latest(cluster, Vec::new(), evidence)?);
             }
             Cause::DifferentData | Cause::DifferentClusters if !has_move => {
@@ -70,17 +70,20 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
 pub(super) fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<String>>, Halt> {
     let hosts = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
-    let can_restore = silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty();
+    let can_restore =
+        silent.len() < cluster.inventory.hosts.len() && evidence.ask_for_answering_members(&silent)?.is_empty();
     // Nor can a host take part that gets no certificates.
     let is_out = |host: &&Host| {
-        !cluster.node(host).is_observed() || is_uncertified(cluster, host) || stays_without(cluster, host)
+        !cluster.node(host).is_observed()
+            || needs_unobtainable_certificates(cluster, host)
+            || stays_without_certificates(cluster, host)
     };
     Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
 }
 
 /// The restore of the newest backup, if there is one.
 fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Evidence) -> Result<Remedy, Halt> {
-    if evidence.has_backup()? {
+    if evidence.ask_whether_backup_exists()? {
         return Ok(Remedy::Choose(
             Command::Restore(Source::Latest, without),
             "loses the writes since the last backup".to_owned(),
@@ -105,7 +108,7 @@ fn compare_sides(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> R
     let mut sentences = Vec::new();
     for side in &split.sides {
         let Some(host) = cluster.inventory.host(side.representative(cluster.members.as_deref())) else { continue };
-        match own_writes(cluster, evidence, host)? {
+        match find_own_writes(cluster, evidence, host)? {
             OwnWrites::Found(sides) => sentences.push(sides.describe().join("; ")),
             OwnWrites::Unknown(why) => sentences.push(format!("the data of {} was not compared: {why}", host.name)),
             OwnWrites::None | OwnWrites::NotCompared => {}
@@ -124,7 +127,7 @@ fn for_split(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Resul
             "a recovery needs SSH and root on each host whose member runs; correct that first",
         )]);
     };
-    let survivors = survivors(cluster, evidence.readable_logs()?);
+    let survivors = survivors(cluster, evidence.ask_for_readable_raft_logs()?);
     let mut choices = Vec::new();
     for side in &split.sides {
         let Some(best) = survivors.iter().find(|survivor| side.has_host(&survivor.host.name)) else { continue };
@@ -164,14 +167,14 @@ fn too_few_have_data(cluster: &Cluster<'_>) -> bool {
 /// The choices if there is no quorum, or the members contradict each other.
 fn for_recovery(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
     let mut choices = Vec::new();
-    if evidence.unseen_quorum(cluster)?.is_some() {
+    if evidence.describe_unseen_quorum(cluster)?.is_some() {
         return Ok(choices);
     }
     let Some(without) = silent(cluster, evidence)? else { return Ok(choices) };
     let recover = |from: Option<&String>, loss| {
         Remedy::Choose(Command::Restore(Source::Survivor(from.cloned()), without.clone()), loss)
     };
-    let survivors = survivors(cluster, evidence.readable_logs()?);
+    let survivors = survivors(cluster, evidence.ask_for_readable_raft_logs()?);
     let has_intact = survivors.iter().any(|survivor| survivor.damage.is_none());
     if has_intact && best(cluster, &survivors, 0, None).is_ok() {
         choices.push(recover(None, "loses the writes that only the lost members had".to_owned()));

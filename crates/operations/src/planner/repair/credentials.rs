@@ -1,6 +1,6 @@
 //! The remedies that are left without this machine's credentials.
 
-use crate::planner::guards::credentials::is_uncertified;
+use crate::planner::guards::credentials::needs_unobtainable_certificates;
 use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
@@ -21,7 +21,7 @@ pub(super) fn drop_fixes_needing_credentials(cluster: &Cluster<'_>, mut finding:
         return finding;
     }
     let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return finding };
-    if is_uncertified(cluster, host)
+    if needs_unobtainable_certificates(cluster, host)
         && without(&mut finding, |fix| matches!(fix, Fix::RestoreFiles | Fix::Remove | Fix::Rebuild))
     {
         finding.remedies.retain(|remedy| matches!(remedy, Remedy::Repair(_)));

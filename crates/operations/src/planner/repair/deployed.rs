@@ -5,18 +5,31 @@ use model::desired::deployed::as_deployed;
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory, MemberSpec};
 
-/// The inventory without pending hosts, with the hosts as they were deployed, and with the version of the host `of` or else
-/// the cluster's.
-pub(crate) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -> Inventory {
+/// Returns an inventory of the members as they were deployed, at the cluster's version. Hosts that have yet to join are left out.
+pub(crate) fn build_deployed_inventory(cluster: &Cluster<'_>) -> Inventory {
+    let no_target_host = None;
+    reconstruct_inventory(cluster, no_target_host)
+}
+
+/// Returns an inventory of the members as they were deployed, for work on one host. It includes that host even if it has yet to
+/// join, and prefers the version of that host's member to the cluster's.
+pub(super) fn build_deployed_inventory_for_host(cluster: &Cluster<'_>, host_name: &str) -> Inventory {
+    reconstruct_inventory(cluster, Some(host_name))
+}
+
+/// Returns the inventory with the hosts as they were deployed, and with the version of `target_host` or else the cluster's. Other
+/// hosts that have yet to join are left out.
+fn reconstruct_inventory(cluster: &Cluster<'_>, target_host: Option<&str>) -> Inventory {
     let has_our_member = |facts: &&HostFacts| facts.has_data() && !facts.installation().is_foreign();
-    let own = of.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(has_our_member);
+    let own =
+        target_host.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(has_our_member);
     let newest = || cluster.versions().into_iter().map(|member| member.version).max();
     let version = own.and_then(HostFacts::active_version).or_else(|| cluster.found_version()).or_else(newest);
     // A takeover finds versions that etcd-ha does not install.
     let has_found = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
     let version = version.filter(|version| !has_found || etcd::version::supported(version).is_ok());
     let mut inventory = cluster.inventory.at(version.unwrap_or_else(|| cluster.inventory.version.clone()));
-    inventory.hosts.retain(|host| !cluster.is_pending(host) || of == Some(&host.name));
+    inventory.hosts.retain(|host| !cluster.is_pending(host) || target_host == Some(&host.name));
     with_deployed_hosts(cluster, inventory, None)
 }
 

@@ -32,10 +32,13 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
         evidence.require_hashes()?;
     }
     let silent = hosts_to_relay(cluster);
-    details.relayed =
-        evidence.answering(&silent)?.into_iter().map(|(host, report)| (host.clone(), report.cloned())).collect();
+    details.relayed = evidence
+        .ask_for_answering_members(&silent)?
+        .into_iter()
+        .map(|(host, report)| (host.clone(), report.cloned()))
+        .collect();
     if may_hide_quorum(cluster) {
-        details.in_quorum = Some(evidence.in_quorum()?.to_vec());
+        details.in_quorum = Some(evidence.ask_for_hosts_in_quorum()?.to_vec());
     }
     let mut findings = Vec::new();
     for finding in diagnose(&Observation::new(cluster, &details)) {

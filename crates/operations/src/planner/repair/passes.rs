@@ -1,6 +1,6 @@
 //! Decides the next pass of a repair. Each remedy is tried once per host and run, so a repair ends.
 
-use super::deployed::deployed;
+use super::deployed::{build_deployed_inventory, build_deployed_inventory_for_host};
 use super::findings::{blocks_success, findings};
 use super::takeover::{needs_takeover, without_takeover};
 use crate::advice::commands::drop_refused;
@@ -173,7 +173,7 @@ fn plan_end_of_repair(
             remarks.push(Remark::Warning(format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name)));
         }
     }
-    let deployed_inventory = Arc::new(deployed(cluster, None));
+    let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
     Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
 }
 
@@ -208,8 +208,8 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
         Fix::OpenPorts | Fix::Start | Fix::Wait => {}
         // A pass writes the files of one version of etcd.
         Fix::RestoreFiles | Fix::Revoke => {
-            let first_version = host_names.first().map(|name| deployed(cluster, Some(name)).version);
-            host_names.retain(|name| Some(deployed(cluster, Some(name)).version) == first_version);
+            let first_version = host_names.first().map(|name| build_deployed_inventory_for_host(cluster, name).version);
+            host_names.retain(|name| Some(build_deployed_inventory_for_host(cluster, name).version) == first_version);
         }
         // All other fixes treat one host at a time.
         _ => host_names.truncate(1),
@@ -222,24 +222,39 @@ fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<
     // The hosts of one pass are treated alike, so the first stands for all.
     let first_host = host_names.first().map_or("", String::as_str);
     let inventory = Arc::new(build_inventory_for_fix(cluster, fix, first_host));
-    let step = Step::Repair(fix, host_names.clone());
     let Some(playbook_name) = choose_playbook_for_fix(cluster, fix, first_host) else {
         // The renewal of adopted members' certificates is the only fix without a playbook.
-        return Ok(Pass { step, ..plan_pki_folder_change(&inventory, ChangePki::RenewFound) });
+        let renewal = plan_pki_folder_change(&inventory, ChangePki::RenewFound);
+        return Ok(Pass { step: Step::Repair(fix, host_names), ..renewal });
     };
     let playbook = load_playbook_for_repair(cluster, playbook_name, first_host)?;
-    let mut pass = if fix == Fix::CancelJoin
+    let mut pass = build_pass_for_fix(fix, &host_names, playbook, &inventory)?;
+    pass.decides_again = true;
+    Ok(pass)
+}
+
+/// Builds the pass that runs the playbook of a fix: on the whole cluster if the fix needs that, and otherwise on `faulty_hosts`.
+fn build_pass_for_fix(
+    fix: Fix,
+    faulty_hosts: &[String],
+    playbook: Playbook,
+    inventory: &Arc<Inventory>,
+) -> Result<Pass, Halt> {
+    let step = Step::Repair(fix, faulty_hosts.to_vec());
+    if is_for_whole_cluster(fix) {
+        return Ok(Pass::new(step, playbook, inventory));
+    }
+    let first_host = faulty_hosts.first().map_or("", String::as_str);
+    if fix == Fix::CancelJoin
         && let Ok(joining_member) = first_host.parse::<NamedHost>()
     {
         // A join is cancelled by removing the member, whose host the inventory may lack.
-        Pass { step, ..plan_leave(&inventory, &joining_member, playbook)? }
-    } else if is_for_whole_cluster(fix) {
-        Pass::new(step, playbook, &inventory)
-    } else {
-        // Other members may still be broken, so the cluster's health is not checked yet.
-        Pass { limit: host_names, ..Pass::new(step, playbook.without_health(), &inventory) }
-    };
-    pass.decides_again = true;
+        let removal = plan_leave(inventory, &joining_member, playbook)?;
+        return Ok(Pass { step, ..removal });
+    }
+    // Other members may still be broken, so the cluster's health is not checked yet.
+    let mut pass = Pass::new(step, playbook.without_health(), inventory);
+    pass.limit = faulty_hosts.to_vec();
     Ok(pass)
 }
 
@@ -265,7 +280,7 @@ fn is_for_whole_cluster(fix: Fix) -> bool {
 /// Returns an inventory of the cluster as it is deployed, at the version of the host that is to be fixed. A rebuilt member gets a
 /// later version if the others have finished an upgrade without it.
 fn build_inventory_for_fix(cluster: &Cluster<'_>, fix: Fix, host_name: &str) -> Inventory {
-    let inventory = deployed(cluster, Some(host_name));
+    let inventory = build_deployed_inventory_for_host(cluster, host_name);
     if fix == Fix::Rebuild
         && let Some(later_version) = find_later_version_needed_to_join(cluster, &inventory.version, Some(host_name))
     {

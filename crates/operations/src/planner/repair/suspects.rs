@@ -26,7 +26,7 @@ pub(crate) fn is_left_out(cluster: &Cluster<'_>, host: &Host) -> bool {
 }
 
 /// Why the host's data has to be compared before it is dropped. `None` if it has none, or agrees with the others.
-pub(crate) fn suspicion(cluster: &Cluster<'_>, host: &Host) -> Option<Suspicion> {
+pub(crate) fn find_reason_to_compare_data(cluster: &Cluster<'_>, host: &Host) -> Option<Suspicion> {
     if cluster.inventory.host(&host.name).is_none() {
         return Some(if is_left_out(cluster, host) {
             Suspicion::Differs
@@ -71,7 +71,11 @@ fn may_start_empty(cluster: &Cluster<'_>) -> bool {
 }
 
 /// The members whose data could take the place of the host's. One is enough if a majority agrees.
-fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Result<Vec<&'c Host>, Halt> {
+fn list_hosts_to_compare_with<'c>(
+    cluster: &Cluster<'c>,
+    evidence: &Evidence,
+    host: &Host,
+) -> Result<Vec<&'c Host>, Halt> {
     let Some(members) = cluster.members.as_deref() else { return Ok(Vec::new()) };
     if let Some(split) = Split::of(cluster) {
         let other_sides = split.sides.iter().filter(|side| !side.has_host(&host.name));
@@ -92,7 +96,7 @@ fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Res
     if !may_start_empty(cluster) {
         return Ok(Vec::new());
     }
-    let logs = evidence.logs()?;
+    let logs = evidence.ask_for_raft_logs()?;
     // Members with different cluster IDs refuse each other.
     let cluster_id = |host: &Host| Some(wal_head(cluster.node(host).facts().required().ok()?)?.cluster);
     let relation = |one: &Host, other: &Host| match logs.get(&one.name).zip(logs.get(&other.name)) {
@@ -111,10 +115,10 @@ fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Res
 }
 
 /// Whether the host's data has writes that would be lost if it joined the others.
-pub(crate) fn own_writes(cluster: &Cluster<'_>, evidence: &Evidence, host: &Host) -> Result<OwnWrites, Halt> {
-    let Some(suspicion) = suspicion(cluster, host) else { return Ok(OwnWrites::None) };
-    for other in opponents(cluster, evidence, host)? {
-        let found = evidence.own_writes(Suspect { host: host.clone(), other: other.clone(), suspicion })?;
+pub(crate) fn find_own_writes(cluster: &Cluster<'_>, evidence: &Evidence, host: &Host) -> Result<OwnWrites, Halt> {
+    let Some(suspicion) = find_reason_to_compare_data(cluster, host) else { return Ok(OwnWrites::None) };
+    for other in list_hosts_to_compare_with(cluster, evidence, host)? {
+        let found = evidence.ask_for_own_writes(Suspect { host: host.clone(), other: other.clone(), suspicion })?;
         if *found != OwnWrites::None {
             return Ok(found.clone());
         }
@@ -123,11 +127,15 @@ pub(crate) fn own_writes(cluster: &Cluster<'_>, evidence: &Evidence, host: &Host
 }
 
 /// The finding with both sides and the choices, if the host may have such writes.
-pub(crate) fn dispute(cluster: &Cluster<'_>, evidence: &Evidence, host: &Host) -> Result<Option<Finding>, Halt> {
+pub(crate) fn diagnose_own_writes(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+) -> Result<Option<Finding>, Halt> {
     let name = &host.name;
     let mut finding = Finding::of(host, Cause::OwnWrites);
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
-    let found = own_writes(cluster, evidence, host)?;
+    let found = find_own_writes(cluster, evidence, host)?;
     match &found {
         OwnWrites::None | OwnWrites::NotCompared => return Ok(None),
         OwnWrites::Unknown(why) => {
@@ -161,7 +169,8 @@ pub(crate) fn dispute(cluster: &Cluster<'_>, evidence: &Evidence, host: &Host) -
 
 /// Whether the fix drops the member's data, or starts a member that others may have outvoted.
 fn may_drop_writes(fix: Fix, cluster: &Cluster<'_>, host: &Host) -> bool {
-    matches!(fix, Fix::Remove | Fix::Rebuild) || suspicion(cluster, host).is_some_and(|why| why != Suspicion::NotHashed)
+    matches!(fix, Fix::Remove | Fix::Rebuild)
+        || find_reason_to_compare_data(cluster, host).is_some_and(|why| why != Suspicion::NotHashed)
 }
 
 /// Puts the choices in the place of each fix that could drop such writes. A start can do that, too: the leader may send its database.
@@ -179,10 +188,10 @@ pub(super) fn leave_own_writes_to_user(
             !matches!(finding.cause, Cause::Moved(_)) && (has_command || (is_outvoted && finding.is_fault()))
         };
         let Some(first) = findings.iter().position(|finding| is_own(finding) && is_at_risk(finding)) else { continue };
-        if let Some(dispute) = dispute(cluster, evidence, host)? {
+        if let Some(dispute) = diagnose_own_writes(cluster, evidence, host)? {
             findings.iter_mut().filter(|finding| is_own(finding)).for_each(Finding::postpone);
             findings.insert(first + 1, dispute);
-        } else if own_writes(cluster, evidence, host)? == OwnWrites::NotCompared {
+        } else if find_own_writes(cluster, evidence, host)? == OwnWrites::NotCompared {
             for finding in findings.iter_mut().filter(|finding| is_own(finding)) {
                 if finding.fix().is_some_and(|fix| may_drop_writes(fix, cluster, host)) {
                     let command = if needs_takeover(cluster, finding) {

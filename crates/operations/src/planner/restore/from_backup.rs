@@ -17,7 +17,7 @@ use model::cluster::restore::{Action, LastRestore, Restore};
 use model::host::{RestoreRecord, Stage};
 use model::inventory::Host;
 
-const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.\n\
+const LOSS_SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.\n\
     If keys were only deleted, `etcd-ha undelete` or `backup put-back` brings them back without an outage.";
 
 /// The backup that the user wants to restore.
@@ -51,7 +51,7 @@ pub(super) fn plan_restore_of_backup(
     if request.dry_run && !comparison_with_cluster.is_empty() {
         remarks.push(Remark::Note(comparison_with_cluster.clone()));
     }
-    let mut loss = comparison_with_cluster + SINCE_BACKUP;
+    let mut loss = comparison_with_cluster + LOSS_SINCE_BACKUP;
     let had_serving_members = restore.record.serving > 0;
     if had_serving_members {
         loss += "\nAfterwards, `restore --undo` returns to the present data.";
@@ -86,7 +86,7 @@ fn is_backup_of_restore(evidence: &Evidence, backup_name: &str, record: &Restore
     if backup_name == record.source {
         return Ok(true);
     }
-    let backup = evidence.snapshot(Origin::Backup(backup_name.to_owned()))?;
+    let backup = evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
     Ok(backup.sha256 == record.sha256)
 }
 
@@ -137,7 +137,7 @@ fn prepare_restore_of_backup(
     }
     // Without a name, the user wants to resume a restore, and the caller has found none.
     let Some(backup_name) = wanted.name else { return Err(Obstacle::NothingToContinue.into()) };
-    let snapshot = evidence.snapshot(Origin::Backup(backup_name.to_owned()))?;
+    let snapshot = evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
     refuse_harmful_rerun(cluster, wanted, snapshot)?;
     if !wanted.allows_other_cluster {
         require_backup_of_this_cluster(snapshot)?;

@@ -150,5 +150,5 @@ fn adapt_user_inventory(request: &Request, running: Inventory) -> Arc<Inventory>
 
 /// Warns of each difference between what the members run and the inventory that a restore gives them.
 pub(super) fn warn_of_changed_settings(cluster: &Cluster<'_>, inventory: &Inventory, remarks: &mut Vec<Remark>) {
-    remarks.extend(side_effects::of_inventory(cluster, inventory).into_iter().map(Remark::Warning));
+    remarks.extend(side_effects::describe_inventory_changes(cluster, inventory).into_iter().map(Remark::Warning));
 }

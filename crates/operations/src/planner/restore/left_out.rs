@@ -15,7 +15,7 @@ use model::inventory::{Host, Inventory};
 /// Refuses a restore if etcd runs on one of these hosts, which take no part in it. That member could be part of a quorum that the
 /// other hosts cannot see.
 pub(super) fn require_no_running_member(evidence: &Evidence, left_out_hosts: &[Host]) -> Result<(), Halt> {
-    for (host, facts) in evidence.reached(left_out_hosts)? {
+    for (host, facts) in evidence.ask_for_reachable_hosts(left_out_hosts)? {
         let member = Found::on(host, facts);
         if member.runs {
             return Err(refused(RestoreObstacle::NotGone {
@@ -52,7 +52,7 @@ pub(super) fn find_answering_member(
 ) -> Result<Option<OtherHost>, Halt> {
     let reports_of_inventory = health.into_iter().flat_map(|health| health.reports());
     let ids_in_inventory: Vec<_> = reports_of_inventory.map(|(_, report)| report.status.member).collect();
-    for (host, report) in evidence.answering(hosts)? {
+    for (host, report) in evidence.ask_for_answering_members(hosts)? {
         // A member that refuses our credentials sends no report, but it runs.
         let Some(report) = report else { return Ok(Some(host.clone())) };
         let member_id = report.status.member;
@@ -110,7 +110,7 @@ fn check_hosts_deleted_from_inventory(
 /// Returns those of the hosts that can be reached, and have a member of the cluster `cluster_name` that could start again.
 fn find_hosts_to_disable(cluster_name: &str, evidence: &Evidence, hosts: &[Host]) -> Result<Vec<Host>, Halt> {
     let mut hosts_to_disable = Vec::new();
-    for (host, facts) in evidence.reached(hosts)? {
+    for (host, facts) in evidence.ask_for_reachable_hosts(hosts)? {
         let member = Found::on(host, facts);
         if member.cluster_name() == Some(cluster_name) {
             hosts_to_disable.push(host.clone());
@@ -130,7 +130,7 @@ fn find_former_members(
 ) -> Result<Vec<Host>, Halt> {
     let entries: Vec<Host> = hosts.iter().filter_map(|host| entry_for(inventory, host)).collect();
     let mut former_members = Vec::new();
-    for (host, facts) in evidence.reached(&entries)? {
+    for (host, facts) in evidence.ask_for_reachable_hosts(&entries)? {
         let Some(cluster_id) = Found::on(host, facts).cluster() else { continue };
         let is_of_former_cluster = former_cluster_id.is_none_or(|former_id| former_id == cluster_id);
         // A host of the inventory may answer on a second address.
@@ -152,7 +152,7 @@ fn find_unreachable_outsiders(
     outsiders.retain(|host| inventory.hosts.iter().all(|entry| entry.address != host.address));
     // `reached` has the run try to connect to each host. The outcomes land in `evidence`, where `was_host_reached` reads them.
     let entries: Vec<Host> = outsiders.iter().filter_map(|host| entry_for(inventory, host)).collect();
-    evidence.reached(&entries)?;
+    evidence.ask_for_reachable_hosts(&entries)?;
     outsiders.retain(|host| !was_host_reached(evidence, host));
     Ok(outsiders)
 }

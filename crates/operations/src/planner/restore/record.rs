@@ -72,10 +72,23 @@ pub(crate) fn prepare_new_restore(
     warn_of_side_effects(cluster, evidence, new_restore, remarks)?;
     let bumped_revision = choose_bumped_revision(cluster, evidence, snapshot, &inventory.version, remarks)?;
     let new_record = build_restore_record(cluster, evidence, new_restore, former_cluster, bumped_revision)?;
+    Ok(build_restore_from_record(cluster, new_restore, new_record))
+}
 
-    let left_out = new_record.former.left_out.clone();
-    let record = find_equal_staged_restore(cluster, inventory, &new_record).unwrap_or(new_record);
-    Ok(Restore { file: Some(snapshot.path.clone()), left_out, ..Restore::of(Action::Restore, record) })
+/// Builds the restore that `new_record` describes. If an interrupted run has already staged the same data on the hosts, the restore
+/// uses that run's record instead, so that the hosts can keep the staged files.
+fn build_restore_from_record(
+    cluster: &Cluster<'_>,
+    new_restore: &NewRestore<'_>,
+    new_record: RestoreRecord,
+) -> Restore {
+    // This run decides which hosts take no part, whichever record is used.
+    let left_out_hosts = new_record.former.left_out.clone();
+    let staged_record = find_equal_staged_restore(cluster, new_restore.inventory, &new_record);
+    let mut restore = Restore::of(Action::Restore, staged_record.unwrap_or(new_record));
+    restore.file = Some(new_restore.snapshot.path.clone());
+    restore.left_out = left_out_hosts;
+    restore
 }
 
 /// Refuses etcd before 3.4. etcd-ha reads such clusters, but never installs such a version.
@@ -111,9 +124,13 @@ fn warn_of_side_effects(
     }
     // A recovery keeps the users, and has named its changed settings already.
     if !new_restore.is_recovery {
-        warnings.extend(side_effects::of_inventory(cluster, inventory));
+        warnings.extend(side_effects::describe_inventory_changes(cluster, inventory));
         let auth_may_be_on = inventory.auth.is_some() || cluster.observed().any(|(_, facts)| facts.has_wal());
-        warnings.extend(side_effects::of_auth(evidence.auth()?, &snapshot.auth, auth_may_be_on));
+        warnings.extend(side_effects::describe_auth_changes(
+            evidence.ask_for_auth_state()?,
+            &snapshot.auth,
+            auth_may_be_on,
+        ));
     }
     remarks.extend(warnings.into_iter().map(Remark::Warning));
     Ok(())
@@ -128,7 +145,7 @@ fn choose_bumped_revision(
     version: &Version,
     remarks: &mut Vec<Remark>,
 ) -> Result<Option<i64>, Halt> {
-    let revision_of_members = evidence.revision()?;
+    let revision_of_members = evidence.ask_for_highest_revision()?;
     if !can_bump_revision(version) {
         remarks.push(Remark::Warning(format!(
             "etcd {version} cannot bump the revision, so clients that watch keys miss changes until they are restarted"
@@ -168,7 +185,7 @@ fn build_restore_record(
         token,
         bump: bumped_revision.map_or(0, |revision| revision - revision_of_newest_key),
         revision: bumped_revision.unwrap_or(revision_without_bump),
-        hash: evidence.hash(bumped_revision)?,
+        hash: evidence.ask_for_hash_of_restored_data(bumped_revision)?,
         keys: snapshot.keys,
         compacted: bumped_revision.unwrap_or(snapshot.compacted),
         serving: cluster.members.as_ref().map_or(0, |health| health.serving()),
@@ -226,7 +243,7 @@ fn describe_former_cluster(
     };
     // A recovery notes where each raft log ends, to notice writes that arrive after its copy.
     if new_restore.is_recovery {
-        for (host_name, log) in evidence.logs()? {
+        for (host_name, log) in evidence.ask_for_raft_logs()? {
             let last_entry = log.end.last();
             former.logs.insert(host_name.clone(), (last_entry.term, last_entry.index));
         }

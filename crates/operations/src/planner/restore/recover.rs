@@ -2,12 +2,12 @@
 
 use super::inventory::{choose_inventory_for_data, choose_inventory_for_restore, warn_of_changed_settings};
 use super::record::{NewRestore, prepare_new_restore};
-use super::{OF_LOST_MEMBERS, build_restore_pass};
+use super::{LOSS_BY_RECOVERY, build_restore_pass};
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::guards::own_writes::warn_with_figures;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
-use crate::planner::repair::own_writes;
+use crate::planner::repair::find_own_writes;
 use crate::request::Request;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
@@ -44,7 +44,7 @@ pub(super) fn plan_recovery(
         None => prepare_recovery(request, cluster, evidence, from_host, gone_hosts, remarks)?,
     };
     let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
-    build_restore_pass(restore, &inventory, OF_LOST_MEMBERS)
+    build_restore_pass(restore, &inventory, LOSS_BY_RECOVERY)
 }
 
 /// Chooses the surviving member whose data the cluster gets, has that data copied, and prepares its restore.
@@ -91,10 +91,10 @@ fn choose_recovery_source<'a>(
     // Hashes show whether a member has diverged: whether it has writes that the majority lacks.
     evidence.require_hashes()?;
     // The members may have a quorum that this machine merely cannot see.
-    if let Some(why) = evidence.unseen_quorum(cluster)? {
+    if let Some(why) = evidence.describe_unseen_quorum(cluster)? {
         return Err(refused(RestoreObstacle::UnseenQuorum { why }));
     }
-    let candidates = survivors(cluster, evidence.logs()?);
+    let candidates = survivors(cluster, evidence.ask_for_raft_logs()?);
     remarks.push(Remark::Note(format_survivor_table(inventory, &candidates)));
     let source = match find_diverged_source(cluster, evidence, from_host, remarks)? {
         // The user has named a diverged member, which is allowed even if the others have a quorum.
@@ -133,7 +133,7 @@ fn find_diverged_source<'a>(
         return Ok(None);
     };
     let Some(host) = cluster.inventory.host(name) else { return Ok(None) };
-    let OwnWrites::Found(histories) = own_writes(cluster, evidence, host)? else { return Ok(None) };
+    let OwnWrites::Found(histories) = find_own_writes(cluster, evidence, host)? else { return Ok(None) };
     remarks.push(Remark::Note(histories.describe().join("\n") + "\n"));
     Ok(Some(host))
 }
@@ -141,7 +141,7 @@ fn find_diverged_source<'a>(
 /// Refuses if a host has writes that the majority lacks. Only the user can choose which of the two histories to keep.
 fn refuse_if_any_host_has_diverged(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     for host in &cluster.inventory.hosts {
-        if let OwnWrites::Found(_) = own_writes(cluster, evidence, host)? {
+        if let OwnWrites::Found(_) = find_own_writes(cluster, evidence, host)? {
             return Err(Obstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
         }
     }
@@ -172,7 +172,7 @@ fn warn_of_newer_databases(
         }
         let pair_to_compare =
             Suspect { host: survivor.host.clone(), other: chosen_host.clone(), suspicion: Suspicion::Differs };
-        if let OwnWrites::Found(histories) = evidence.own_writes(pair_to_compare)? {
+        if let OwnWrites::Found(histories) = evidence.ask_for_own_writes(pair_to_compare)? {
             let warning = format!("the database of {name} may be newer; `--from {name}` takes that one");
             warn_with_figures(warning, &histories.describe(), remarks);
         }
@@ -191,12 +191,12 @@ fn ask_for_copy_of_source<'e>(
     let origin = Origin::Survivor(source.host.clone().into());
     if source.has_diverged {
         // The backups are of another history, so their revisions say nothing about which is newer.
-        return evidence.snapshot(origin);
+        return evidence.ask_for_snapshot(origin);
     }
     warn_if_backup_seems_newer(evidence, source.host, remarks)?;
-    let copy = evidence.snapshot(origin)?;
+    let copy = evidence.ask_for_snapshot(origin)?;
     let revision_of_copy = copy.newest;
-    let Some(why) = evidence.newer_backup(source.host, Some(revision_of_copy))? else { return Ok(copy) };
+    let Some(why) = evidence.ask_for_newer_backup(source.host, Some(revision_of_copy))? else { return Ok(copy) };
     if is_chosen_by_user {
         remarks.push(suggest_restore_of_backup(why));
         return Ok(copy);
@@ -207,7 +207,7 @@ fn ask_for_copy_of_source<'e>(
 /// Warns if a backup seems newer than the host's data. This is an estimate: the data's revision is known only once it is copied.
 fn warn_if_backup_seems_newer(evidence: &Evidence, host: &Host, remarks: &mut Vec<Remark>) -> Result<(), Halt> {
     let unknown_revision = None;
-    if let Some(why) = evidence.newer_backup(host, unknown_revision)? {
+    if let Some(why) = evidence.ask_for_newer_backup(host, unknown_revision)? {
         remarks.push(suggest_restore_of_backup(why));
     }
     Ok(())

@@ -25,7 +25,7 @@ fn is_changed<T: PartialEq>(now: Option<&T>, then: Option<&T>) -> bool {
 
 /// The changes from the cluster's authentication, if that is known, to that of the restored data. `may_be_on` says whether the
 /// cluster may have had it on.
-pub(crate) fn of_auth(now: Option<&Auth>, then: &Auth, may_be_on: bool) -> Vec<String> {
+pub(crate) fn describe_auth_changes(now: Option<&Auth>, then: &Auth, may_be_on: bool) -> Vec<String> {
     let switch = match (now.map(|now| now.is_enabled), then.is_enabled) {
         (Some(true), false) => Some("this turns authentication off: every client can then read and write all keys"),
         (Some(false), true) => Some("this turns authentication on: clients without a user are then refused"),
@@ -49,7 +49,7 @@ pub(crate) fn of_auth(now: Option<&Auth>, then: &Auth, may_be_on: bool) -> Vec<S
 }
 
 /// The changes from what the members run to the inventory, which may be an old copy.
-pub(crate) fn of_inventory(cluster: &Cluster<'_>, inventory: &Inventory) -> BTreeSet<String> {
+pub(crate) fn describe_inventory_changes(cluster: &Cluster<'_>, inventory: &Inventory) -> BTreeSet<String> {
     let others = cluster.versions().into_iter().filter(|member| member.version != inventory.version);
     let mut changes: BTreeSet<String> =
         others.map(|member| format!("this changes etcd from {} to {}", member.version, inventory.version)).collect();
@@ -94,7 +94,7 @@ mod tests {
             (None, &on, &["has authentication on"]),
             (None, &off, &["has authentication off"]),
         ] {
-            let said = of_auth(now, then, true);
+            let said = describe_auth_changes(now, then, true);
             assert!(
                 said.len() == want.len() && said.iter().zip(want).all(|(said, want)| said.contains(want)),
                 "{said:?}"
@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn another_version_and_other_settings_are_named() {
-        let said = |scene: Scene| Vec::from_iter(of_inventory(&scene.cluster(), &scene.inventory)).join("; ");
+        let said =
+            |scene: Scene| Vec::from_iter(describe_inventory_changes(&scene.cluster(), &scene.inventory)).join("; ");
         assert_eq!(said(Scene::deployed()), "");
         assert_eq!(said(Scene::deployed().running(["3.7.1"; 3])), "this changes etcd from 3.7.1 to 3.5.16");
         assert!(

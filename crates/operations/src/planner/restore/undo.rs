@@ -2,7 +2,7 @@
 
 use super::inventory::warn_of_changed_settings;
 use super::record::{NewRestore, prepare_new_restore};
-use super::{SINCE_RESTORE, build_empty_pass, build_restore_pass};
+use super::{LOSS_SINCE_RESTORE, build_empty_pass, build_restore_pass};
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
@@ -13,13 +13,14 @@ use diagnosis::undo::{Undo, former_inventory, undo};
 use model::cluster::Cluster;
 use model::cluster::gate::why_keep_old_data;
 use model::cluster::restore::{Action, Restore};
-use model::host::HostFacts;
+use model::host::{HostFacts, RestoreRecord};
 use model::inventory::{Host, Inventory};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const LOWERS: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
+const LOWER_REVISION_WARNING: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
     Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
-const RETURNS_TOO: &str =
+const AUTH_AND_VERSION_NOTE: &str =
     "Authentication, users, passwords and the version return to those from before that restore.\n";
 
 /// Plans `restore --undo`, which returns to the data from before the last restore. How it does that depends on how far that restore
@@ -32,7 +33,8 @@ pub(super) fn plan_undo(
     gone_hosts: &[Host],
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    match undo(cluster, allow_outage)? {
+    let undo_method = undo(cluster, allow_outage)?;
+    match undo_method {
         // Nothing is left to undo.
         Undo::Done => Ok(build_empty_pass("restore-undo", &request.inventory)),
         // The restore has not stopped any member yet.
@@ -43,34 +45,58 @@ pub(super) fn plan_undo(
         // An earlier undo was interrupted.
         Undo::Resume(record) => {
             let inventory = Arc::new(former_inventory(cluster, &record.version));
-            build_restore_pass(Restore::of(Action::Restore, record), &inventory, SINCE_RESTORE)
+            build_restore_pass(Restore::of(Action::Restore, record), &inventory, LOSS_SINCE_RESTORE)
         }
         // Each host uses its old data folder again.
         Undo::SwapBack { record, lowers: lowers_revision } => {
-            remarks.push(Remark::Note(RETURNS_TOO.to_owned()));
+            remarks.push(Remark::Note(AUTH_AND_VERSION_NOTE.to_owned()));
             if lowers_revision {
-                remarks.push(Remark::Warning(LOWERS.to_owned()));
+                remarks.push(Remark::Warning(LOWER_REVISION_WARNING.to_owned()));
             }
-            build_restore_pass(Restore::of(Action::Undo, record), &request.inventory, SINCE_RESTORE)
+            build_restore_pass(Restore::of(Action::Undo, record), &request.inventory, LOSS_SINCE_RESTORE)
         }
         // One host's old data is restored like a backup.
         Undo::Restore { record, inventory, holders } => {
-            announce_restore_of_old_data(cluster, &inventory, remarks);
-            let undone_restore = record.to_string();
-            let snapshot = evidence.snapshot(Origin::Before(record.into(), holders))?;
-            let new_restore =
-                NewRestore { snapshot, inventory: &inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
-            let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
-            restore.record.undoes = true;
-            restore.record.source = undone_restore;
-            build_restore_pass(restore, &Arc::from(inventory), SINCE_RESTORE)
+            let old_data = DataBeforeRestore { replaced_by: record, inventory: Arc::from(inventory), holders };
+            plan_restore_of_replaced_data(request, cluster, evidence, old_data, gone_hosts, remarks)
         }
     }
 }
 
+/// The data that a restore has put aside on the hosts.
+struct DataBeforeRestore {
+    /// The restore that has replaced the data.
+    replaced_by: RestoreRecord,
+    /// The inventory with the version and the settings from before that restore.
+    inventory: Arc<Inventory>,
+    /// The hosts that have the data, each with the name of its etcd release.
+    holders: BTreeMap<String, String>,
+}
+
+/// Undoes a restore by planning a second one, whose snapshot is a copy of the data that the first has put aside.
+fn plan_restore_of_replaced_data(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    old_data: DataBeforeRestore,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    let DataBeforeRestore { replaced_by: first_restore, inventory, holders } = old_data;
+    announce_restore_of_old_data(cluster, &inventory, remarks);
+    let description_of_first_restore = first_restore.to_string();
+    let snapshot = evidence.ask_for_snapshot(Origin::Before(first_restore.into(), holders))?;
+    let new_restore =
+        NewRestore { snapshot, inventory: &inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
+    let mut second_restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    second_restore.record.undoes = true;
+    second_restore.record.source = description_of_first_restore;
+    build_restore_pass(second_restore, &inventory, LOSS_SINCE_RESTORE)
+}
+
 /// Tells the user what changes besides the keys if an undo restores the old data with `former_inventory`.
 fn announce_restore_of_old_data(cluster: &Cluster<'_>, former_inventory: &Inventory, remarks: &mut Vec<Remark>) {
-    remarks.push(Remark::Note(RETURNS_TOO.to_owned()));
+    remarks.push(Remark::Note(AUTH_AND_VERSION_NOTE.to_owned()));
     warn_of_changed_settings(cluster, former_inventory, remarks);
     let note = "The data from before is restored like a backup, so the revision rises.\n";
     remarks.push(Remark::Note(note.to_owned()));
