@@ -26,7 +26,7 @@ use diagnosis::explain::Explanation;
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError, blocking, find_v2_keys, stored_cluster};
+use hosts::fleet::{Fleet, TaskError, blocking, find_v2_keys, read_cluster_from_database};
 use hosts::host::{Connection, HostError};
 use initial::initial_cluster_id;
 use inventory_text::{Given, for_ssh, inventory_text};
@@ -200,7 +200,7 @@ impl Hosts {
         blocking(move || certificates.persist()).await??;
         fleet.controller.forget_pki().await;
         if let Some(answer) = &census.answer {
-            require_answer(&*fleet.standing_cluster(None).await?, &answer.member, has_login)?;
+            require_answer(&*fleet.get_health_not_older_than(None).await?, &answer.member, has_login)?;
         }
         let hosts = &fleet.inventory.hosts;
         let facts =
@@ -278,7 +278,7 @@ async fn cluster_version(found: &[(Member, Option<Connection>)], list: &List) ->
     if programs.iter().any(|other| !other.answers || other.version.minor != programs[0].version.minor) {
         for (member, connection) in found {
             let Some(connection) = connection else { continue };
-            let stored = match stored_cluster(connection, &member.process.data).await {
+            let stored = match read_cluster_from_database(connection, &member.process.data).await {
                 Err(HostError::OutputLogged { .. }) if list.source == ListSource::Answer => None,
                 stored => stored?,
             };

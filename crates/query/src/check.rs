@@ -45,8 +45,11 @@ pub async fn check(
         hosts.iter().zip(&answers).filter(|(_, answer)| answer.is_ok()).map(|(host, _)| *host).collect();
     let all = reached.len() == fleet.inventory.hosts.len();
     // With `--limit`, the other hosts are not observed.
-    let cluster =
-        if all { fleet.observe(None, Needs::default(), None).await } else { fleet.known(Needs::default()).await };
+    let cluster = if all {
+        fleet.observe(None, Needs::default(), None).await
+    } else {
+        fleet.read_cached_and_local_state(Needs::default()).await
+    };
     let compared = all && cluster.as_ref().is_ok_and(|cluster| cluster.membership.is_some());
     let valid_from = valid_from(&fleet.inventory).await;
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));

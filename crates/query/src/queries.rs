@@ -27,7 +27,7 @@ impl Hosts {
 
     /// The members' own answers. Fails if a certificate is missing or has expired.
     pub async fn members(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        self.fleet.standing_cluster(None).await
+        self.fleet.get_health_not_older_than(None).await
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.
@@ -55,7 +55,7 @@ impl Hosts {
     /// Has the hosts record the folder's client certificates. Returns a warning if none does, or if the folder is an old copy.
     pub async fn record_clients(&self) -> Option<String> {
         self.observe_briefly().await;
-        let cluster = self.fleet.known(Needs::default()).await.ok();
+        let cluster = self.fleet.read_cached_and_local_state(Needs::default()).await.ok();
         let is_recorded = matches!(
             update_pki_records(
                 &self.fleet.inventory,

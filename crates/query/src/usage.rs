@@ -8,7 +8,7 @@ use common::error::{Error, ExitStatus};
 use diagnosis::usage::{Space, has_auto_compaction};
 use etcd::api::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
-use hosts::fleet::{TaskError, main_cluster};
+use hosts::fleet::{TaskError, find_cluster_with_most_answers};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
 use std::cmp::Reverse;
@@ -51,7 +51,7 @@ impl Hosts {
     }
 
     async fn space_of_member(&self, workspace: &Workspace<'_>) -> Result<Space, TaskError> {
-        let members = self.fleet.health_cache.get_without_strays().await?;
+        let members = self.fleet.health_cache.get_health_without_strays().await?;
         let (name, report) = source(&members)?;
         if let Some(split) = self.fleet.health_cache.find_split().await {
             workspace.notifier.warn(format!("{split}\n    only the database of {name} is measured"));
@@ -72,7 +72,7 @@ impl Hosts {
 /// The host to read from: that of the serving follower with the largest database, if there is one. Unlike for a backup, a
 /// member without a leader will do.
 fn source(members: &ClusterHealth) -> Result<(&str, &Report), TaskError> {
-    let main = main_cluster(members);
+    let main = find_cluster_with_most_answers(members);
     let answers = members.members.iter().filter_map(|member| Some((member, member.probe.report.as_ref().ok()?)));
     // A learner sends no snapshot.
     let best = answers.filter(|(_, report)| !report.status.learner).min_by_key(|(member, Report { status, .. })| {

@@ -103,7 +103,7 @@ async fn plan_role(member: &MemberClient, user: &User, was_connected: bool) -> R
 }
 
 async fn answering_host(fleet: &Fleet) -> Result<&Host, Error> {
-    let health = fleet.health_cache.get_unless_split().await?;
+    let health = fleet.health_cache.get_health_unless_split().await?;
     if let Some(denial) = health.denial() {
         return Err(denial.into());
     }

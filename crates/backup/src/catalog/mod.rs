@@ -51,6 +51,6 @@ impl<'a> Catalog<'a> {
     /// Whether `place` is a folder on a member's host to which this run has no connection.
     pub(crate) fn is_on_unreachable_host(&self, place: &Place) -> bool {
         let Place::Member { host, .. } = place else { return false };
-        self.inventory.host(host).is_none_or(|host| self.connections.existing(host).is_none())
+        self.inventory.host(host).is_none_or(|host| self.connections.find_open_connection(host).is_none())
     }
 }

@@ -2,7 +2,7 @@
 
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, main_cluster};
+use hosts::fleet::{Fleet, find_cluster_with_most_answers};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::health::ClusterHealth;
@@ -51,7 +51,7 @@ async fn find_prevailing_cluster(fleet: &Fleet, members: Option<&ClusterHealth>)
     let data_dirs = fleet.health_cache.look_for_second_cluster().await;
     // A split is two clusters with an equal claim. A stray is a host that has the data of another cluster than it should.
     let has_several_clusters = Split::among(&data_dirs).is_some() || !strays(&data_dirs).is_empty();
-    if has_several_clusters { live_cluster(&data_dirs) } else { main_cluster(members?) }
+    if has_several_clusters { live_cluster(&data_dirs) } else { find_cluster_with_most_answers(members?) }
 }
 
 /// Whether members answer, and none of them belongs to the cluster with this ID.

@@ -39,7 +39,7 @@ pub(crate) fn after_folder(folder: &[u8]) -> Vec<u8> {
 impl<'a> LiveKeys<'a> {
     /// Connects to a member that is up to date, and notes its revision, at which ranges of keys are read.
     pub async fn connect(fleet: &'a Fleet) -> Result<Self, TaskError> {
-        let members = fleet.health_cache.get_unless_split().await?;
+        let members = fleet.health_cache.get_health_unless_split().await?;
         require_access(&members)?;
         let named_host = None;
         let excluded_hosts: &[String] = &[];

@@ -3,7 +3,7 @@
 use common::error::ExitStatus;
 use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
-use hosts::fleet::{TaskError, main_cluster};
+use hosts::fleet::{TaskError, find_cluster_with_most_answers};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::inventory::Host;
 
@@ -28,7 +28,7 @@ pub(crate) fn choose_source<'a>(
     named_host: Option<&str>,
     excluded_hosts: &[String],
 ) -> Result<&'a MemberHealth, TaskError> {
-    let majority_cluster = main_cluster(members);
+    let majority_cluster = find_cluster_with_most_answers(members);
     let has_answers = members.reports().next().is_some();
     // The members answer for several clusters, and none has the majority, so the user has to name a host.
     if named_host.is_none() && majority_cluster.is_none() && has_answers {

@@ -13,7 +13,7 @@ use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::add_checksum;
 use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{Connections, Fleet, TaskError, read_wal_in_folder, stored_cluster};
+use hosts::fleet::{Connections, Fleet, TaskError, read_cluster_from_database, read_wal_in_folder};
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
@@ -248,7 +248,7 @@ async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &
         return Ok(());
     };
     let connection = connections.get(host).await?;
-    let Ok(Some(stored)) = stored_cluster(&connection, &host.paths.data).await else { return Ok(()) };
+    let Ok(Some(stored)) = read_cluster_from_database(&connection, &host.paths.data).await else { return Ok(()) };
     let Some(data_version) = stored.version else { return Ok(()) };
     // A cluster has version 3.0 until its members have agreed on one.
     if data_version.minor == 0 || data_version.minor >= program_version.minor {

@@ -39,7 +39,7 @@ impl<'a> BackupSources<'a> {
         }
         if named_host.is_none() {
             // Assess the members again without the strays: those with another cluster's data, which only the user may choose.
-            members = fleet.health_cache.get_without_strays().await?;
+            members = fleet.health_cache.get_health_without_strays().await?;
             for member in members.with_wrong_data() {
                 notifier.warn(member.line());
             }

@@ -108,7 +108,7 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
 async fn keeps_clients_out(fleet: &Fleet, host: &Host) -> bool {
     let Ok(facts) = fleet.facts(host).await else { return true };
     let is_learner = async {
-        let members = fleet.standing_cluster(None).await;
+        let members = fleet.get_health_not_older_than(None).await;
         members.is_ok_and(|members| {
             members.list().iter().any(|member| member.learner && member.peer_urls.contains(&peer_url(host)))
         })

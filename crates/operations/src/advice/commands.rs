@@ -6,8 +6,8 @@ use crate::planner::guards::adopted::find_restriction;
 use crate::planner::maintain::processes;
 use crate::planner::next_pass::next_pass;
 use crate::planner::pass::{self, Pass};
-use crate::planner::repair::{findings, without_takeover};
-use crate::planner::take_over::with_hint;
+use crate::planner::repair::{findings, leave_takeover_fixes_to_user};
+use crate::planner::take_over::format_error_with_hint;
 use crate::playbook::{Playbook, Tasks};
 use crate::request::{CertificateAction, Data, Intent, Request, TakeOver};
 use crate::run::site::Site;
@@ -234,7 +234,7 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
 /// The command as it would be accepted, which may be with `--take-over`, or why it is refused.
 fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Result<Command, TaskError>, Halt> {
     // Advice means the members' earlier files, to which a mere clean-up does not return.
-    if *command == Command::Rollback && cluster.last_deploy_changed_no_member(evidence.failed_deploys()?) {
+    if *command == Command::Rollback && cluster.last_deploy_changed_no_member(evidence.ask_for_failed_deploys()?) {
         return runnable(&Command::RollbackLastApplied, cluster, evidence);
     }
     let Some(error) = refusal(command, cluster, evidence)? else { return Ok(Ok(command.clone())) };
@@ -251,7 +251,7 @@ fn why_not(lead: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evid
     if find_restriction(cluster) == Some(Restriction::ReadOnly) {
         return Ok("etcd-ha only reads this cluster: correct it with what set it up".to_owned());
     }
-    let mut why = with_hint(error);
+    let mut why = format_error_with_hint(error);
     for command in error.refusal().into_iter().flat_map(Refusal::commands) {
         if refusal(command, cluster, evidence)?.is_some() {
             why = line(error);
@@ -344,7 +344,7 @@ pub(crate) async fn check_refusals(site: &mut impl Site, refusals: Vec<&mut Refu
 pub(crate) fn advice(cluster: &Cluster<'_>, evidence: &Evidence, details: &Details) -> Result<Vec<Finding>, Halt> {
     let mut findings = findings(cluster, evidence, details.clone())?;
     findings.retain(|finding| finding.severity != Severity::Effect);
-    without_takeover(cluster, &mut findings);
+    leave_takeover_fixes_to_user(cluster, &mut findings);
     for finding in &mut findings {
         finding.remedies = finding.steps().cloned().collect();
     }

@@ -243,7 +243,7 @@ impl Evidence {
         self.done.contains(&Step::ChangePki(change.clone()))
     }
 
-    pub(crate) fn failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
+    pub(crate) fn ask_for_failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
         or_ask(self.failed_deploys.as_ref(), || Need::FailedDeploys)
     }
 

@@ -125,7 +125,7 @@ pub(super) fn plan_rollback(
     last_applied: bool,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
-    let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(evidence.failed_deploys()?);
+    let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(evidence.ask_for_failed_deploys()?);
     let scope = if only_cleans_up { RollbackScope::CleanUp } else { find_scope_of_last_applied_change(cluster) };
     let members = select_members(cluster, &request.limit, scope);
     // Refuses earlier files with which a member would listen on an address that its host has lost.

@@ -70,7 +70,10 @@ pub(super) fn plan_remaining_takeover(
     match plan_takeover(request, cluster, evidence, remarks) {
         Ok(pass) => Ok(Some(pass)),
         Err(Halt::Refused(error)) if is_optional => {
-            remarks.push(Remark::Warning(format!("the other members are not taken over: {}", with_hint(&error))));
+            remarks.push(Remark::Warning(format!(
+                "the other members are not taken over: {}",
+                format_error_with_hint(&error)
+            )));
             Ok(None)
         }
         Err(halt) => Err(halt),
@@ -157,7 +160,7 @@ pub(super) fn announce_following_takeover(
 }
 
 /// An error and its hint in one line.
-pub(crate) fn with_hint(error: &TaskError) -> String {
+pub(crate) fn format_error_with_hint(error: &TaskError) -> String {
     use common::error::{Explain as _, line};
     [line(error)].into_iter().chain(error.hint()).collect::<Vec<_>>().join("; ")
 }

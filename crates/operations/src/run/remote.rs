@@ -91,7 +91,7 @@ impl<'a> Remote<'a> {
         let mut finished = Finished::default();
         if let Some(Outcome { run, dry, .. }) = outcome {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
-                finished.health = fleet.health_cache.get_for_end_of_run().await.ok();
+                finished.health = fleet.health_cache.get_health_for_end_of_run().await.ok();
             }
             if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
                 self.record_pki(PkiRecordScope::Clients).await;
@@ -165,7 +165,7 @@ impl<'a> Remote<'a> {
         {
             return Vec::new();
         }
-        match fleet.standing_cluster(None).await {
+        match fleet.get_health_not_older_than(None).await {
             Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
                 unless_stopped(self.stop.clone(), advise(self, Evidence::default(), &Details::default()))
                     .await

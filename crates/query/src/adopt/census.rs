@@ -12,7 +12,7 @@ use diagnosis::refusal::AdoptionObstacle;
 use etcd::api::{Listed, Login};
 use etcd::identity::{ClusterId, MemberId};
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError, stored_cluster};
+use hosts::fleet::{Fleet, TaskError, read_cluster_from_database};
 use hosts::host::Connection;
 use model::desired::config::has_place_of;
 use semver::Version;
@@ -77,7 +77,7 @@ pub fn is_listed_as(member: &Member, listed: &Listed) -> bool {
 }
 
 async fn stored(connection: &Connection, name: &str, data: &str) -> Result<Option<List>, TaskError> {
-    let stored = stored_cluster(connection, data).await?.filter(|stored| !stored.members.is_empty());
+    let stored = read_cluster_from_database(connection, data).await?.filter(|stored| !stored.members.is_empty());
     Ok(stored.map(|stored| List {
         members: stored.members,
         source: ListSource::Data { member: name.to_owned(), folder: data.to_owned() },

@@ -120,7 +120,7 @@ impl Connections {
     }
 
     /// The connection to `host` if it is open, without waiting.
-    pub fn existing(&self, host: &Host) -> Option<Connection> {
+    pub fn find_open_connection(&self, host: &Host) -> Option<Connection> {
         reuse_last_attempt(&*self.find_link(host)?.connection.try_lock().ok()?)?.ok()
     }
 

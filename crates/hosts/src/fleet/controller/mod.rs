@@ -108,7 +108,7 @@ impl Controller {
     }
 
     /// Takes in the revocation list of a host with this CA file, or of a backup of the cluster.
-    pub async fn see_list(&self, ca: Option<&String>, der: &[u8]) {
+    pub async fn remember_revocation_list(&self, ca: Option<&String>, der: &[u8]) {
         let Some(list) = Revocations::parse(der.to_vec()) else { return };
         let mut slot = self.pki.lock().await;
         let (mut lists, seen) = (self.lists.lock().await, (ca.cloned(), list));

@@ -46,7 +46,10 @@ impl Seek for Parts {
 ///
 /// # Errors
 /// The host cannot be reached.
-pub async fn stored_cluster(connection: &Connection, data: &str) -> Result<Option<StoredCluster>, HostError> {
+pub async fn read_cluster_from_database(
+    connection: &Connection,
+    data: &str,
+) -> Result<Option<StoredCluster>, HostError> {
     let (file, mut parts, mut next) = (format!("{data}/member/snap/db"), Parts::default(), 0);
     for _ in 0..PARTS {
         let text = ReadDatabaseScript { file: &file, size: &PART, part: &next }.text();

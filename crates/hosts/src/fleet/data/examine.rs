@@ -2,7 +2,7 @@
 
 use crate::fleet::facts::cache::Examination;
 use crate::fleet::scripts::ExamineDatabaseScript;
-use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, read_wal_in_folder, stored_cluster};
+use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, read_cluster_from_database, read_wal_in_folder};
 use crate::host::Script;
 use diagnosis::why::crash_cause;
 use etcd::signature::Specificity;
@@ -96,7 +96,7 @@ async fn find_damaged_file(
 /// Tries to read the member list from the database file on the host, and returns true if the file yields none.
 async fn is_database_unreadable(connections: &Connections, host: &Host) -> Result<bool, TaskError> {
     let connection = connections.get(host).await?;
-    Ok(stored_cluster(&connection, &host.paths.data).await?.is_none())
+    Ok(read_cluster_from_database(&connection, &host.paths.data).await?.is_none())
 }
 
 /// Has etcd's own tool check the member's database file on the host, and returns the errors that it prints.

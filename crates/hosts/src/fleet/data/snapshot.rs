@@ -29,7 +29,7 @@ pub struct Taken {
 }
 
 /// The cluster to which more of the answering members belong than to any other.
-pub fn main_cluster(members: &ClusterHealth) -> Option<ClusterId> {
+pub fn find_cluster_with_most_answers(members: &ClusterHealth) -> Option<ClusterId> {
     let ids: Vec<ClusterId> = members.reports().map(|(_, report)| report.status.cluster).collect();
     let count = |id: &ClusterId| ids.iter().filter(|other| *other == id).count();
     ids.iter().copied().find(|id| ids.iter().all(|other| other == id || count(other) < count(id)))
@@ -72,7 +72,7 @@ fn find_connection_worth_compressing(fleet: &Fleet, host: &Host, database_size: 
     if calls_members_without_ssh || database_size < MIN_SIZE_TO_COMPRESS {
         return None;
     }
-    fleet.connections.existing(host).filter(|ssh| ssh.session().is_far())
+    fleet.connections.find_open_connection(host).filter(|ssh| ssh.session().is_far())
 }
 
 /// The state of a member just before its snapshot.

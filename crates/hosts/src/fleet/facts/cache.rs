@@ -1,6 +1,6 @@
 //! Observes each host when its facts are first needed, and keeps them until the host changes.
 
-use crate::fleet::{Connections, Controller, TaskError, stored_cluster};
+use crate::fleet::{Connections, Controller, TaskError, read_cluster_from_database};
 use crate::host::{HostError, Observer};
 use common::boxed;
 use etcd::identity::MemberId;
@@ -170,7 +170,7 @@ impl FactsCache {
     async fn remember_for_new_certificates(&self, host: &Host, facts: &HostFacts) {
         self.controller.remember_former_names(host, facts).await;
         if let Some(ca) = facts.tls.certificates.get("ca") {
-            self.controller.see_list(Some(ca), &facts.tls.revocation_list).await;
+            self.controller.remember_revocation_list(Some(ca), &facts.tls.revocation_list).await;
         }
     }
 
@@ -267,7 +267,9 @@ impl FactsCache {
         let mut cached_version = self.entry(host)?.version_in_database.lock().await;
         if cached_version.is_none() {
             let connection = self.connections.get(host).await.ok()?;
-            let Ok(Some(cluster)) = stored_cluster(&connection, &host.paths.data).await else { return None };
+            let Ok(Some(cluster)) = read_cluster_from_database(&connection, &host.paths.data).await else {
+                return None;
+            };
             *cached_version = cluster.version;
         }
         cached_version.clone()

@@ -54,7 +54,7 @@ impl HealthCache {
     ///
     /// # Errors
     /// A certificate is missing or has expired.
-    pub async fn get_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+    pub async fn get_health_without_strays(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         let health = self.get().await?;
         // This call is made for its side effect: it caches the hosts' facts, which `has_several_clusters` reads.
         self.look_for_second_cluster().await;
@@ -71,8 +71,8 @@ impl HealthCache {
     ///
     /// # Errors
     /// Only the user can tell which cluster is right, or a certificate is missing or has expired.
-    pub async fn get_unless_split(&self) -> Result<Arc<ClusterHealth>, TaskError> {
-        let health = self.get_without_strays().await?;
+    pub async fn get_health_unless_split(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        let health = self.get_health_without_strays().await?;
         if let Some(split) = self.find_split().await {
             return Err(diagnosis::split::refusal(split).into());
         }

@@ -118,7 +118,7 @@ impl HealthCache {
     /// # Errors
     /// There are no certificates to ask the members with.
     #[boxed(?Send)]
-    pub async fn get_for_end_of_run(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+    pub async fn get_health_for_end_of_run(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         let health = self.compare_data_and_assess_health(Depth::Quick).await?;
         let any_member_answers = health.reports().next().is_some();
         if !any_member_answers {

@@ -115,7 +115,7 @@ impl MemberClients {
     #[boxed]
     pub(crate) async fn connect_separately(&self, host: &Host, limit: Duration) -> Option<MemberClient> {
         let access = self.credentials.get_valid().await.ok()?;
-        let ssh = if self.options.direct { None } else { Some(self.connections.existing(host)?) };
+        let ssh = if self.options.direct { None } else { Some(self.connections.find_open_connection(host)?) };
         self.connect_anew(ssh.as_ref(), host, &access, limit).await.ok()
     }
 

@@ -20,7 +20,7 @@ pub async fn test_endpoint(
     endpoint: &Endpoint,
     limit: Duration,
 ) -> Option<CallOutcome> {
-    let ssh = connections.existing(from)?;
+    let ssh = connections.find_open_connection(from)?;
     let address = endpoint.address.to_string();
     let open_tunnel = ssh.session().reach(&address, endpoint.port);
     let Ok(tunnel_result) = tokio::time::timeout(limit, open_tunnel).await else {

@@ -31,7 +31,7 @@ pub async fn call_leader(
     call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
 ) -> Result<(), TaskError> {
     // The check of the quorum has just asked the members, so their answers are still good.
-    let members = fleet.standing_cluster(Instant::now().checked_sub(RECENT)).await?;
+    let members = fleet.get_health_not_older_than(Instant::now().checked_sub(RECENT)).await?;
     let answering_leader = members.reports().find(|(_, report)| Some(report.status.member) == members.leader());
     if let Some(host) = answering_leader.and_then(|(probe, _)| fleet.inventory.host(&probe.host)) {
         return fleet.change_member(host, call).await;
@@ -82,7 +82,7 @@ async fn call_follower_instead(
 
 /// The URL at which the other hosts reach the leader. `None` if that is unknown.
 pub async fn leader_url(fleet: &Fleet) -> Option<String> {
-    let members = fleet.standing_cluster(None).await.ok()?;
+    let members = fleet.get_health_not_older_than(None).await.ok()?;
     let tunnel = open_tunnel(&fleet.clients, &members, listed_leader(&members)?).await.ok()?;
     Some(tunnel.address.url())
 }

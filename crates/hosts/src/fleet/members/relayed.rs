@@ -75,7 +75,7 @@ impl MemberClients {
             // A member that is cut off from the network still answers its own host, so that route proves nothing.
             let is_target = OtherHost::of(relay) == *target;
             // `--direct` opens no SSH connection for this, but uses those that are open.
-            let may_use_ssh = !self.options.direct || self.connections.existing(relay).is_some();
+            let may_use_ssh = !self.options.direct || self.connections.find_open_connection(relay).is_some();
             if !is_target && may_use_ssh {
                 attempts.push(self.ask_through_host(relay, address, access).left_future());
             }

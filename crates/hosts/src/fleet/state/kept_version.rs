@@ -53,7 +53,7 @@ async fn observe_or_use_cache(fleet: &Fleet) -> Result<Cluster<'_>, TaskError> {
     let of_any_age = None;
     match fleet.observe(all_hosts, Needs::default(), of_any_age).await {
         Ok(cluster) => Ok(cluster),
-        Err(_) => fleet.known(Needs::default()).await,
+        Err(_) => fleet.read_cached_and_local_state(Needs::default()).await,
     }
 }
 

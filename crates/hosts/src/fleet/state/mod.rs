@@ -98,7 +98,7 @@ impl Fleet {
     }
 
     /// Short for [`HealthCache::get_health_not_older_than`].
-    pub async fn standing_cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
+    pub async fn get_health_not_older_than(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
         self.health_cache.get_health_not_older_than(since).await
     }
 

@@ -64,7 +64,7 @@ impl Fleet {
         let membership = self.membership.find_membership_or_conflicts().await;
         self.facts_cache.refuse_hosts_of_newer_etcd_ha()?;
         let health = self.ask_members_if_deployed(needs, since).await?;
-        let cached_state = self.known(needs).await?;
+        let cached_state = self.read_cached_and_local_state(needs).await?;
         Ok(Cluster { membership, members: health, ..cached_state })
     }
 
@@ -80,7 +80,7 @@ impl Fleet {
     ///
     /// # Errors
     /// Something on the controller cannot be read.
-    pub async fn known(&self, needs: Needs) -> Result<Cluster<'_>, TaskError> {
+    pub async fn read_cached_and_local_state(&self, needs: Needs) -> Result<Cluster<'_>, TaskError> {
         Ok(Cluster {
             inventory: &self.inventory,
             facts: self.facts_cache.current_facts_by_host().into_iter().collect(),

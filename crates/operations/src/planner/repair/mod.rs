@@ -12,4 +12,4 @@ pub(crate) use deployed::{build_deployed_inventory, with_deployed_hosts};
 pub(crate) use findings::findings;
 pub(super) use passes::plan_repair;
 pub(crate) use suspects::{diagnose_own_writes, find_own_writes, find_reason_to_compare_data, is_left_out};
-pub(crate) use takeover::without_takeover;
+pub(crate) use takeover::leave_takeover_fixes_to_user;

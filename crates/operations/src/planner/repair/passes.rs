@@ -2,7 +2,7 @@
 
 use super::deployed::{build_deployed_inventory, build_deployed_inventory_for_host};
 use super::findings::{blocks_success, findings};
-use super::takeover::{needs_takeover, without_takeover};
+use super::takeover::{leave_takeover_fixes_to_user, needs_takeover};
 use crate::advice::commands::drop_refused;
 use crate::planner::as_running::find_later_version_needed_to_join;
 use crate::planner::certificates::plan_pki_folder_change;
@@ -93,7 +93,7 @@ fn does_every_fix_need_takeover(cluster: &Cluster<'_>, findings: &[Finding]) -> 
 /// Turns the fixes that need a takeover of adopted members into choices for the user. If the repair is stuck without them, waiting
 /// cannot help either, so that fix is dropped, too.
 fn leave_takeover_to_user(cluster: &Cluster<'_>, findings: &mut [Finding], is_stuck_without_takeover: bool) {
-    without_takeover(cluster, findings);
+    leave_takeover_fixes_to_user(cluster, findings);
     if is_stuck_without_takeover {
         for finding in findings {
             finding.remedies.retain(|remedy| *remedy != Remedy::Repair(Fix::Wait));

@@ -18,7 +18,7 @@ pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
 }
 
 /// Leaves the remedies to the user that need a takeover.
-pub(crate) fn without_takeover(cluster: &Cluster<'_>, findings: &mut [Finding]) {
+pub(crate) fn leave_takeover_fixes_to_user(cluster: &Cluster<'_>, findings: &mut [Finding]) {
     for finding in findings.iter_mut().filter(|finding| needs_takeover(cluster, finding)) {
         let fix = finding.fix().map(Fix::describe).unwrap_or_default();
         let loss = format!("loses nothing, but takes the members over; it will {fix}");

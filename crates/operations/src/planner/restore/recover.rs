@@ -12,7 +12,7 @@ use crate::request::Request;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
-use hosts::fleet::{main_cluster, survivors};
+use hosts::fleet::{find_cluster_with_most_answers, survivors};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
@@ -237,7 +237,7 @@ fn record_overruled_members(cluster: &Cluster<'_>, source: &RecoverySource<'_>, 
 fn overrule_other_sides(record: &mut RestoreRecord, split: &Split, survivor: &Host, cluster: &Cluster<'_>) {
     record.former.logs.retain(|host, _| split.side_of(host) == split.side_of(&survivor.name));
     // If equally many members answer for each side, no side can pass for the cluster's quorum.
-    record.former.is_overruled = cluster.members.as_deref().and_then(main_cluster).is_some();
+    record.former.is_overruled = cluster.members.as_deref().and_then(find_cluster_with_most_answers).is_some();
 }
 
 /// Returns the record of an interrupted recovery that can go on, or `None` if a new recovery has to begin. Fails if the

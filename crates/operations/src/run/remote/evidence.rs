@@ -37,7 +37,7 @@ impl Remote<'_> {
                 for host in &others.inventory.hosts {
                     let other = OtherHost::of(host);
                     if evidence.hosts[&other].is_none()
-                        && others.connections.existing(host).is_some()
+                        && others.connections.find_open_connection(host).is_some()
                         && let Ok(member) = others.member(host).await
                         && let Ok(report) = member.report().await
                     {
@@ -208,7 +208,7 @@ impl Remote<'_> {
             && let Some(manifest) = manifest
         {
             for later in collect_manifests_since(&self.fleet, &Catalog::new(&self.fleet, &workspace), manifest).await {
-                self.fleet.controller.see_list(None, &later.revocation_list()).await;
+                self.fleet.controller.remember_revocation_list(None, &later.revocation_list()).await;
                 has_later_ca |= is_pki_older_than_backup(
                     &self.fleet.inventory,
                     &self.fleet.controller,

@@ -24,7 +24,7 @@ impl Remote<'_> {
         let Some(running) = self.other_minor_than(next).await else { return };
         self.needs_base = true;
         // An upgrade may be the cure for an outage.
-        if self.fleet.standing_cluster(None).await.is_ok_and(|members| members.has_quorum()) {
+        if self.fleet.get_health_not_older_than(None).await.is_ok_and(|members| members.has_quorum()) {
             self.quietly("the log from before the upgrade is not saved", async |workspace| {
                 save_log_before_upgrade(&self.fleet, workspace, &running).await
             })

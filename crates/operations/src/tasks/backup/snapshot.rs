@@ -10,7 +10,7 @@ use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
 use hosts::fleet::{
     Fleet, Taken, TaskError, check_backup_identity, download_snapshot, encrypt_backup_file,
-    find_longest_revocation_list, main_cluster, on_disk,
+    find_cluster_with_most_answers, find_longest_revocation_list, on_disk,
 };
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::restore::Action;
@@ -51,7 +51,7 @@ pub enum Occasion {
 /// The cluster whose data is at stake: for an undo the restored one, and otherwise that of most members.
 fn cluster_to_save(cluster: &Cluster<'_>, members: &ClusterHealth) -> Option<ClusterId> {
     let undone = cluster.local.restore.filter(|restore| restore.action == Action::Undo);
-    undone.map(|restore| ClusterId(restore.record.cluster_id)).or_else(|| main_cluster(members))
+    undone.map(|restore| ClusterId(restore.record.cluster_id)).or_else(|| find_cluster_with_most_answers(members))
 }
 
 /// Names the members whose data the snapshot lacks.

@@ -82,7 +82,7 @@ fn is_tight(cluster: &Cluster<'_>, history: History) -> bool {
 impl Compact {
     /// The task with the cluster's history, which no other task needs.
     pub(crate) async fn informed(fleet: &Fleet) -> Result<Self, TaskError> {
-        let members = fleet.standing_cluster(None).await?;
+        let members = fleet.get_health_not_older_than(None).await?;
         let serves = |host: &&Host| members.member(&host.name).is_some_and(MemberHealth::serves);
         let Some(host) = fleet.inventory.hosts.iter().find(serves) else { return Ok(Self { history: None }) };
         let history = History::of(&fleet.member(host).await?).await;

@@ -115,7 +115,7 @@ impl ControllerTask for TakeRaftSnapshots {
         }
         let mut last_added = Instant::now();
         loop {
-            let members = fleet.standing_cluster(Some(Instant::now())).await?;
+            let members = fleet.get_health_not_older_than(Some(Instant::now())).await?;
             let mut needed = 0;
             for (host, runs) in &behind {
                 fleet.observe_again(host).await;
