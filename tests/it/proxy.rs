@@ -49,7 +49,7 @@ async fn echo(port: u16, data: &[u8]) -> Vec<u8> {
 }
 
 async fn end(child: Child) -> (Option<i32>, String) {
-    Command::new("kill").args(["-INT", &child.id().unwrap().to_string()]).status().await.unwrap();
+    Command::new("sh").args(["-c", &format!("kill -INT {}", child.id().unwrap())]).status().await.unwrap();
     let output = timeout(Duration::from_secs(20), child.wait_with_output()).await.unwrap().unwrap();
     (output.status.code(), String::from_utf8(output.stderr).unwrap())
 }
