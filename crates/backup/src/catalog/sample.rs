@@ -83,18 +83,21 @@ fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
     let mut undated = FileSizes::new();
     for (file, size) in files {
         // People keep other files beside backups, such as checksums and compressed copies.
-        if !file.ends_with(".json") && !has_backup_extension(&file) {
+        let is_backup_or_manifest = file.ends_with(".json") || has_backup_extension(&file);
+        if !is_backup_or_manifest {
             continue;
         }
         // `STEM.db`, `STEM.db.age` and `STEM.json` all lead to `STEM.json`, which identifies the group.
         let manifest = manifest_name_for(&file);
+        // Only the name of a backup can be parsed, so the group is dated by `STEM.db`.
         let backup_file = format!("{}.db", manifest.trim_end_matches(".json"));
         let Some(name) = BackupName::parse(&backup_file) else {
             undated.insert(file, size);
             continue;
         };
         if name.cluster == Some(cluster) {
-            dated.entry((Reverse(name.taken), manifest)).or_default().insert(file, size);
+            let newest_first_key = (Reverse(name.taken), manifest);
+            dated.entry(newest_first_key).or_default().insert(file, size);
         }
     }
     let newest_first = dated.into_iter().map(|((_time, manifest), files)| FileGroup { manifest, files }).collect();
@@ -119,6 +122,13 @@ impl Store<'_> {
         let GroupedFiles { newest_first, undated } = group_by_backup(files, &self.catalog.inventory.cluster);
         // Any backup without a time in its name may be the newest.
         let mut backups = self.find_backups_among(undated).await?;
+        backups.extend(self.read_samples(&newest_first).await?);
+        Ok(backups)
+    }
+
+    /// Reads some of the backups in `newest_first`, in rounds that narrow down a loss of data. Returns all that were read.
+    async fn read_samples(&self, newest_first: &[FileGroup]) -> Result<Vec<Stored>, TaskError> {
+        let mut backups = Vec::new();
         // The revision and the number of keys of each sample decide which backups are read next.
         let mut content_by_position = BTreeMap::new();
         loop {

@@ -3,6 +3,7 @@
 use crate::catalog::Stored;
 use crate::live::identity::Live;
 use etcd::snapshot::history::{Break, Entry, Point, breaks};
+use std::cmp::Reverse;
 
 /// A restore raises the revision by at least this much, if the release can do that.
 const BUMP: i64 = 10_000_000;
@@ -23,50 +24,167 @@ pub(crate) enum Doubt {
     Settled(Break),
 }
 
-/// The doubt about the first backup, and the position of the best other candidate. `backups` has one copy of each, the newest first.
+/// Looks for a reason to distrust the newest backup. Returns it with the position of the best alternative, if there is one.
+/// `backups` has one copy of each backup, the newest first. `live` is the cluster that runs now, if known.
 pub(crate) fn find_doubt_about_newest(backups: &[Stored], live: Option<Live>) -> Option<(Doubt, Option<usize>)> {
-    let entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();
-    let (newest, now) = (backups.first()?, entries[0].point);
-    let earlier = || (1..entries.len()).filter(|index| entries[*index].is_usable());
-    let cluster = |index: usize| entries[index].point.cluster;
-    if !entries[0].is_usable() {
-        return Some((if newest.manifest.is_some() { Doubt::Damaged } else { Doubt::Undescribed }, earlier().next()));
+    let newest = backups.first()?;
+    let series = BackupSeries { entries: backups.iter().map(Stored::entry).collect() };
+    if !newest.entry().is_usable() {
+        let doubt = if newest.manifest.is_some() { Doubt::Damaged } else { Doubt::Undescribed };
+        return Some((doubt, series.usable_older_positions().next()));
     }
-    if let Some(live) = live.filter(|live| now.cluster.is_some_and(|id| id != live.cluster)) {
-        let is_late = |index: usize| live.restored.is_some_and(|begun| backups[index].taken() > Some(begun));
-        let own = earlier().find(|index| cluster(*index) == Some(live.cluster));
-        if own.is_some() || is_late(0) {
-            return Some((Doubt::Abandoned, own.or_else(|| earlier().find(|index| !is_late(*index)))));
+    if let Some(live) = live
+        && series.is_newest_from_other_cluster(live)
+    {
+        if let Some(position) = series.find_older_backup_of_cluster(live.cluster) {
+            return Some((Doubt::Abandoned, Some(position)));
+        }
+        if was_taken_after_restore(newest, live) {
+            let before_restore =
+                series.usable_older_positions().find(|&position| !was_taken_after_restore(&backups[position], live));
+            return Some((Doubt::Abandoned, before_restore));
         }
     }
-    // With a restore, the user has decided against the data of the clusters before it.
-    let restore = (1..entries.len()).find(|index| is_restore(entries[*index].point, entries[index - 1].point, live));
-    let counts = |index: &usize| {
-        restore.is_none_or(|restore| *index < restore) || cluster(*index) == now.cluster || now.keys == Some(0)
-    };
-    let breaks = breaks(&entries);
-    let losses = (1..entries.len()).filter(counts).filter_map(|index| {
-        let old = entries[index].point;
-        let lasting = breaks[index].filter(|kind| *kind == Break::Keys && now.keys < old.keys);
-        Some((old.break_to(now).filter(|kind| *kind != Break::Cluster).or(lasting)?, index))
-    });
-    // An unusable backup is the last choice, but still shows what was there.
-    if let Some((kind, index)) = losses.min_by_key(|(kind, index)| (!entries[*index].is_usable(), *kind != Break::Keys))
+    if let Some(loss) = series.find_lasting_loss(live) {
+        return Some((Doubt::Lost(loss.kind), Some(loss.position)));
+    }
+    if series.is_newest_empty()
+        && let Some(position) = series.find_backup_without_key_count()
     {
-        return Some((Doubt::Lost(kind), Some(index)));
+        return Some((Doubt::Empty, Some(position)));
     }
-    if let Some(unknown) = entries.iter().position(|entry| now.keys == Some(0) && entry.point.keys.is_none()) {
-        return Some((Doubt::Empty, Some(unknown)));
+    if let Some(position) = series.find_backup_of_competing_cluster(live) {
+        return Some((Doubt::Lost(Break::Cluster), Some(position)));
     }
-    // Two clusters take turns, and no host says which one counts.
-    if let Some(other) = earlier().find(|index| cluster(*index) != now.cluster)
-        && live.is_none()
-        && restore.is_none_or(|restore| restore > other)
-        && earlier().any(|index| index > other && cluster(index) == now.cluster)
+    let settled = series.find_newest_break()?;
+    Some((Doubt::Settled(settled.kind), Some(settled.position)))
+}
+
+/// Whether the running cluster comes from a restore that began before `backup` was taken.
+fn was_taken_after_restore(backup: &Stored, live: Live) -> bool {
+    let Some(restore_began) = live.restored else { return false };
+    backup.taken().is_some_and(|taken| taken > restore_began)
+}
+
+/// What the manifests say about one or more backups. Position 0 is the newest backup.
+struct BackupSeries {
+    entries: Vec<Entry>,
+}
+
+/// A break in the history of the data, and the position of a backup from before it.
+struct BreakAfterBackup {
+    kind: Break,
+    position: usize,
+}
+
+impl BackupSeries {
+    fn newest(&self) -> Point {
+        self.entries[0].point
+    }
+
+    fn cluster_at(&self, position: usize) -> Option<u64> {
+        self.entries[position].point.cluster
+    }
+
+    fn is_newest_empty(&self) -> bool {
+        self.newest().keys == Some(0)
+    }
+
+    /// Whether the newest backup is known to be from another cluster than the one that runs.
+    fn is_newest_from_other_cluster(&self, live: Live) -> bool {
+        self.newest().cluster.is_some_and(|cluster| cluster != live.cluster)
+    }
+
+    /// The positions of the backups that could be used instead of the newest one, from newer to older.
+    fn usable_older_positions(&self) -> impl Iterator<Item = usize> {
+        (1..self.entries.len()).filter(move |&position| self.entries[position].is_usable())
+    }
+
+    fn find_older_backup_of_cluster(&self, cluster: u64) -> Option<usize> {
+        self.usable_older_positions().find(|&position| self.cluster_at(position) == Some(cluster))
+    }
+
+    fn find_backup_without_key_count(&self) -> Option<usize> {
+        self.entries.iter().position(|entry| entry.point.keys.is_none())
+    }
+
+    /// Returns the position of the last backup before the most recent restore. `None` if the backups show no restore.
+    fn find_last_before_restore(&self, live: Option<Live>) -> Option<usize> {
+        (1..self.entries.len())
+            .find(|&older| is_restore(self.entries[older].point, self.entries[older - 1].point, live))
+    }
+
+    /// Finds the best older backup with data that the newest backup lacks.
+    fn find_lasting_loss(&self, live: Option<Live>) -> Option<BreakAfterBackup> {
+        let last_before_restore = self.find_last_before_restore(live);
+        let mut losses = Vec::new();
+        for (position, break_after) in breaks(&self.entries).into_iter().enumerate().skip(1) {
+            if self.was_discarded_by_restore(position, last_before_restore) {
+                continue;
+            }
+            if let Some(kind) = classify_lasting_loss(self.entries[position].point, break_after, self.newest()) {
+                losses.push(BreakAfterBackup { kind, position });
+            }
+        }
+        // Prefer a usable backup, then a loss of keys, then the newer backup. An unusable one still shows what was there.
+        losses
+            .into_iter()
+            .min_by_key(|loss| Reverse((self.entries[loss.position].is_usable(), loss.kind == Break::Keys)))
+    }
+
+    /// Whether the user has decided against the data of the backup at `position`, by replacing its cluster with a restore.
+    /// Higher positions are older.
+    fn was_discarded_by_restore(&self, position: usize, last_before_restore: Option<usize>) -> bool {
+        // If no keys are left, any older data is worth a mention.
+        if self.is_newest_empty() {
+            return false;
+        }
+        let is_before_restore = last_before_restore.is_some_and(|last| position >= last);
+        is_before_restore && self.cluster_at(position) != self.newest().cluster
+    }
+
+    /// Detects two clusters that take turns at storing backups: A, then B, then A again. Returns the position of B's backup.
+    fn find_backup_of_competing_cluster(&self, live: Option<Live>) -> Option<usize> {
+        // The hosts have said which cluster counts.
+        if live.is_some() {
+            return None;
+        }
+        let newest_cluster = self.newest().cluster;
+        let mut older_positions = self.usable_older_positions();
+        let competitor = older_positions.find(|&position| self.cluster_at(position) != newest_cluster)?;
+        let was_restored_since = self.find_last_before_restore(live).is_some_and(|last| competitor >= last);
+        if was_restored_since {
+            return None;
+        }
+        // The search continues with the backups that are older than the competitor's.
+        let do_clusters_alternate = older_positions.any(|position| self.cluster_at(position) == newest_cluster);
+        do_clusters_alternate.then_some(competitor)
+    }
+
+    /// Finds the most recent break in the history that follows a usable, older backup.
+    fn find_newest_break(&self) -> Option<BreakAfterBackup> {
+        let break_after = breaks(&self.entries);
+        for position in self.usable_older_positions() {
+            if let Some(kind) = break_after[position] {
+                return Some(BreakAfterBackup { kind, position });
+            }
+        }
+        None
+    }
+}
+
+/// Says in which way the `newest` backup lacks data of an `older` one. A new cluster ID alone is no loss.
+fn classify_lasting_loss(older: Point, break_after_older: Option<Break>, newest: Point) -> Option<Break> {
+    if let Some(kind) = older.break_to(newest)
+        && kind != Break::Cluster
     {
-        return Some((Doubt::Lost(Break::Cluster), Some(other)));
+        return Some(kind);
     }
-    earlier().find_map(|index| Some((Doubt::Settled(breaks[index]?), Some(index))))
+    // Most keys were lost in between, and the newest backup does not show that all are back.
+    if break_after_older == Some(Break::Keys) && newest.keys < older.keys {
+        return Some(Break::Keys);
+    }
+    None
 }
 
 fn is_restore(old: Point, new: Point, live: Option<Live>) -> bool {

@@ -14,6 +14,7 @@ use hosts::fleet::{Fleet, TaskError};
 use model::cluster::bootstrap::split::Split;
 use model::inventory::{Inventory, Place};
 use report::count;
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 /// How many backups a restore reads because their manifests do not say what they contain, and after how many bytes it stops.
@@ -109,8 +110,11 @@ fn do_members_take_backups(inventory: &Inventory, listing: &Listing) -> bool {
     inventory.backup.schedule.is_some() || listing.backups.iter().any(|copy| matches!(copy.place, Place::Member { .. }))
 }
 
-/// Fails if a place could not be listed, since the newest backup may be there. Folders on the members' hosts are an exception,
-/// since hosts are often down when a backup is needed: they fail the search only if no backup was found anywhere.
+/// Decides whether `latest` can be chosen although some places could not be listed. The newest backup may be there.
+///
+/// - A failure on a member's host is tolerated, since hosts are often down when a backup is needed.
+/// - A failure at any other place is an error.
+/// - If no backup was found at all, every failure is an error.
 fn check_listing_failures(notifier: Notifier<'_>, inventory: &Inventory, listing: &Listing) -> Result<(), TaskError> {
     for (place, error) in &listing.failures {
         if !matches!(place, Place::Member { .. }) {
@@ -119,12 +123,11 @@ fn check_listing_failures(notifier: Notifier<'_>, inventory: &Inventory, listing
             let problem = append_candidate_list(&problem, &pick_one_copy_of_each(&listing.backups), no_alternative);
             return Err(TaskError::problem(ExitStatus::Failed, problem, NAME_THE_BACKUP));
         }
-        // If the members take no backups, their folders are worth a warning only when no other place has one.
-        if do_members_take_backups(inventory, listing) || listing.backups.is_empty() {
+        let may_hide_backup = do_members_take_backups(inventory, listing) || listing.backups.is_empty();
+        if may_hide_backup {
             notifier.warn(format!("{}; a newer backup may be there", line(error)));
         }
     }
-    // This fails if there were failures, and no backup was found.
     fail_if_search_is_inconclusive(LATEST, listing.backups.len(), &listing.failures)
 }
 
@@ -246,17 +249,34 @@ pub(super) async fn find_backup_before_latest(catalog: &Catalog<'_>) -> Option<S
     newest_first.into_iter().skip(1).find(|backup| backup.entry().is_usable())
 }
 
-/// The most informative copy of each backup, the newest first.
+/// Picks the most informative copy of each backup, and returns those with the newest first. Copies share their file name.
 pub(super) fn pick_one_copy_of_each(backups: &[Stored]) -> Vec<Stored> {
-    let rank = |copy: &&Stored| {
-        let entry = copy.entry();
-        (!entry.is_usable(), copy.manifest.is_none(), entry.mark.is_none(), !entry.point.is_known())
-    };
-    let mut best: Vec<&Stored> = backups.iter().collect();
-    best.sort_by_key(|copy| (&copy.file, rank(copy)));
-    best.dedup_by_key(|copy| copy.file.clone());
-    best.sort_by_key(|copy| copy.order());
-    best.into_iter().cloned().collect()
+    let mut copies: Vec<&Stored> = backups.iter().collect();
+    // The best copy of each file comes first, and is the one that `dedup_by_key` keeps.
+    copies.sort_by_key(|copy| (&copy.file, Reverse(rate_copy(copy))));
+    copies.dedup_by_key(|copy| copy.file.clone());
+    let mut newest_first: Vec<Stored> = copies.into_iter().cloned().collect();
+    newest_first.sort_by_key(Stored::order);
+    newest_first
+}
+
+/// How informative a copy of a backup is. Greater is better, and earlier fields count more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CopyQuality {
+    is_usable: bool,
+    has_manifest: bool,
+    records_break_in_history: bool,
+    has_revision_and_key_count: bool,
+}
+
+fn rate_copy(copy: &Stored) -> CopyQuality {
+    let entry = copy.entry();
+    CopyQuality {
+        is_usable: entry.is_usable(),
+        has_manifest: copy.manifest.is_some(),
+        records_break_in_history: entry.mark.is_some(),
+        has_revision_and_key_count: entry.point.is_known(),
+    }
 }
 
 /// A problem with `latest`, and a line for each candidate: the newest backup, `other`, and those before the last breaks.

@@ -45,7 +45,8 @@ pub async fn find_backup_with_data(
             None => silent_place = Some(place),
         }
     }
-    backups.retain(|backup| backup.taken().is_none_or(|taken| taken < before) && may_have_data(backup));
+    backups.retain(|backup| may_be_older_than(backup, before));
+    backups.retain(may_have_data);
     drop_backups_before_adoption(&mut backups, inventory);
     let one_copy_of_each = pick_one_copy_of_each(&backups);
     let best = pick_best_backup(one_copy_of_each);
@@ -55,6 +56,11 @@ pub async fn find_backup_with_data(
         return Err(one_line(&format!("`{place}` could not be searched for backups of this cluster")));
     }
     Ok(best)
+}
+
+/// Whether `backup` was taken before `time`, or at an unknown time.
+fn may_be_older_than(backup: &Stored, time: OffsetDateTime) -> bool {
+    backup.taken().is_none_or(|taken| taken < time)
 }
 
 /// False if the manifest shows that the backup has no keys, or that its cluster was never written to.

@@ -175,14 +175,22 @@ fn no_such_backup(name: &str, searched: &[Place]) -> TaskError {
     TaskError::problem(ExitStatus::Usage, problem, hint)
 }
 
-/// The file that a path on the controller means: itself, or the database in a data folder. `None` if there is no such path.
+/// Finds the database that a path on the controller means. `None` if the path is neither a file nor a folder.
 fn find_local_database_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
-    if !path.is_dir() {
-        return Ok(path.is_file().then(|| path.to_owned()));
+    if path.is_dir() {
+        return find_database_in_data_folder(path).map(Some);
     }
-    // A data folder belongs to etcd's user.
+    if path.is_file() {
+        return Ok(Some(path.to_owned()));
+    }
+    Ok(None)
+}
+
+/// Finds the database in the data folder of an etcd member. Fails if `path` is another kind of folder.
+fn find_database_in_data_folder(path: &Path) -> Result<PathBuf, TaskError> {
+    // A data folder belongs to etcd's user. Listing it first keeps a lack of permission from looking like a wrong folder.
     std::fs::read_dir(path).map_err(|source| TaskError::Local { path: path.display().to_string(), source })?;
-    database_in(path).map(Some).ok_or_else(|| {
+    database_in(path).ok_or_else(|| {
         let problem = format!("the folder `{}` is not the data folder of one member", path.display());
         let hint =
             "name a backup in it, or the folder that has `member/snap/db`; `etcd-ha backup list FOLDER` shows backups";

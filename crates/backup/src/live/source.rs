@@ -30,13 +30,12 @@ pub(crate) fn choose_source<'a>(
 ) -> Result<&'a MemberHealth, TaskError> {
     let majority_cluster = find_cluster_with_most_answers(members);
     let has_answers = members.reports().next().is_some();
-    // The members answer for several clusters, and none has the majority, so the user has to name a host.
-    if named_host.is_none() && majority_cluster.is_none() && has_answers {
+    let are_clusters_tied = has_answers && majority_cluster.is_none();
+    // Only the user can break a tie, by naming a host.
+    if are_clusters_tied && named_host.is_none() {
         return Err(TaskError::refused(BackupObstacle::SeveralClusters { clusters: describe_clusters(members) }));
     }
-    let mut candidates: Vec<&MemberHealth> = members.members.iter().collect();
-    candidates.retain(|member| named_host.is_none_or(|name| name == member.probe.host));
-    candidates.retain(|member| !excluded_hosts.contains(&member.probe.host));
+    let candidates = list_allowed_members(members, named_host, excluded_hosts);
     let mut usable = candidates.clone();
     usable.retain(|member| can_be_source(member, majority_cluster, named_host));
     let follower = usable.iter().find(|member| !is_leader(member));
@@ -45,6 +44,20 @@ pub(crate) fn choose_source<'a>(
     }
     let states = candidates.into_iter().map(MemberHealth::line).collect();
     Err(TaskError::refused(BackupObstacle::NoSource { states }))
+}
+
+/// Lists the member on `named_host`, or all members if no host is named. Those on `excluded_hosts` are always left out.
+fn list_allowed_members<'a>(
+    members: &'a ClusterHealth,
+    named_host: Option<&str>,
+    excluded_hosts: &[String],
+) -> Vec<&'a MemberHealth> {
+    let mut allowed: Vec<&MemberHealth> = members.members.iter().collect();
+    if let Some(name) = named_host {
+        allowed.retain(|member| member.probe.host == name);
+    }
+    allowed.retain(|member| !excluded_hosts.contains(&member.probe.host));
+    allowed
 }
 
 /// Whether a backup may be taken from a member. One outside the majority's cluster qualifies only if the user has named its host.

@@ -49,35 +49,31 @@ pub async fn plan_put_back(
     stop: watch::Receiver<bool>,
 ) -> Result<Option<PutBack>, TaskError> {
     let OldKeys { mut source, backup_revision } = read_old_keys(fleet, workspace, wanted).await?;
-    let is_nothing_selected = source.selected.places().is_empty();
-    if is_nothing_selected {
+    if source.selected.keys.count() == 0 {
         return Ok(None);
     }
     let live = LiveKeys::connect(fleet).await?;
-    // In another cluster, the same lease ID or revision means something else.
-    let is_same_cluster = !wanted.other_cluster;
-    if is_same_cluster {
+    // In another cluster, the same lease ID means something else.
+    if !wanted.other_cluster {
         note_living_leases(&mut source, &live).await?;
     }
     let source = Arc::new(source);
     let live_versions = read_live_versions(workspace, &live, Arc::clone(&source), wanted).await?;
+
     let mut plan = plan_transactions(&source.selected, &live_versions, wanted, &fleet.inventory)?;
-    // Warn if keys were written after the backup: its values are then not the last ones that they had.
-    if is_same_cluster
-        && !plan.transactions.is_empty()
-        && let Some(revision) = backup_revision
-    {
-        let warning = describe_later_values(&live, &wanted.selection, revision, &source.selected, &live_versions).await;
+    if !plan.transactions.is_empty() {
+        let warning = warn_of_outdated_backup(&live, wanted, backup_revision, &source.selected, &live_versions).await;
         plan.warnings.extend(warning);
     }
-    let writes = create_write_queue(&workspace.folder, &source.selected, &plan, stop)?;
-    let mut queued = QueuedPlan { plan, writes };
-    if !is_dry_run {
-        // These are the Kubernetes owners and claims on which the planned objects depend.
-        queued.writes.prerequisites = find_prerequisites(&source.selected, &queued.plan);
-        queued = fill_write_queue(workspace, queued, source, live_versions, wanted.selection.registry.clone()).await?;
+
+    let empty_queue = create_write_queue(&workspace.folder, &source.selected, &plan, stop)?;
+    if is_dry_run {
+        return Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(empty_queue) }));
     }
-    Ok(Some(PutBack { plan: queued.plan, revision: live.revision, writes: Arc::new(queued.writes) }))
+    let registry = wanted.selection.registry.clone();
+    let QueuedPlan { plan, writes } =
+        fill_write_queue(workspace, plan, empty_queue, source, live_versions, registry).await?;
+    Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }))
 }
 
 /// Reads the selected keys with their old values, from a backup or from what `undelete` has collected.
@@ -108,7 +104,9 @@ async fn read_keys_of_backup(
     let reading = backup.read_keys(workspace.notifier, "reading the keys", move |keys| {
         Source::read(full_name, keys.file(), keys.count() as usize, &selection, |visit| keys.key_values(visit))
     });
-    Ok(OldKeys { source: reading.await?, backup_revision: Some(backup.contents.newest) })
+    let source = reading.await?;
+    let backup_revision = Some(backup.contents.newest);
+    Ok(OldKeys { source, backup_revision })
 }
 
 /// Reads the selected keys from the file in which `undelete` has collected the deleted values.
@@ -143,8 +141,18 @@ async fn read_live_versions(
     let downloading = download_related_keys(live, &source.selected, &registry, wanted.overwrite, &mut live_keys);
     workspace.notifier.show_waiting("reading the live keys", downloading).await?;
 
+    compare_with_old_values(workspace, live_keys, source, registry).await
+}
+
+/// Notes for each of the downloaded `live_keys` whether it still has the old value from `source`. Runs on another thread.
+async fn compare_with_old_values(
+    workspace: &Workspace<'_>,
+    live_keys: KeyFile,
+    source: Arc<Source>,
+    registry: Registry,
+) -> Result<Present, TaskError> {
     let source_name = source.name.clone();
-    let file = live_keys.file().clone();
+    let file_for_progress = live_keys.file().clone();
     let comparing = blocking(move || {
         // `collect` builds its result from the keys that are passed to `add_key`.
         Present::collect(&source.selected, &registry, live_keys.count(), |add_key| {
@@ -155,8 +163,8 @@ async fn read_live_versions(
             })
         })
     });
-    let present = workspace.notifier.show_reading("comparing the keys", &[&file], comparing).await?;
-    present.map_err(|error| unreadable(&source_name, &error))
+    let live_versions = workspace.notifier.show_reading("comparing the keys", &[&file_for_progress], comparing).await?;
+    live_versions.map_err(|error| unreadable(&source_name, &error))
 }
 
 /// Decides which keys of the backup are written, groups them into transactions within etcd's limits, and adds the warnings.
@@ -204,19 +212,25 @@ fn warn_of_living_leases(backup: &Selected, plan: &Plan) -> Option<String> {
 }
 
 /// Returns a warning if keys that are absent now were written again after the backup: the backup has outdated values for them.
-async fn describe_later_values(
+async fn warn_of_outdated_backup(
     live: &LiveKeys<'_>,
-    selection: &Selection,
-    backup_revision: i64,
+    wanted: &Wanted,
+    backup_revision: Option<i64>,
     backup: &Selected,
     present: &Present,
 ) -> Option<String> {
+    // In another cluster, the same revision means something else.
+    if wanted.other_cluster {
+        return None;
+    }
+    // Values from `undelete` come from no backup.
+    let backup_revision = backup_revision?;
     let is_only_in_backup = |key: &[u8]| {
         let Some(position_in_backup) = backup.keys.place(key) else { return false };
         let live_version = present.at(position_in_backup);
         live_version.is_none()
     };
-    let outdated_keys = written_since(live, selection, backup_revision, is_only_in_backup).await;
+    let outdated_keys = written_since(live, &wanted.selection, backup_revision, is_only_in_backup).await;
     if outdated_keys == 0 {
         return None;
     }
@@ -255,22 +269,25 @@ struct QueuedPlan {
 /// They are copied now, since the backup may change while the user thinks about the confirmation.
 async fn fill_write_queue(
     workspace: &Workspace<'_>,
-    mut queued: QueuedPlan,
+    plan: Plan,
+    mut writes: Writes,
     source: Arc<Source>,
-    present: Present,
+    live_versions: Present,
     registry: Registry,
 ) -> Result<QueuedPlan, TaskError> {
+    // These are the Kubernetes owners and claims on which the planned objects depend.
+    writes.prerequisites = find_prerequisites(&source.selected, &plan);
     let backup_file = source.file.clone();
     let scratch_path = workspace.folder.scratch().display().to_string();
     let copying = blocking(move || {
-        for positions in &queued.plan.transactions {
-            let puts = positions.iter().map(|position| source.put(*position, &present, &registry));
+        for key_positions in &plan.transactions {
+            let puts = key_positions.iter().map(|position| source.put(*position, &live_versions, &registry));
             let transaction = puts.collect::<Result<_, _>>().map_err(|error| unreadable(&source.name, &error))?;
-            if let Err(error) = queued.writes.push(transaction) {
+            if let Err(error) = writes.push(transaction) {
                 return Err(TaskError::Local { path: scratch_path, source: error });
             }
         }
-        Ok(queued)
+        Ok(QueuedPlan { plan, writes })
     });
     workspace.notifier.show_reading("reading the values", &[&backup_file], copying).await?
 }

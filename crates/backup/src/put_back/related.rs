@@ -52,7 +52,8 @@ impl Interest {
     }
 }
 
-/// Adds the selected keys, the objects that those can refer to or own, and a sample of each kind and encryption.
+/// Downloads the live versions of the keys that are selected in `backup` into `file`.
+/// For Kubernetes objects, adds the objects that those can refer to or own, and samples that show how each kind is encrypted.
 pub(super) async fn download_related_keys(
     live: &LiveKeys<'_>,
     backup: &Selected,
@@ -60,41 +61,110 @@ pub(super) async fn download_related_keys(
     overwrite: bool,
     file: &mut KeyFile,
 ) -> Result<(), TaskError> {
-    live.each_at(backup.places().map(|place| (backup.keys[place].to_vec(), live.revision)), |one, _| file.push(one))
-        .await?;
-    let interest = Interest::of(backup, registry, overwrite);
-    if interest.namespaces.is_empty() {
-        return Ok(());
-    }
-    let (mut start, end) = (registry.prefix().as_bytes().to_vec(), after_folder(registry.prefix().as_bytes()));
-    while let Some(first) = live.first_within(&start, &end).await? {
-        let Some(key) = registry.read(&first.key) else {
-            start = [&first.key[..], &[0]].concat();
-            continue;
-        };
-        let (kind, mut sampled) = (key.kind, BTreeSet::new());
-        let wants_all = key.namespace.is_none() || interest.is_in_all_namespaces(kind);
-        let mut add = |one: &KeyValue| {
-            let is_near = registry.group(&one.key).is_some_and(|group| interest.namespaces.contains(&group.namespace));
-            let is_wanted = sampled.insert(kubernetes::encryption(&one.value))
-                || wants_all
-                || (is_near && interest.is_in_own_namespaces(kind));
-            if is_wanted && backup.keys.place(&one.key).is_none() { file.push(one) } else { Ok(()) }
-        };
-        add(&first).map_err(StorageError::Io)?;
+    let key_positions = backup.places();
+    let selected_keys = key_positions.map(|position| (backup.keys[position].to_vec(), live.revision));
+    live.each_at(selected_keys, |key_value, _revision| file.push(key_value)).await?;
 
-        let whole = registry.key_of(kind, "");
-        let mut folders = Vec::new();
-        if interest.is_in_own_namespaces(kind) {
-            folders.extend(interest.namespaces.iter().flatten().map(|name| registry.key_of(kind, &format!("{name}/"))));
-        }
-        if wants_all || folders.len() > MAX_NAMESPACES || interest.doubts_encryption(kind, &first) {
-            folders = vec![whole.clone()];
-        }
-        for folder in folders {
-            live.each_below(&folder, |one| if one.key == first.key { Ok(()) } else { add(one) }).await?;
-        }
-        start = after_folder(&whole);
+    let interest = Interest::of(backup, registry, overwrite);
+    let has_kubernetes_objects = !interest.namespaces.is_empty();
+    if has_kubernetes_objects {
+        RelatedObjects { backup, registry, interest }.download_all_kinds(live, file).await?;
     }
     Ok(())
+}
+
+/// The search for the live Kubernetes objects that are related to the selected ones in `backup`.
+struct RelatedObjects<'a> {
+    backup: &'a Selected,
+    registry: &'a Registry,
+    interest: Interest,
+}
+
+/// A kind of Kubernetes object that exists in the running cluster.
+struct LiveKind<'a> {
+    name: &'a str,
+    first_object: &'a KeyValue,
+    /// Whether all its objects count as related, whatever their namespace.
+    is_needed_whole: bool,
+}
+
+impl RelatedObjects<'_> {
+    /// Downloads the related objects of each kind into `file`. etcd cannot list folders such as `/registry/pods/`, so each kind
+    /// is discovered by asking for the first key after the folder of the previous kind.
+    async fn download_all_kinds(&self, live: &LiveKeys<'_>, file: &mut KeyFile) -> Result<(), TaskError> {
+        let mut start = self.registry.prefix().as_bytes().to_vec();
+        let end = after_folder(&start);
+        while let Some(first) = live.first_within(&start, &end).await? {
+            let Some(object_key) = self.registry.read(&first.key) else {
+                // This is no object. Appending a zero byte gives the next possible key.
+                start = [&first.key[..], &[0]].concat();
+                continue;
+            };
+            let is_needed_whole = object_key.namespace.is_none() || self.interest.is_in_all_namespaces(object_key.kind);
+            let kind = LiveKind { name: object_key.kind, first_object: &first, is_needed_whole };
+            self.download_kind(live, &kind, file).await?;
+            start = after_folder(&self.folder_of(&kind));
+        }
+        Ok(())
+    }
+
+    /// Downloads the related objects of one kind into `file`, and a sample object for each encryption key that it comes across.
+    async fn download_kind(
+        &self,
+        live: &LiveKeys<'_>,
+        kind: &LiveKind<'_>,
+        file: &mut KeyFile,
+    ) -> Result<(), TaskError> {
+        let mut seen_encryptions = BTreeSet::new();
+        let mut add_if_needed = |object: &KeyValue| {
+            let has_new_encryption = seen_encryptions.insert(kubernetes::encryption(&object.value));
+            let is_needed = has_new_encryption || self.is_related(kind, object);
+            if is_needed && !self.is_already_downloaded(object) { file.push(object) } else { Ok(()) }
+        };
+        add_if_needed(kind.first_object).map_err(StorageError::Io)?;
+        for folder in self.choose_folders(kind) {
+            live.each_below(&folder, |object| {
+                let was_handled_above = object.key == kind.first_object.key;
+                if was_handled_above { Ok(()) } else { add_if_needed(object) }
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Whether `object` is among the selected keys, which are downloaded before the related ones.
+    fn is_already_downloaded(&self, object: &KeyValue) -> bool {
+        self.backup.keys.place(&object.key).is_some()
+    }
+
+    /// Whether the selected objects have to be compared with this live `object`.
+    fn is_related(&self, kind: &LiveKind<'_>, object: &KeyValue) -> bool {
+        if kind.is_needed_whole {
+            return true;
+        }
+        let Some(group) = self.registry.group(&object.key) else { return false };
+        let is_in_selected_namespace = self.interest.namespaces.contains(&group.namespace);
+        is_in_selected_namespace && self.interest.is_in_own_namespaces(kind.name)
+    }
+
+    /// Chooses what to read of a kind: its whole folder, the folders of the selected objects' namespaces, or nothing.
+    fn choose_folders(&self, kind: &LiveKind<'_>) -> Vec<Vec<u8>> {
+        if kind.is_needed_whole || self.interest.doubts_encryption(kind.name, kind.first_object) {
+            return vec![self.folder_of(kind)];
+        }
+        let is_needed_in_selected_namespaces = self.interest.is_in_own_namespaces(kind.name);
+        if !is_needed_in_selected_namespaces {
+            return Vec::new();
+        }
+        let namespaces: Vec<&String> = self.interest.namespaces.iter().flatten().collect();
+        if namespaces.len() > MAX_NAMESPACES {
+            return vec![self.folder_of(kind)];
+        }
+        namespaces.iter().map(|namespace| self.registry.key_of(kind.name, &format!("{namespace}/"))).collect()
+    }
+
+    /// The prefix of all keys of a kind, such as `/registry/pods/`.
+    fn folder_of(&self, kind: &LiveKind<'_>) -> Vec<u8> {
+        self.registry.key_of(kind.name, "")
+    }
 }

@@ -141,54 +141,64 @@ impl OwnWritesCheck<'_> {
         let other_facts = self.fleet.facts(other).await?;
         let log_headers = wal_head(&facts).zip(wal_head(&other_facts));
         let is_other_cluster = log_headers.is_some_and(|(own, other)| own.cluster != other.cluster);
-        // Data of another cluster is examined only on evidence against the suspect. An unknown hash is not enough.
-        if is_other_cluster && *suspicion != Suspicion::Differs {
+        // Data of another cluster is examined only if it is known to differ, or the cluster does not accept the suspect.
+        let has_evidence_against_suspect = *suspicion == Suspicion::Differs;
+        if is_other_cluster && !has_evidence_against_suspect {
             return Ok(None);
         }
-        // The other member is always read second, so that it has the writes that arrive meanwhile.
         let suspect_log = try_read_log(self.suspect_fleet, host).await;
-        let relation = if is_other_cluster {
-            LogRelation::Conflict
-        } else if let Some(suspect_log) = &suspect_log
-            && let Some(other_log) = try_read_log(self.fleet, other).await
-        {
-            suspect_log.relation_to(&other_log)
-        } else {
-            LogRelation::Unknown
-        };
+        let relation =
+            if is_other_cluster { LogRelation::Conflict } else { self.relate_to_other_log(suspect_log.as_ref()).await };
         Ok(Some(LogComparison { relation, suspect_log, is_suspect_serving: facts.unit.ready() }))
     }
 
-    /// Decides whether the suspect member's `database` or its log has writes that the other member lacks.
-    /// With `Effort::CompareAndSave`, the data is saved as a backup if it has, or if the comparison fails.
+    /// Reads the log of the member that stays, and says how `suspect_log` relates to it. `Unknown` if either log is missing.
+    /// The member that stays is read second, so that it has the writes that arrive meanwhile.
+    async fn relate_to_other_log(&self, suspect_log: Option<&Wal>) -> LogRelation {
+        let Some(suspect_log) = suspect_log else { return LogRelation::Unknown };
+        let Some(other_log) = try_read_log(self.fleet, &self.suspect.other).await else { return LogRelation::Unknown };
+        suspect_log.relation_to(&other_log)
+    }
+
+    /// Decides whether the suspect, the member whose data would be dropped, has writes that the other member lacks.
+    /// `database` is the suspect's. With `Effort::CompareAndSave`, data that may have such writes is saved as a backup.
     async fn judge_database(&self, database: Opened, logs: &LogComparison) -> Result<OwnWrites, TaskError> {
         let host = &self.suspect.host;
         let must_save = self.effort == Effort::CompareAndSave;
         let KeyComparison { other_side, unshared } = match self.compare_keys(&database).await {
             Ok(comparison) => comparison,
             // The data may have unique writes, so it is saved to be safe.
-            Err(error) if must_save => {
-                let path = self.save_once(database).await?;
-                let cause = format!("{}; the database of {} is saved as {path}", line(&error), host.name);
-                return Ok(OwnWrites::Unknown(cause));
-            }
+            Err(error) if must_save => return self.save_uncompared(database, &error).await,
             Err(error) => return Err(error),
         };
         // The number of keys whose last change only the suspect may have.
         let unshared_keys = keys_at_risk(unshared, logs.relation);
-        if unshared_keys == 0 && !logs.has_unshared_writes_beyond(&database) {
+        let has_own_writes = unshared_keys > 0 || logs.has_unshared_writes_beyond(&database);
+        if !has_own_writes {
             return Ok(OwnWrites::None);
         }
         let mut sides =
             Sides { own: summarize_data(host, &database), other: other_side, unshared_keys, ..Sides::default() };
         if must_save {
-            let data = self.add_writes_from_log(database, logs).await;
-            // This is true only if the log's writes could not be added.
-            sides.backup_lacks_log = logs.has_writes_beyond(&data);
-            // A failure to save is part of the result, so that the user still learns of the writes.
-            sides.backup = Some(self.save_once(data).await.map_err(|error| line(&error)));
+            self.save_with_log(database, logs, &mut sides).await;
         }
         Ok(OwnWrites::Found(sides))
+    }
+
+    /// Saves the suspect member's `database` after its comparison has failed. The result names the `error` and the backup.
+    async fn save_uncompared(&self, database: Opened, error: &TaskError) -> Result<OwnWrites, TaskError> {
+        let path = self.save_once(database).await?;
+        let cause = format!("{}; the database of {} is saved as {path}", line(error), self.suspect.host.name);
+        Ok(OwnWrites::Unknown(cause))
+    }
+
+    /// Saves the suspect member's `database` with the writes from its log, and records the outcome in `report`.
+    async fn save_with_log(&self, database: Opened, logs: &LogComparison, report: &mut Sides) {
+        let data = self.add_writes_from_log(database, logs).await;
+        // This is true only if the log's writes could not be added.
+        report.backup_lacks_log = logs.has_writes_beyond(&data);
+        // A failure to save is part of the result, so that the user still learns of the writes.
+        report.backup = Some(self.save_once(data).await.map_err(|error| line(&error)));
     }
 
     /// Returns the suspect member's data with the writes that are only in its log. If there are none, or they cannot be applied,

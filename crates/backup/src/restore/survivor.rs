@@ -64,7 +64,8 @@ async fn fall_back_to_database(
     let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten();
     // A member that serves has applied all that it knows to be committed.
     let is_serving = facts.unit.ready();
-    if !is_serving && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database)) {
+    let would_lose_writes = !is_serving && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database));
+    if would_lose_writes {
         let hint = format!(
             "its log has writes that its database lacks, so remove the cause, and run this again. To do without them, restore \
              the file from `etcd-ha backup --unconfirmed --from {}`",

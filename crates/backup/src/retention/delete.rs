@@ -83,14 +83,25 @@ pub async fn find_copies_to_delete(fleet: &Fleet, catalog: &Catalog<'_>, name: &
         list_copies_everywhere(catalog, name).await
     };
     listing.backups.retain(|backup| belongs_to_cluster(backup, cluster));
-    // A place that could not be listed may have the backup. But `latest` is never a file's name, at any place.
-    let is_search_conclusive = listing.failures.is_empty() || name == LATEST;
-    if listing.backups.is_empty() && is_search_conclusive {
+    if is_backup_known_to_be_absent(name, &listing) {
         let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
         return Err(TaskError::problem(ExitStatus::Usage, problem, "`etcd-ha backup list` shows the names"));
     }
     listing.backups.iter().try_for_each(Stored::require_known_format)?;
     Ok(listing)
+}
+
+/// Whether `search_result` proves that no backup has this file `name`.
+fn is_backup_known_to_be_absent(name: &str, search_result: &Listing) -> bool {
+    if !search_result.backups.is_empty() {
+        return false;
+    }
+    // `latest` is never a file's name, at any place.
+    if name == LATEST {
+        return true;
+    }
+    // A place that could not be listed may have the backup.
+    search_result.failures.is_empty()
 }
 
 /// Lists the copies of a backup at all places, also in the folders that the members used for backups earlier.

@@ -108,8 +108,11 @@ impl PlaceReview<'_> {
         Ok(backups)
     }
 
-    /// Verifies a backup, and returns its state for the retention rules. Damage, and a private key that does not fit, are
-    /// warnings. Any other failure is an error.
+    /// Verifies a backup, and returns its state for the retention rules.
+    ///
+    /// - A damaged backup gets a warning, and counts as `Damaged`.
+    /// - A backup that the private key cannot decrypt gets a warning, and counts as `Unreadable`.
+    /// - Any other failure is an error.
     async fn verify_backup(&self, backup: &mut Stored) -> Result<Entry, TaskError> {
         let notifier = self.workspace.notifier;
         let result = verify_in_store(self.fleet, notifier, &self.store, backup, self.updates).await;
