@@ -121,9 +121,10 @@ impl Candidate {
         let backup = self.open(logs).await?;
         let index = backup.keys.index;
         let is_within_log = (log.earliest_base()..=log.last().index).contains(&index);
-        // Another Raft term at the same index means another history.
-        let has_other_term = backup.keys.term.zip(log.term_at(index)).is_some_and(|(own, logged)| own != logged);
-        if !is_within_log || has_other_term || is_forked_copy(&self.manifest, &backup, &logs.fleet.inventory) {
+        if !is_within_log {
+            return None;
+        }
+        if has_conflicting_term(&backup, log) || is_forked_copy(&self.manifest, &backup, &logs.fleet.inventory) {
             return None;
         }
         Some(Base { backup: Some(backup), index })
@@ -137,6 +138,13 @@ impl Candidate {
         let is_too_old = self.is_read && index < log.earliest_base();
         is_too_new || is_too_old
     }
+}
+
+/// Whether `log` has another Raft term for the last entry of `backup`. The two then belong to different histories.
+fn has_conflicting_term(backup: &Opened, log: &Log) -> bool {
+    let Some(backup_term) = backup.keys.term else { return false };
+    let Some(log_term) = log.term_at(backup.keys.index) else { return false };
+    backup_term != log_term
 }
 
 /// Whether a backup is the copy of a surviving member's data. That copy ran as a cluster of one for a moment, and so has applied

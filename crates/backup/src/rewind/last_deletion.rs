@@ -1,6 +1,6 @@
 //! Replays only as much as the last deletion of some keys needs: from the newest backup before it, with the log files since.
 
-use super::bases::{Base, find_and_keep_base_backups};
+use super::bases::{Base, Candidate, find_and_keep_base_backups};
 use super::download::{LogPlace, WalFile, sum_file_sizes};
 use super::logs::{Chain, Logs, Search};
 use super::marks::Marks;
@@ -73,9 +73,30 @@ impl Tail<'_> {
     }
 }
 
+/// How new the backup at the start of a replay may be.
+struct BackupLimits {
+    before_revision: i64,
+    /// The last log entry that the backup may contain.
+    max_index: u64,
+}
+
+impl BackupLimits {
+    /// Whether the revision or the log index of `backup` is known to be past its limit.
+    fn is_too_new(&self, backup: &Candidate) -> bool {
+        if backup.revision.is_some_and(|revision| revision >= self.before_revision) {
+            return true;
+        }
+        backup.index.is_some_and(|index| index > self.max_index)
+    }
+}
+
 /// Replays the end of one member's write-ahead log, from a backup before the last deletion of selected keys up to the present.
-/// That backup must also precede `before_revision` and `before_time`. `None` if no host has a log, that log does not reach from
-/// such a backup to the present, or the result differs from the members' data. The caller then has to search all logs.
+/// That backup must also precede `before_revision` and `before_time`.
+///
+/// Returns `None` if the caller has to search all logs instead:
+/// - No host has a log.
+/// - The log does not reach from such a backup to the present.
+/// - The result differs from the members' data.
 #[boxed(?Send)]
 pub(crate) async fn replay_last_deletion(
     fleet: &Fleet,
@@ -86,13 +107,15 @@ pub(crate) async fn replay_last_deletion(
     before_time: Option<i64>,
 ) -> Result<Option<Period>, TaskError> {
     let (mut logs, members) = Logs::observe_without_download(fleet, workspace, search).await?;
-    let Some(place) = logs.unread_hosts.pop_front() else { return Ok(None) };
+    let Some(log_location) = logs.unread_hosts.pop_front() else { return Ok(None) };
     let max_index = before_time.map_or(u64::MAX, |time| find_last_entry_before(time, &logs.marks));
-    let mut tail =
-        Tail { unread_files: place.list_files(fleet).await?, place, log: Log::default(), deletions: Vec::new() };
+    let limits = BackupLimits { before_revision, max_index };
+    let unread_files = log_location.list_files(fleet).await?;
+    let mut tail = Tail { unread_files, place: log_location, log: Log::default(), deletions: Vec::new() };
+
     // The members' hashes will verify the replay. Meanwhile, the search for the backup downloads the log into `tail`.
     let hashing = collect_hashes(workspace.notifier, members, logs.present.revision.unwrap_or_default());
-    let choosing = find_base_before_deletion(&mut tail, &mut logs, selection, before_revision, max_index);
+    let choosing = find_base_before_deletion(&mut tail, &mut logs, selection, &limits);
     let (base, member_hashes) = tokio::join!(choosing, hashing);
     let Some(base) = base? else { return Ok(None) };
     let reaches_present = tail.log.last().index >= logs.present.index;
@@ -112,24 +135,23 @@ fn find_last_entry_before(time: i64, marks: &Marks) -> u64 {
 }
 
 /// Opens the newest backup from before the last deletion of selected keys, and downloads the log since then into `tail`.
-/// Only backups below `before_revision`, and up to the log entry `max_index`, count. Without one, an empty database will do if the
-/// log has all writes. `None` if the log does not reach back far enough, or cannot be replayed on the chosen backup.
+/// If no such backup is within `limits`, the base of the replay is an empty database, which needs the whole log.
+/// `None` if the log does not reach back far enough, or cannot be replayed on the chosen backup.
 async fn find_base_before_deletion(
     tail: &mut Tail<'_>,
     logs: &mut Logs<'_>,
     selection: &Selection,
-    before_revision: i64,
-    max_index: u64,
+    limits: &BackupLimits,
 ) -> Result<Option<Base>, TaskError> {
     let mut oldest_first = find_and_keep_base_backups(logs).await;
     for backup in oldest_first.iter_mut().rev() {
         // A manifest without a log index does not tell how much of the log to download.
         let Some(index) = backup.index else { continue };
-        let is_too_new = backup.revision.is_some_and(|revision| revision >= before_revision) || index > max_index;
-        if is_too_new {
+        if limits.is_too_new(backup) {
             continue;
         }
-        if !tail.extend_back_to(index, logs, selection).await? {
+        let log_reaches_backup = tail.extend_back_to(index, logs, selection).await?;
+        if !log_reaches_backup {
             return Ok(None);
         }
         if tail.last_deletion_begins_after(index) {

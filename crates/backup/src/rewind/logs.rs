@@ -9,7 +9,7 @@ use super::saved::{Saved, delete_old_logs, list_saved_logs, save_log};
 use crate::catalog::Catalog;
 use crate::live::identity::identify_live_cluster;
 use crate::snapshot::Opened;
-use crate::workspace::Workspace;
+use crate::workspace::{Notifier, StateFolder, Workspace};
 use common::error::{Explain as _, line};
 use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
@@ -102,42 +102,32 @@ impl<'a> Logs<'a> {
         Catalog::new(self.fleet, self.workspace)
     }
 
-    /// The present and the time marks without any log yet, and the members to ask for their hashes.
+    /// Prepares a search of write-ahead logs: finds where they are, and reads the time marks and the cluster's present state.
+    /// Also returns the members that can be asked for their hashes at the present revision.
+    /// Fails if the members' etcd is too old for a rewind.
     pub async fn observe_without_download(
         fleet: &'a Fleet,
         workspace: &'a Workspace<'a>,
         search: &'a Search,
     ) -> Result<(Self, Vec<NamedClient>), TaskError> {
         let notifier = workspace.notifier;
-        let LogHolders { cluster_id: live, mut hosts } = find_log_holders(fleet, notifier).await;
-        let saved = list_saved_logs(&workspace.folder);
-        let last_known = saved.first().filter(|_| live.is_empty()).map_or(&live, |saved| &saved.present.cluster_id);
-        let cluster_id = search.cluster_id.map_or_else(|| last_known.clone(), |id| id.to_string());
-        hosts.retain(|_| live.is_empty() || live == cluster_id);
-        let mut places: Vec<LogPlace<'_>> = hosts.iter().map(|host| LogPlace::of(host)).collect();
-        if hosts.is_empty() {
-            let earlier_logs = find_earlier_logs(fleet).await.into_iter();
-            places.extend(earlier_logs.filter(|log| log.cluster.to_string() == cluster_id).map(|log| log.place));
-        }
-        // No mark may be later than the present.
-        let marks = join_all(places.iter().map(|place| place.read_marks(fleet, notifier))).await;
-        marks.iter().filter_map(|marks| marks.as_ref().err()).for_each(|error| notifier.warn(line(error)));
-        let mut marks: Vec<Mark> = marks.into_iter().flatten().flatten().collect();
-        if let Some(saved) = saved.iter().find(|saved| places.is_empty() && saved.present.cluster_id == cluster_id) {
-            marks = Mark::read_all(&saved.read_marks(&workspace.folder), 0);
-        }
+        let holders = find_log_holders(fleet, notifier).await;
+        let saved_logs = list_saved_logs(&workspace.folder);
+        let cluster_id = choose_cluster_id(search.cluster_id, &holders, &saved_logs);
+        let hosts = select_hosts_of_cluster(holders, &cluster_id);
+        let log_locations = locate_logs(fleet, &hosts, &cluster_id).await;
+        // The marks are read first, so that none is later than the present.
+        let recorded_marks = if log_locations.is_empty() {
+            read_saved_marks(&workspace.folder, &saved_logs, &cluster_id)
+        } else {
+            read_marks_on_hosts(fleet, notifier, &log_locations).await
+        };
         let mut present = Present::begin(fleet, cluster_id, &hosts).await;
         let clients = present.read_revision(fleet, notifier, &hosts).await;
         if present.version < MIN_REWIND_VERSION {
             return Err(TaskError::refused(BackupObstacle::TooOldToRewind { version: present.version.to_string() }));
         }
-        if present.has_quorum && !marks.is_empty() {
-            marks.push(Mark { time: present.time.unix_timestamp() + 1, index: present.index });
-        }
-        let mut marks = Marks::new(marks);
-        if !present.has_quorum && !hosts.is_empty() {
-            marks.drop_idle_end();
-        }
+        let marks = align_marks_with_present(recorded_marks, &present, &hosts);
         let logs = Self {
             fleet,
             workspace,
@@ -153,7 +143,7 @@ impl<'a> Logs<'a> {
             is_contradicted: false,
             ends: Vec::new(),
             parts: Vec::new(),
-            unread_hosts: places.into(),
+            unread_hosts: log_locations.into(),
             read_files: Vec::new(),
         };
         Ok((logs, clients))
@@ -285,18 +275,24 @@ impl<'a> Logs<'a> {
         }
     }
 
-    /// A sentence on logs from before a restore.
+    /// Returns a hint at `--cluster-id` if a host or this machine has a write-ahead log from before a restore.
+    /// A restore changes the cluster's ID, so such a log is recognized by its other ID.
     pub async fn suggest_log_before_restore(&self) -> Option<String> {
-        let (aside, live) = (
-            find_earlier_clusters(self.fleet).await,
-            identify_live_cluster(self.fleet).await.map(|live| ClusterId(live.cluster).to_string()),
-        );
-        let mut ids = aside
-            .iter()
-            .map(ToString::to_string)
-            .chain(list_saved_logs(&self.workspace.folder).into_iter().map(|saved| saved.present.cluster_id));
-        let id = ids.find(|id| *id != self.present.cluster_id && Some(id) != live.as_ref())?;
-        Some(format!("there is a log from before a restore; `--cluster-id {id}` uses that log"))
+        let ids_on_hosts = find_earlier_clusters(self.fleet).await;
+        let live_id = identify_live_cluster(self.fleet).await.map(|live| ClusterId(live.cluster).to_string());
+        let mut ids_with_log: Vec<String> = ids_on_hosts.iter().map(ToString::to_string).collect();
+        for saved_log in list_saved_logs(&self.workspace.folder) {
+            ids_with_log.push(saved_log.present.cluster_id);
+        }
+        for id in ids_with_log {
+            let is_already_searched = id == self.present.cluster_id;
+            let is_live = live_id.as_ref() == Some(&id);
+            if is_already_searched || is_live {
+                continue;
+            }
+            return Some(format!("there is a log from before a restore; `--cluster-id {id}` uses that log"));
+        }
+        None
     }
 
     /// The longest log up to each time at which one was saved, the newest first.
@@ -306,4 +302,69 @@ impl<'a> Logs<'a> {
         ends.dedup_by_key(|end| end.present.time);
         ends.into_iter().map(|end| Chain { log: end.log.extended(&parts), ..end }).collect()
     }
+}
+
+/// Chooses the cluster whose logs are searched. The user's request comes first, then the cluster on the hosts, then that of
+/// the newest saved log. Empty if none is known.
+fn choose_cluster_id(requested: Option<ClusterId>, holders: &LogHolders<'_>, saved_logs: &[Saved]) -> String {
+    if let Some(id) = requested {
+        return id.to_string();
+    }
+    if !holders.cluster_id.is_empty() {
+        return holders.cluster_id.clone();
+    }
+    saved_logs.first().map(|newest| newest.present.cluster_id.clone()).unwrap_or_default()
+}
+
+/// Returns the hosts of `holders` if their logs may belong to the cluster `cluster_id`. Empty if they belong to another.
+fn select_hosts_of_cluster<'a>(holders: LogHolders<'a>, cluster_id: &str) -> Vec<&'a Host> {
+    let is_cluster_unknown = holders.cluster_id.is_empty();
+    if is_cluster_unknown || holders.cluster_id == cluster_id { holders.hosts } else { Vec::new() }
+}
+
+/// Returns where the write-ahead logs of a cluster are. If it has no members left, finds the logs that a restore has put aside.
+async fn locate_logs<'a>(fleet: &'a Fleet, member_hosts: &[&'a Host], cluster_id: &str) -> Vec<LogPlace<'a>> {
+    if member_hosts.is_empty() {
+        let mut earlier_logs = find_earlier_logs(fleet).await;
+        earlier_logs.retain(|log| log.cluster.to_string() == cluster_id);
+        return earlier_logs.into_iter().map(|log| log.place).collect();
+    }
+    member_hosts.iter().copied().map(LogPlace::of).collect()
+}
+
+/// Reads the time marks, which say how far a log had come at each time. A host that fails is skipped with a warning.
+async fn read_marks_on_hosts(fleet: &Fleet, notifier: Notifier<'_>, log_locations: &[LogPlace<'_>]) -> Vec<Mark> {
+    let answers = join_all(log_locations.iter().map(|location| location.read_marks(fleet, notifier))).await;
+    let mut marks = Vec::new();
+    for answer in answers {
+        match answer {
+            Ok(marks_of_host) => marks.extend(marks_of_host),
+            Err(error) => notifier.warn(line(&error)),
+        }
+    }
+    marks
+}
+
+/// Reads the time marks that were stored with a cluster's newest saved log. Empty if the cluster has no saved log.
+fn read_saved_marks(folder: &StateFolder, newest_first: &[Saved], cluster_id: &str) -> Vec<Mark> {
+    const NO_CLOCK_SKEW: i64 = 0;
+    let Some(log) = newest_first.iter().find(|log| log.present.cluster_id == cluster_id) else { return Vec::new() };
+    Mark::read_all(&log.read_marks(folder), NO_CLOCK_SKEW)
+}
+
+/// Sorts the time marks, which say how far the log had come at each time. With a quorum, they are extended to the present.
+fn align_marks_with_present(mut recorded: Vec<Mark>, present: &Present, member_hosts: &[&Host]) -> Marks {
+    if present.has_quorum {
+        if !recorded.is_empty() {
+            // The times of marks are rounded up to the next second.
+            recorded.push(Mark { time: present.time.unix_timestamp() + 1, index: present.index });
+        }
+        return Marks::new(recorded);
+    }
+    let mut marks = Marks::new(recorded);
+    if !member_hosts.is_empty() {
+        // A member without a quorum may be cut off, so its last marks do not prove that the cluster was idle.
+        marks.drop_idle_end();
+    }
+    marks
 }

@@ -61,7 +61,8 @@ impl Marks {
         self.0[..self.0.partition_point(|mark| mark.time <= time)].last().copied()
     }
 
-    /// The same for a rewind, and the number of seconds whose writes it may lack.
+    /// Returns the last mark up to `time`, and how many seconds of writes a rewind to that mark may miss.
+    /// Refuses if there is no such mark, or if more than [`MAX_AGE`] seconds may be missed.
     pub fn find_last_mark_before(&self, time: i64) -> Result<(Mark, i64), TaskError> {
         let Some(mark) = self.before(time) else {
             return Err(TaskError::refused(match self.0.first() {
@@ -69,14 +70,22 @@ impl Marks {
                 None => BackupObstacle::NoTimeMarks,
             }));
         };
-        let is_idle = self.0.iter().find(|next| next.time > time).is_some_and(|next| next.index == mark.index);
-        match time - mark.time {
-            _ if is_idle => Ok((mark, 0)),
-            age @ ..=MAX_AGE => Ok((mark, age)),
-            _ => {
-                Err(TaskError::refused(BackupObstacle::GapInTimeMarks { since: shown(mark.time), until: shown(time) }))
-            }
+        if self.was_idle_between(mark, time) {
+            return Ok((mark, 0));
         }
+        let missed_seconds = time - mark.time;
+        if missed_seconds > MAX_AGE {
+            let gap = BackupObstacle::GapInTimeMarks { since: shown(mark.time), until: shown(time) };
+            return Err(TaskError::refused(gap));
+        }
+        Ok((mark, missed_seconds))
+    }
+
+    /// Whether nothing was written from `start` to `end_time`: the first mark after that time still has the same log index.
+    fn was_idle_between(&self, start: Mark, end_time: i64) -> bool {
+        let Self(marks) = self;
+        let next_mark = marks.iter().find(|mark| mark.time > end_time);
+        next_mark.is_some_and(|next| next.index == start.index)
     }
 
     /// The times after which and before which an entry was applied.

@@ -93,8 +93,9 @@ pub async fn rewind_to(
 }
 
 /// The fallback when no replay of the log reaches `moment`: takes the keys from the old revisions in a later snapshot.
-/// That works only if the goal is a revision, since etcd stores no times. Without such a snapshot, it fails with `replay_error`
-/// if there is one, and otherwise with a refusal that explains why the moment is out of reach.
+/// That works only if the goal is a revision, since etcd stores no times.
+///
+/// If the fallback is impossible, `replay_error` is returned. If there is none, a refusal says why the moment is out of reach.
 async fn rewind_without_replay(
     moment: Moment,
     goal: Goal,
@@ -246,10 +247,7 @@ async fn replay_on_newest_base(
         if goal.is_before(backup) {
             continue;
         }
-        // Opening updates `backup` with its exact revision, which may be after the goal after all.
-        if let Some(base) = backup.open_as_base(&chain.log, logs).await
-            && !goal.is_before(backup)
-        {
+        if let Some(base) = open_base_up_to_goal(backup, goal, chain, logs).await {
             match replay_to_goal(controller, logs.workspace, goal, chain, base).await? {
                 Ok(data) => return Ok(Some(data)),
                 Err(reason) => logs.note_inexact(&format!("`{}`", backup.manifest.file), &reason),
@@ -262,6 +260,16 @@ async fn replay_on_newest_base(
         }
     }
     replay_on_empty_database(chain, goal, logs).await
+}
+
+/// Opens `backup` as the start of a replay of the log in `chain`. `None` if it is unusable for that log, or newer than the goal.
+async fn open_base_up_to_goal(backup: &mut Candidate, goal: Goal, chain: &Chain, logs: &mut Logs<'_>) -> Option<Base> {
+    let base = backup.open_as_base(&chain.log, logs).await?;
+    // Opening has updated `backup` with its exact revision, which may be later than its manifest says.
+    if goal.is_before(backup) {
+        return None;
+    }
+    Some(base)
 }
 
 /// Replays a write-ahead log up to the goal without a backup. `None` if the log lacks the cluster's first writes, or if the
@@ -303,21 +311,8 @@ async fn replay_to_goal(
         return Ok(Err(format!("the log ends at revision {reached}")));
     }
 
-    // Leases and users change without a new revision, and such changes before the next write belong to the moment.
-    // But entries after the present revision may not be committed.
-    let goes_to_next_write = matches!(goal, Goal::Revision(_)) && chain.present.revision != Some(reached);
-    if goes_to_next_write {
-        advance_to_next_write(&mut replay).await?;
-    }
-    let mut snapshot = replay.snapshot().await?;
-    let snapshot_index = replay.index;
-    let compacted_reads = replay.doubtful;
-    // A write that fails makes no revision, so changes of leases and users after it still belong into the snapshot.
-    let mut last_missed_entry = None;
-    if goes_to_next_write {
-        last_missed_entry = replay.with_bar(async |replay| last_change_before_next(replay).await).await?;
-    }
-
+    let GoalSnapshot { mut snapshot, snapshot_index, compacted_reads, last_missed_entry } =
+        take_snapshot_at_goal(&mut replay, goal, &chain.present).await?;
     let (_, verdict) = replay.prove().await?;
     let confirmed_by = match verdict {
         Ok(members) => members,
@@ -330,6 +325,44 @@ async fn replay_to_goal(
     }
     warn_of_compacted_reads(workspace.notifier, compacted_reads);
     Ok(Ok(PastData { snapshot, confirmed_by, member: Some(chain.member.clone()), base: base_manifest }))
+}
+
+/// The snapshot that a replay has taken at its goal.
+struct GoalSnapshot {
+    snapshot: Opened,
+    /// The last log entry in the snapshot.
+    snapshot_index: u64,
+    /// The number of transactions up to that entry that read a compacted revision.
+    compacted_reads: usize,
+    /// The last change that belongs to the goal's revision, if the snapshot lacks it.
+    last_missed_entry: Option<u64>,
+}
+
+/// Takes the snapshot of a replay that has just reached `goal`. The replay may be past the goal afterwards.
+/// Leases and users change without a new revision, so a past revision includes such changes up to the next successful write.
+async fn take_snapshot_at_goal(
+    replay: &mut Replay<'_>,
+    goal: Goal,
+    present: &Present,
+) -> Result<GoalSnapshot, TaskError> {
+    let includes_later_changes = match goal {
+        // The present revision is the exception, since the entries after it may not be committed.
+        Goal::Revision(revision) => present.revision != Some(revision),
+        Goal::Entry(..) => false,
+    };
+    if includes_later_changes {
+        advance_to_next_write(replay).await?;
+    }
+    let snapshot = replay.snapshot().await?;
+    let snapshot_index = replay.index;
+    let compacted_reads = replay.doubtful;
+    // Only applying the next write shows whether it fails. If it does, the snapshot may have been taken too early.
+    let last_missed_entry = if includes_later_changes {
+        replay.with_bar(async |replay| last_change_before_next(replay).await).await?
+    } else {
+        None
+    };
+    Ok(GoalSnapshot { snapshot, snapshot_index, compacted_reads, last_missed_entry })
 }
 
 /// Applies log entries, and stops before the first one that may write keys.
@@ -378,13 +411,19 @@ async fn finish_rewind(mut data: PastData, logs: &Logs<'_>) -> Result<Opened, Ta
     Ok(data.snapshot)
 }
 
+/// Names the member whose log was replayed. Without a replay, names the member whose snapshot had the keys. Empty if unknown.
+fn name_source_member(data: &PastData) -> &str {
+    if let Some(member_with_log) = &data.member {
+        return member_with_log;
+    }
+    data.base.as_ref().map_or("", |manifest| manifest.member.as_str())
+}
+
 /// Makes the manifest for the snapshot of a past moment, whose keys have this hash.
 async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, present: &Present) -> Manifest {
     let inventory = &fleet.inventory;
     let PastData { snapshot, confirmed_by, member: member_with_log, base } = data;
-    // The source is the member whose log was replayed. Without a replay, it is the member whose snapshot (`base`) had the keys.
-    let member_of_base = base.as_ref().map(|base| base.member.as_str());
-    let member = member_with_log.as_deref().or(member_of_base).unwrap_or_default();
+    let member = name_source_member(data);
     let revision = snapshot.contents.newest;
     let file = name_rewound_backup(&inventory.cluster, present.time, revision);
     // The CA's digest is optional in a manifest, so a failure to read it does not fail the rewind.

@@ -126,37 +126,49 @@ pub(super) async fn replay_period(
     logs: &Logs<'_>,
     selection: &Selection,
 ) -> Result<Result<Period, String>, TaskError> {
-    let borders = divide_into_columns(&logs.marks, base.index, chain.present.time);
+    let column_borders = divide_into_columns(&logs.marks, base.index, chain.present.time);
     let mut replay = Replay::start(&logs.fleet.controller, logs.workspace, chain, &base).await?;
-    let replay_steps = replay_without_compactions(&mut replay, chain, &logs.marks, &borders).await?;
-    let last = replay.revision;
+    let replay_steps = replay_without_compactions(&mut replay, chain, &logs.marks, &column_borders).await?;
+    let last_revision = replay.revision;
     let (keys, verdict) = replay.prove().await?;
     let confirmed_by = match verdict {
         Ok(members) => members,
         Err(reason) => return Ok(Err(reason)),
     };
 
+    let oldest_kept_revision = keys.compacted.max(1);
     let base_revision = base.revision();
     let mut timeline = Timeline {
-        first: keys.compacted.max(1),
-        last,
+        first: oldest_kept_revision,
+        last: last_revision,
         replayed_from: Some(base_revision),
         base: base.backup.map(|backup| backup.name),
         confirmed_by,
         ..Timeline::default()
     };
-    timeline.set_columns(make_columns(&borders, &replay_steps, last));
+    timeline.set_columns(make_columns(&column_borders, &replay_steps, last_revision));
     let mut period =
         count_changes(logs.workspace.notifier, timeline, Arc::new(keys), selection, replay_steps, logs.search).await?;
     let (_, time_after_base) = logs.marks.around(base.index);
     period.since = time_after_base;
-    // Deletions within `GAP` entries of each other may be one event, so note how long none occurred before the period.
-    if is_quiet_before(&chain.log, base.index, selection) {
-        // The period includes the old revisions in the base, so only the rest of the `GAP` lies before it.
-        let revisions_in_base = base_revision - period.timeline.first;
-        period.quiet_before = (GAP as i64 - revisions_in_base).max(0);
-    }
+    let revisions_in_base = base_revision - period.timeline.first;
+    period.quiet_before = count_quiet_revisions_before_period(&chain.log, base.index, revisions_in_base, selection);
     Ok(Ok(period))
+}
+
+/// Counts the revisions just before a period in which, according to `log`, no selected key was deleted.
+/// Only the [`GAP`] entries up to `base_index`, where the replay began, are checked: deletions further apart are separate events.
+fn count_quiet_revisions_before_period(
+    log: &etcd::wal::Log,
+    base_index: u64,
+    revisions_in_base: i64,
+    selection: &Selection,
+) -> i64 {
+    if !is_quiet_before(log, base_index, selection) {
+        return 0;
+    }
+    // The period includes the old revisions in the base backup, so only the rest of the checked entries lies before it.
+    (GAP as i64 - revisions_in_base).max(0)
 }
 
 /// Runs a replay with a progress bar, and keeps all revisions. Returns the steps that it records for the timeline's chart,

@@ -237,6 +237,11 @@ pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) 
     versions.into_iter().min().unwrap_or_else(|| fleet.inventory.version.clone())
 }
 
+/// Whether all these members have reported the same hash of their keys.
+fn have_same_hash(witnesses: &[Witness]) -> bool {
+    witnesses.windows(2).all(|pair| pair[0].hash == pair[1].hash)
+}
+
 /// Asks members for the hash of their keys at `revision`. It stops if the first [`WITNESSES`] hashes agree, or else asks all.
 /// A member that fails is skipped with a warning. Hashing delays a member's writes, so they are asked in turn, with a pause.
 pub(super) async fn collect_hashes(notifier: Notifier<'_>, members: Vec<NamedClient>, revision: i64) -> Vec<Witness> {
@@ -249,7 +254,7 @@ pub(super) async fn collect_hashes(notifier: Notifier<'_>, members: Vec<NamedCli
             Ok(KeyHash { hash, compacted }) => witnesses.push(Witness { member, hash, compacted }),
             Err(source) => notifier.warn(line(&TaskError::Member { member, source })),
         }
-        if witnesses.len() == WITNESSES && witnesses.windows(2).all(|pair| pair[0].hash == pair[1].hash) {
+        if witnesses.len() == WITNESSES && have_same_hash(&witnesses) {
             break;
         }
     }

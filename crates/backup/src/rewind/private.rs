@@ -32,6 +32,12 @@ struct Script {
     log: Vec<u8>,
 }
 
+/// Finds the line of etcd's log that best explains a failure: the first panic or fatal error, or else the last line.
+fn find_likely_cause(log: &str) -> Option<&str> {
+    let crash_line = log.lines().find(|line| line.contains("panic") || line.contains("fatal"));
+    crash_line.or(log.lines().last())
+}
+
 impl Script {
     /// Starts a script that runs etcd in the new folder `work`, at low priority. etcd gets the data of `snapshot`, if any.
     /// The script unpacks the etcd release `archive` below `programs`.
@@ -94,9 +100,10 @@ impl Script {
         };
         self.end().await;
         let log = String::from_utf8_lossy(&self.log);
-        let cause = log.lines().find(|line| line.contains("panic") || line.contains("fatal")).or(log.lines().last());
-        let cause =
-            cause.map(|line| format!("; its last message: {}", etcd::journal::summary(line))).unwrap_or_default();
+        let cause = match find_likely_cause(&log) {
+            Some(line) => format!("; its last message: {}", etcd::journal::summary(line)),
+            None => String::new(),
+        };
         let hint = "the replay needs a release that runs on this machine, and may use half of the available memory";
         Err(TaskError::problem(ExitStatus::Failed, format!("the private etcd failed: {error}{cause}"), hint))
     }

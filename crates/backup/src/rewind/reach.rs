@@ -26,22 +26,40 @@ struct Start {
     time: i64,
 }
 
-/// `minor` is the version that the members run.
-///
-/// The log of a majority counts: a member that has caught up by a snapshot keeps old files before a gap.
-fn compute_reach<'a>(mut starts: Vec<Start>, backups: impl Iterator<Item = &'a Manifest>, minor: u64) -> Reach {
+/// Computes how far back a rewind reaches, given where each member's write-ahead log starts.
+/// A log with all writes reaches the cluster's creation. Any other reaches the oldest backup on which it can be replayed.
+fn compute_reach<'a>(mut starts: Vec<Start>, backups: impl Iterator<Item = &'a Manifest>, running_minor: u64) -> Reach {
+    // The median is what a majority has. The earliest start can mislead: a member that has caught up by a snapshot keeps old
+    // files before a gap.
     starts.sort_by_key(|start| start.required_index);
-    let Some(start) = starts.get(starts.len() / 2) else { return Reach::Unknown };
-    let is_continued = |backup: &&Manifest| {
-        let version = backup.cluster_version.as_ref().and_then(|text| text.parse::<Version>().ok());
-        let is_later = start.required_index == 1 || backup.taken.unix_timestamp() > start.time;
-        version.is_none_or(|version| [0, minor].contains(&version.minor))
-            && backup.applied.map_or(is_later, |index| index >= start.required_index)
-    };
-    match start.required_index {
-        0 => Reach::Creation,
-        _ => backups.filter(is_continued).map(|backup| backup.taken).min().map_or(Reach::Nothing, Reach::Backup),
+    let Some(&median_start) = starts.get(starts.len() / 2) else { return Reach::Unknown };
+    let has_all_writes = median_start.required_index == 0;
+    if has_all_writes {
+        return Reach::Creation;
     }
+    let usable_backups =
+        backups.filter(|backup| may_be_of_version(backup, running_minor) && reaches_log_start(backup, median_start));
+    let oldest_time = usable_backups.map(|backup| backup.taken).min();
+    oldest_time.map_or(Reach::Nothing, Reach::Backup)
+}
+
+/// Whether a backup was taken under this minor version of etcd, or does not tell its version.
+fn may_be_of_version(backup: &Manifest, minor: u64) -> bool {
+    /// A new cluster has version 3.0 until it knows the versions of all members.
+    const UNDECIDED_MINOR: u64 = 0;
+    let Some(text) = &backup.cluster_version else { return true };
+    let Ok(version) = text.parse::<Version>() else { return true };
+    version.minor == minor || version.minor == UNDECIDED_MINOR
+}
+
+/// Whether a backup is new enough to leave no gap before the start of a write-ahead log.
+fn reaches_log_start(backup: &Manifest, log_start: Start) -> bool {
+    if let Some(applied_index) = backup.applied {
+        return applied_index >= log_start.required_index;
+    }
+    // The manifest lacks the index. Every backup has the first entry; for later entries, the time decides.
+    let needs_only_first_entry = log_start.required_index == 1;
+    needs_only_first_entry || backup.taken.unix_timestamp() > log_start.time
 }
 
 /// Where the members' logs begin.

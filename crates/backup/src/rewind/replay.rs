@@ -10,6 +10,7 @@ use bytes::Bytes;
 use etcd::snapshot::{Keyspace, SnapshotError};
 use etcd::wal::{Effect, LogEntry};
 use hosts::fleet::{Controller, TaskError, blocking};
+use semver::Version;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -29,19 +30,18 @@ pub(super) struct Replay<'a> {
     workspace: &'a Workspace<'a>,
     chain: &'a Chain,
     etcd: PrivateEtcd,
-    /// The next entries.
-    ahead: VecDeque<LogEntry>,
+    next_entries: VecDeque<LogEntry>,
     /// The last entry that was applied, and the revision after it.
     pub index: u64,
     pub revision: i64,
     /// Whether compactions are left out.
     pub keeps_history: bool,
-    compacted: i64,
+    compacted_revision: i64,
     /// The number of transactions that read a compacted revision.
     pub doubtful: usize,
     /// The bytes that were applied, and all that are to be.
-    done: Rc<Cell<u64>>,
-    total: u64,
+    applied_bytes: Rc<Cell<u64>>,
+    total_bytes: u64,
 }
 
 impl<'a> Replay<'a> {
@@ -53,23 +53,8 @@ impl<'a> Replay<'a> {
         chain: &'a Chain,
         base: &Base,
     ) -> Result<Self, TaskError> {
-        let arch = require_local_arch("run this on Linux")?;
-        let backup = base.backup.as_ref();
-        let backup_bytes = backup.map_or(0, |backup| backup.contents.size);
         let log_bytes = chain.log.size_after(base.index);
-        workspace.folder.require_space("the replay", estimate_disk_space(backup_bytes, log_bytes))?;
-        let archive = controller.archive_for_data_of(&chain.present.version, arch).await?;
-        let folder = workspace.folder.scratch();
-        let backup_path = backup.map(|backup| backup.path.as_path());
-        workspace.notifier.step(format!(
-            "replaying the log from revision {} in a private etcd {}",
-            base.revision(),
-            archive.version
-        ));
-        let mut etcd = workspace
-            .notifier
-            .show_waiting("starting the private etcd", PrivateEtcd::start(&folder, &archive.path, backup_path))
-            .await?;
+        let mut etcd = start_private_etcd(controller, workspace, &chain.present.version, base, log_bytes).await?;
         // An empty entry changes nothing, but makes etcd tell its revision.
         let revision = etcd.apply(vec![Bytes::new()]).await?;
         Ok(Self {
@@ -77,19 +62,20 @@ impl<'a> Replay<'a> {
             chain,
             revision,
             etcd,
-            ahead: VecDeque::new(),
+            next_entries: VecDeque::new(),
             index: base.index,
             keeps_history: false,
-            compacted: backup.map_or(NEVER_COMPACTED, |backup| backup.keys.compacted),
+            compacted_revision: base.backup.as_ref().map_or(NEVER_COMPACTED, |backup| backup.keys.compacted),
+            // Counts the transactions that read a compacted revision.
             doubtful: 0,
-            done: Rc::default(),
-            total: log_bytes,
+            applied_bytes: Rc::default(),
+            total_bytes: log_bytes,
         })
     }
 
     /// Shows a progress bar during `work`.
     pub async fn with_bar<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
-        let (workspace, done, total) = (self.workspace, self.done.clone(), self.total);
+        let (workspace, done, total) = (self.workspace, self.applied_bytes.clone(), self.total_bytes);
         workspace
             .notifier
             .show_progress("replaying the log", || ByteProgress { done: done.get(), total }, work(self))
@@ -100,16 +86,18 @@ impl<'a> Replay<'a> {
     pub async fn step(&mut self, takes: &mut dyn FnMut(&LogEntry) -> bool) -> Result<bool, TaskError> {
         let (mut batch, mut size) = (Vec::new(), 0);
         while size < BATCH && self.index < self.chain.log.last().index {
-            if self.ahead.is_empty() {
-                self.ahead = self.chain.log.entries_from(self.index + 1).map_err(StorageError::Io)?;
+            if self.next_entries.is_empty() {
+                self.next_entries = self.chain.log.entries_from(self.index + 1).map_err(StorageError::Io)?;
             }
-            let Some(LogEntry { index, request, data }) = self.ahead.pop_front_if(|entry| takes(entry)) else { break };
+            let Some(LogEntry { index, request, data }) = self.next_entries.pop_front_if(|entry| takes(entry)) else {
+                break;
+            };
             (self.index, size) = (index, size + OVERHEAD + data.len());
-            self.doubtful += usize::from(request.reads_at.is_some_and(|revision| revision < self.compacted));
+            self.doubtful += usize::from(request.reads_at.is_some_and(|revision| revision < self.compacted_revision));
             match request.effect {
                 Effect::None => continue,
                 Effect::Compaction(_) if self.keeps_history => continue,
-                Effect::Compaction(revision) => self.compacted = self.compacted.max(revision),
+                Effect::Compaction(revision) => self.compacted_revision = self.compacted_revision.max(revision),
                 _ => {}
             }
             batch.push(data);
@@ -117,7 +105,7 @@ impl<'a> Replay<'a> {
         if !batch.is_empty() {
             self.revision = self.etcd.apply(batch).await?;
         }
-        self.done.set(self.done.get() + size as u64);
+        self.applied_bytes.set(self.applied_bytes.get() + size as u64);
         Ok(size > 0)
     }
 
@@ -205,6 +193,30 @@ impl<'a> Replay<'a> {
         }
         Ok((keys, Ok(agreeing)))
     }
+}
+
+/// Starts a temporary etcd on this machine with the data of `base`: a backup, or an empty database.
+/// Fails first if the disk lacks the space to replay `log_bytes` of write-ahead log on that data.
+async fn start_private_etcd(
+    controller: &Controller,
+    workspace: &Workspace<'_>,
+    cluster_version: &Version,
+    base: &Base,
+    log_bytes: u64,
+) -> Result<PrivateEtcd, TaskError> {
+    let Workspace { folder, notifier } = workspace;
+    let hint_if_unsupported = "run this on Linux";
+    let architecture = require_local_arch(hint_if_unsupported)?;
+    let backup_bytes = base.backup.as_ref().map_or(0, |backup| backup.contents.size);
+    folder.require_space("the replay", estimate_disk_space(backup_bytes, log_bytes))?;
+
+    let etcd_release = controller.archive_for_data_of(cluster_version, architecture).await?;
+    let work_folder = folder.scratch();
+    let backup_path = base.backup.as_ref().map(|backup| backup.path.as_path());
+    let revision = base.revision();
+    notifier.step(format!("replaying the log from revision {revision} in a private etcd {}", etcd_release.version));
+    let starting = PrivateEtcd::start(&work_folder, &etcd_release.path, backup_path);
+    notifier.show_waiting("starting the private etcd", starting).await
 }
 
 /// Estimates the bytes on disk that are needed to replay a write-ahead log on a backup.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::fs::File;
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use storage::encryption::decrypt;
 use storage::{SecretSource, StorageError};
 use time::OffsetDateTime;
@@ -112,7 +112,7 @@ impl Saved {
         private_key: Option<&SecretSource>,
     ) -> Result<Vec<Log>, TaskError> {
         let Workspace { folder, notifier } = workspace;
-        let mut path = folder.saved_logs().path(&self.file);
+        let path = folder.saved_logs().path(&self.file);
         let name = path.display().to_string();
         let is_encrypted = self.file.ends_with(ENCRYPTED);
         if is_encrypted && private_key.is_none() {
@@ -126,13 +126,15 @@ impl Saved {
         let intact_records = folder.create_temporary()?;
         let mut scanner = create_scanner(&intact_records)?;
         let decrypted = folder.create_temporary()?;
-        let private_key = private_key.cloned();
+        let decryption_key = if is_encrypted { private_key.cloned() } else { None };
         let reading = run_on_blocking_thread(move || {
-            if is_encrypted && let Some(private_key) = private_key {
-                decrypt(&private_key, &path, decrypted.path())?;
-                path = decrypted.path().to_owned();
-            }
-            let end = scan_file(&mut scanner, &path)?;
+            let end = match decryption_key {
+                Some(key) => {
+                    decrypt(&key, &path, decrypted.path())?;
+                    scan_file(&mut scanner, decrypted.path())?
+                }
+                None => scan_file(&mut scanner, &path)?,
+            };
             Ok((end, scanner.finish()))
         });
         let (end, parts) = notifier.show_waiting("reading the saved log", reading).await?;
@@ -193,14 +195,29 @@ pub(super) async fn save_log(
     // The old copies are listed before the new copy exists, which would otherwise count as replaced by itself.
     let mut replaced_logs = list_saved_logs(&workspace.folder);
     replaced_logs.retain(|old| old.is_replaced_by(newest_part, present));
+    let saved_path = workspace.folder.saved_logs().path(&saved.file);
+    replace_saved_logs(workspace, replaced_logs, saved, log_path, time_marks).await?;
+    workspace.notifier.step(format!("saved the log of {member} as {}", saved_path.display()));
+    Ok(())
+}
+
+/// Stores the write-ahead log at `log_path` with its description and its time marks. Only then are `old_logs` deleted.
+async fn replace_saved_logs(
+    workspace: &Workspace<'_>,
+    old_logs: Vec<Saved>,
+    description: Saved,
+    log_path: PathBuf,
+    time_marks: String,
+) -> Result<(), TaskError> {
     let folder = workspace.folder.saved_logs();
-    let saved_path = folder.path(&saved.file);
     let writing = run_on_blocking_thread(move || {
-        saved.write(&folder, &log_path, &time_marks)?;
-        Ok(replaced_logs.iter().try_for_each(|old| old.delete(&folder))?)
+        description.write(&folder, &log_path, &time_marks)?;
+        for old_log in &old_logs {
+            old_log.delete(&folder)?;
+        }
+        Ok(())
     });
     workspace.notifier.show_waiting("saving the log", writing).await?;
-    workspace.notifier.step(format!("saved the log of {member} as {}", saved_path.display()));
     Ok(())
 }
 
