@@ -21,6 +21,11 @@ pub(crate) async fn open_without_manifest(
     if !needs_conversion {
         return open_snapshot(workspace.notifier, name, file).await;
     }
+    convert_and_open(workspace, name, file).await
+}
+
+/// Converts an archive or a copy of a database into a temporary snapshot, and opens that. Warns if the data had no checksum.
+async fn convert_and_open(workspace: &Workspace<'_>, name: String, file: LocalFile) -> Result<Opened, TaskError> {
     let snapshot = workspace.folder.create_temporary()?;
     let from = file.path.clone();
     let to = snapshot.path().to_owned();

@@ -51,8 +51,8 @@ pub async fn take_backup(fleet: &Fleet, workspace: &Workspace<'_>, from: Option<
     }
 }
 
-/// Takes a snapshot of one member, compares it with the other members, and gives it its manifest. Fails if they contradict it.
-/// Warns if none confirms it, if it may be of the wrong cluster, or if it lacks keys of the v2 API.
+/// Takes a backup from one member, after a warning if that member may belong to the wrong cluster.
+/// Fails if the other members contradict its data.
 async fn take_from_member(
     fleet: &Fleet,
     workspace: &Workspace<'_>,
@@ -63,14 +63,25 @@ async fn take_from_member(
     let unobserved_error = || TaskError::Unobserved { host: member.probe.host.clone() };
     let host = fleet.inventory.host(&member.probe.host).ok_or_else(unobserved_error)?;
     let Ok(report) = &member.probe.report else { return Err(unobserved_error()) };
-    sources.warn_of_other_clusters(notifier, &host.name, report.status.cluster);
-    warn_unless_adopted_cluster(fleet, notifier, host, report.status.cluster).await;
+    let cluster_id = report.status.cluster;
+    sources.warn_of_other_clusters(notifier, &host.name, cluster_id);
+    warn_unless_adopted_cluster(fleet, notifier, host, cluster_id).await;
+    take_snapshot_with_manifest(fleet, workspace, host, cluster_id.to_string()).await
+}
 
-    let cluster_id = report.status.cluster.to_string();
+/// Downloads the snapshot of `host`, compares it with the other members, and records the result in a new manifest.
+/// Fails if they contradict the snapshot. Only warns if none confirms it.
+async fn take_snapshot_with_manifest(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    cluster_id: String,
+) -> Result<Opened, TaskError> {
+    let notifier = workspace.notifier;
     let check = MemberCheck { fleet, notifier, source: &host.name, cluster_id: &cluster_id };
     let revisions_before = check.read_revisions().await;
     // The data is from the start of the download. A scheduled backup that is taken meanwhile must count as newer.
-    let taken = OffsetDateTime::now_utc();
+    let download_start = OffsetDateTime::now_utc();
     let ProvenSnapshot { mut snapshot, proof } = download_and_prove(workspace, host, &check, &revisions_before).await?;
     if !proof.is_confirmed() {
         notifier.warn(format!("no member has confirmed the data of {}", host.name));
@@ -78,8 +89,9 @@ async fn take_from_member(
     warn_of_v2_keys(fleet, notifier, host).await;
 
     let mut manifest = make_manifest(fleet, &snapshot, host, cluster_id, proof).await?;
-    manifest.taken = taken;
-    manifest.applied = Some(snapshot.keys.index);
+    manifest.taken = download_start;
+    let applied_raft_index = snapshot.keys.index;
+    manifest.applied = Some(applied_raft_index);
     manifest.cluster_version = snapshot.keys.version.as_ref().map(ToString::to_string);
     snapshot.manifest = Some(manifest);
     Ok(snapshot)

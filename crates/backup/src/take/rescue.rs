@@ -108,16 +108,21 @@ async fn observe_if_copy_is_allowed<'a>(
     let on_all_hosts = None;
     let of_any_age = None;
     let cluster = fleet.observe(on_all_hosts, Needs::default(), of_any_age).await?;
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
-    let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
-    if options.allows_unconfirmed || (is_installed_by_others && !has_quorum) {
+    if options.allows_unconfirmed || is_unmanaged_without_quorum(&cluster) {
         return Ok(Some(cluster));
     }
     Ok(None)
 }
 
-/// Returns the hosts whose data folder may be copied, the one with the newest write-ahead log first. That is only `named_host`
-/// if the user names one, and otherwise all but the strays, whose data belongs to another cluster.
+/// Whether other tools have installed etcd on one of the hosts, and no quorum of members is known to work.
+fn is_unmanaged_without_quorum(cluster: &Cluster<'_>) -> bool {
+    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    is_installed_by_others && !has_quorum
+}
+
+/// Returns the hosts whose data folder may be copied, the one with the newest data first.
+/// If the user names a host, only that one qualifies. Otherwise all do, except those with data of another cluster.
 async fn rank_hosts_to_copy(
     fleet: &Fleet,
     notifier: Notifier<'_>,
@@ -125,19 +130,24 @@ async fn rank_hosts_to_copy(
     named_host: Option<&str>,
 ) -> Vec<Host> {
     let data_on_hosts: Vec<_> = cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect();
-    let stray_hosts = strays(&data_on_hosts);
+    let hosts_of_other_clusters = strays(&data_on_hosts);
+    let mut newest_first = rank_hosts_by_newest_log(fleet, notifier, cluster).await;
+    match named_host {
+        Some(name) => newest_first.retain(|host| host.name == name),
+        None => newest_first.retain(|host| !hosts_of_other_clusters.contains_key(&host.name)),
+    }
+    newest_first
+}
+
+/// Returns the hosts whose data has survived, the one with the newest write-ahead log first. Warns if a host withholds its log.
+async fn rank_hosts_by_newest_log(fleet: &Fleet, notifier: Notifier<'_>, cluster: &Cluster<'_>) -> Vec<Host> {
     let MemberWals { by_host: wals, refusal: read_error } = read_all_wals(&fleet.connections, &fleet.facts_cache).await;
     // Without the logs the order is a guess, but any copy is better than none.
     if let Some(error) = read_error {
         notifier.warn(format!("the member with the newest data is unknown: {}", line(&error)));
     }
-    let mut newest_first: Vec<Host> =
-        survivors(cluster, &wals).into_iter().map(|survivor| survivor.host.clone()).collect();
-    match named_host {
-        Some(name) => newest_first.retain(|host| host.name == name),
-        None => newest_first.retain(|host| !stray_hosts.contains_key(&host.name)),
-    }
-    newest_first
+    let newest_first = survivors(cluster, &wals);
+    newest_first.into_iter().map(|survivor| survivor.host.clone()).collect()
 }
 
 /// Says that the backup is only a copy of the data on `host` and, if the hosts form several clusters, which of them it saves.

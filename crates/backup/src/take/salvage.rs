@@ -250,8 +250,7 @@ async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &
     let connection = connections.get(host).await?;
     let Ok(Some(stored)) = read_cluster_from_database(&connection, &host.paths.data).await else { return Ok(()) };
     let Some(data_version) = stored.version else { return Ok(()) };
-    // A cluster has version 3.0 until its members have agreed on one.
-    if data_version.minor == 0 || data_version.minor >= program_version.minor {
+    if !would_upgrade_data(program_version.minor, data_version.minor) {
         return Ok(());
     }
     Err(TaskError::refused(RestoreObstacle::WouldUpgradeData {
@@ -259,6 +258,16 @@ async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &
         host: host.name.clone(),
         minor: data_version.minor,
     }))
+}
+
+/// Whether etcd 3.`program_minor` is known to raise the version of data that has version 3.`data_minor`.
+fn would_upgrade_data(program_minor: u64, data_minor: u64) -> bool {
+    // Version 3.0 is a placeholder, which a cluster has until its members have agreed on a version.
+    let is_placeholder = data_minor == 0;
+    if is_placeholder {
+        return false;
+    }
+    program_minor > data_minor
 }
 
 /// Copies a member's data on its host, has etcd apply the whole write-ahead log to the copy, and downloads the result.
@@ -274,14 +283,23 @@ pub(crate) async fn apply_log_to_copy(
     let connection = fleet.connection(host).await?;
     connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(time_limit)).await?;
 
-    let copied_log = read_wal_in_folder(&fleet.connections, host, &format!("{}/member/wal", copy_folder(host))).await?;
-    let log_end = copied_log.ok_or_else(|| TaskError::unobserved(host))?.end;
-    // etcd applies only committed entries, so the script appends a record that commits them all.
-    let commit_record = BASE64.encode(&log_end.commit_record());
-    let replay = script(files, &format!("replay {} {commit_record}", log_end.length));
+    let replay = build_replay_script(&fleet.connections, files).await?;
     let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
     // The script prints the size of the resulting database. Without that number, the download fails as too large.
     let database_size = parse_number(&answer).unwrap_or_default();
     let shell_function = "send";
     receive_database(&fleet.connections, workspace, files, shell_function, database_size).await
+}
+
+/// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.
+/// etcd applies only committed entries. So the script cuts the log after its intact records, and appends one that commits all.
+async fn build_replay_script(connections: &Connections, files: &MemberFiles<'_>) -> Result<String, TaskError> {
+    let host = files.host;
+    let log_folder = format!("{}/member/wal", copy_folder(host));
+    let Some(log) = read_wal_in_folder(connections, host, &log_folder).await? else {
+        return Err(TaskError::unobserved(host));
+    };
+    let intact_length = log.end.length;
+    let commit_record = BASE64.encode(&log.end.commit_record());
+    Ok(script(files, &format!("replay {intact_length} {commit_record}")))
 }

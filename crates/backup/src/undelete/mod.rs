@@ -16,7 +16,7 @@ pub(crate) use recent::written_since;
 use crate::keys::Selection;
 use crate::live::keys::LiveKeys;
 use crate::rewind::{
-    Deletion, LogPlace, Period, Search, Unseen, read_history_in_snapshot, read_past, replay_last_deletion,
+    Deletion, LogPlace, Past, Period, Search, Unseen, read_history_in_snapshot, read_past, replay_last_deletion,
 };
 use crate::snapshot::unreadable;
 use crate::take::take_backup;
@@ -236,44 +236,88 @@ impl Finder<'_> {
         Found { doubt: Some(Doubt::MayHaveBegunBy(self.live.revision)), ..Found::default() }
     }
 
-    /// All logs, as `timeline` reads them, and then the backups.
-    async fn search_all_logs_and_backups(&self, mut found: Found) -> Result<Found, TaskError> {
-        let past = read_past(self.fleet, self.workspace, self.selection, self.search).await;
-        let before =
-            if let Some(Doubt::MayHaveBegunBy(revision)) = found.doubt { revision } else { self.live.revision };
-        let (periods, unseen) = match past {
-            Ok(past) => (past.periods, past.unseen),
-            Err(error) if error.refusal().is_some() => {
-                (Vec::new(), Some(Unseen { before, causes: vec![line(&error)], is_fixable: false }))
+    /// Improves on `best`, the result so far, by searching the history in all write-ahead logs from new to old.
+    /// If that history has a gap and shows no deletion, the backups are searched too.
+    async fn search_all_logs_and_backups(&self, mut best: Found) -> Result<Found, TaskError> {
+        let Past { periods, unseen: newest_gap } = self.read_past_or_gap(&best).await?;
+        for period in periods.iter().rev() {
+            let candidate = self.search_past_period(period, newest_gap.as_ref()).await?;
+            best = best.or_better(candidate);
+            if self.is_answered(&best) {
+                return Ok(best);
             }
+        }
+        if let Some(gap) = newest_gap {
+            return self.finish_search_with_gap(best, gap).await;
+        }
+        if best.deletions.is_empty() {
+            // The history is complete, so it is certain that there is no such deletion.
+            best.doubt = None;
+        }
+        Ok(Found { unseen: None, ..best })
+    }
+
+    /// Reads the history of the selected keys from all write-ahead logs.
+    /// If that is refused, returns an empty history with one gap: all revisions before those that `result_so_far` covers.
+    async fn read_past_or_gap(&self, result_so_far: &Found) -> Result<Past, TaskError> {
+        let refusal = match read_past(self.fleet, self.workspace, self.selection, self.search).await {
+            Ok(past) => return Ok(past),
+            Err(error) if error.refusal().is_some() => error,
             Err(error) => return Err(error),
         };
-        for period in periods.iter().rev() {
-            let mut next = Found { earlier_cluster: period.timeline.earlier_cluster, ..self.in_period(period).await? };
-            let is_before_gap = unseen.as_ref().is_some_and(|unseen| period.timeline.last < unseen.before);
-            if is_before_gap && (next.deletions.is_empty() || !matches!(self.pick, Pick::At(_))) {
-                next.doubt.get_or_insert(Doubt::MayNotBeNewest);
-            }
-            found = found.or_better(next);
-            if self.is_answered(&found) {
-                return Ok(found);
-            }
-        }
-        match unseen {
-            None if found.deletions.is_empty() => Ok(Found { doubt: None, ..found }),
-            Some(unseen) if unseen.is_fixable => Err(unseen.into()),
-            Some(unseen) if found.deletions.is_empty() => match self.in_backups().await? {
-                Some(older) if older.deletions.is_empty() && found.earlier_cluster.is_none() => {
-                    // A backup cannot bring back keys whose lease has ended, so those stay absent.
-                    found.remainders.retain(|one| one.category == Category::Expired);
-                    Ok(Found { unseen: Some(unseen), values: older.values, doubt: older.doubt, ..found })
-                }
-                Some(older) => Ok(Found { unseen: Some(unseen), ..older }),
-                None => Ok(Found { unseen: Some(unseen), ..found }),
-            },
-            unseen => Ok(Found { unseen, ..found }),
-        }
+        let searched_back_to = match result_so_far.doubt {
+            Some(Doubt::MayHaveBegunBy(revision)) => revision,
+            _ => self.live.revision,
+        };
+        let gap = Unseen { before: searched_back_to, causes: vec![line(&refusal)], is_fixable: false };
+        Ok(Past { periods: Vec::new(), unseen: Some(gap) })
     }
+
+    /// Searches one period of the history. A gap after the period may hide a newer deletion, which makes the result doubtful.
+    async fn search_past_period(&self, period: &Period, newest_gap: Option<&Unseen>) -> Result<Found, TaskError> {
+        let mut result = self.in_period(period).await?;
+        result.earlier_cluster = period.timeline.earlier_cluster;
+        let has_user_named_revision = matches!(self.pick, Pick::At(_));
+        if has_user_named_revision && !result.deletions.is_empty() {
+            // This is the requested deletion, so newer ones do not matter.
+            return Ok(result);
+        }
+        let is_before_gap = newest_gap.is_some_and(|gap| period.timeline.last < gap.before);
+        if is_before_gap {
+            result.doubt.get_or_insert(Doubt::MayNotBeNewest);
+        }
+        Ok(result)
+    }
+
+    /// Notes a gap in the history in `result`. If no deletion was found so far, the backups are searched first.
+    ///
+    /// # Errors
+    /// The gap is fixable: its data exists, but this machine has failed to read it. Or a backup cannot be searched.
+    async fn finish_search_with_gap(&self, mut result: Found, gap: Unseen) -> Result<Found, TaskError> {
+        if gap.is_fixable {
+            return Err(gap.into());
+        }
+        if result.deletions.is_empty()
+            && let Some(from_backup) = self.in_backups().await?
+        {
+            result = merge_backup_result(result, from_backup);
+        }
+        Ok(Found { unseen: Some(gap), ..result })
+    }
+}
+
+/// Combines a search of the logs that has found no deletion with the result from a backup.
+/// The backup's result stands alone if it shows the deletion, or if the logs are from before a restore.
+/// Otherwise the backup only supplies the values of the missing keys, and its doubt about them.
+fn merge_backup_result(mut from_logs: Found, from_backup: Found) -> Found {
+    let backup_shows_deletion = !from_backup.deletions.is_empty();
+    let are_logs_before_restore = from_logs.earlier_cluster.is_some();
+    if backup_shows_deletion || are_logs_before_restore {
+        return from_backup;
+    }
+    // Remainders count the keys that stay absent. A backup cannot bring back keys whose lease has ended.
+    from_logs.remainders.retain(|remainder| remainder.category == Category::Expired);
+    Found { values: from_backup.values, doubt: from_backup.doubt, ..from_logs }
 }
 
 /// Finds deletions of the keys in `selection`; `pick` says which deletions are wanted. The recent history is searched first,

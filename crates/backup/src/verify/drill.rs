@@ -96,25 +96,24 @@ fn issue_throwaway_pki(folder: &StateFolder, cluster_settings: &Settings) -> Res
     Ok(Pki::load_or_issue(&settings, cluster_name, &[member], no_passphrase, OffsetDateTime::now_utc())?)
 }
 
-/// Starts the etcd in `archive` with the data of a backup, and stops it again. Returns the hash and the number of the keys it served.
+/// Starts the etcd in `archive` with the data of a backup, and stops it again.
+/// Returns the hash of the keys that it has served, and their number.
 async fn serve_backup(
     workspace: &Workspace<'_>,
     pki: &Pki,
     archive: &Path,
     backup: &Opened,
 ) -> Result<(u32, u64), TaskError> {
-    /// The time limit allows for reading or writing the database so often.
-    const DISK_PASSES: u32 = 4;
     let scratch = workspace.folder.scratch();
     let programs = folder_for_programs(&scratch)?;
-    let (mut script, port) =
-        start_private_etcd(&scratch, &programs, pki, archive, &backup.path).await.map_err(StorageError::Io)?;
+    let paths = DrillPaths { scratch: &scratch, programs: &programs, archive, snapshot: &backup.path };
+    let DrillEtcd { mut script, client_port } = start_private_etcd(&paths, pki).await.map_err(StorageError::Io)?;
     // The script runs etcd until its input closes. `wait` would close the input, so it is taken out first.
     let input = script.stdin.take();
-    let asking = workspace
-        .notifier
-        .show_waiting("waiting for the private etcd", read_hash_and_key_count(pki, port, backup.contents.newest));
-    let time_limit = MIN_START_LIMIT + DISK_PASSES * disk_time(backup.contents.size);
+    let revision = backup.contents.newest;
+    let request = read_hash_and_key_count(pki, client_port, revision);
+    let asking = workspace.notifier.show_waiting("waiting for the private etcd", request);
+    let time_limit = choose_start_limit(backup.contents.size);
     // `None` if the time runs out, or the script ends before etcd answers.
     let answer = tokio::select! {
         answer = tokio::time::timeout(time_limit, asking) => answer.ok(),
@@ -126,6 +125,13 @@ async fn serve_backup(
     answer.unwrap_or_else(|| Err(explain_failed_start(&output.stdout, &scratch)))
 }
 
+/// Returns the time limit for restoring a database of this size and starting etcd with it.
+fn choose_start_limit(database_bytes: u64) -> Duration {
+    /// The limit allows for reading or writing the whole database this many times.
+    const DISK_PASSES: u32 = 4;
+    MIN_START_LIMIT + DISK_PASSES * disk_time(database_bytes)
+}
+
 /// Builds the error for an etcd that never answered. `script_output` ends with the last line of etcd's log, which says why.
 fn explain_failed_start(script_output: &[u8], scratch: &Path) -> TaskError {
     let printed = String::from_utf8_lossy(script_output);
@@ -134,26 +140,50 @@ fn explain_failed_start(script_output: &[u8], scratch: &Path) -> TaskError {
     TaskError::problem(ExitStatus::Failed, format!("the private etcd did not start: {cause}"), hint)
 }
 
-/// Starts a script that restores `snapshot` in a new folder below `parent`, and serves it on the loopback address with the etcd
-/// from `archive`, unpacked below `programs`. Returns the script's process and etcd's client port. Closing its input stops etcd.
-async fn start_private_etcd(
-    parent: &Path,
-    programs: &Path,
-    pki: &Pki,
-    archive: &Path,
-    snapshot: &Path,
-) -> std::io::Result<(Child, u16)> {
+struct DrillPaths<'a> {
+    /// The data is restored in a new folder below this one.
+    scratch: &'a Path,
+    /// The archive is unpacked below this folder.
+    programs: &'a Path,
+    /// The release archive of etcd.
+    archive: &'a Path,
+    snapshot: &'a Path,
+}
+
+struct DrillEtcd {
+    /// The script that runs etcd. Closing its input stops etcd.
+    script: Child,
+    client_port: u16,
+}
+
+/// Starts a script that restores a snapshot, and serves it with etcd on the loopback address. Does not wait for etcd.
+async fn start_private_etcd(paths: &DrillPaths<'_>, pki: &Pki) -> std::io::Result<DrillEtcd> {
     let server = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
     let tls_files = [("ca.pem", pki.ca_pem()), ("cert.pem", &server.certificate), ("key.pem", server.key.expose())];
-    let ListenAddresses { client, peer } = find_free_addresses()?;
+    // The script's text has only the lengths and names. The contents go to its input, which keeps the key out of `ps`.
+    let file_list = tls_files.map(|(name, pem)| format!("{}:{name}", pem.len())).join(" ");
+    let addresses = find_free_addresses()?;
+    let script_text = build_drill_script(paths, &addresses, &file_list)?;
+    let mut script = spawn_isolated_script(&script_text)?;
+    let input = script.stdin.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
+    for (_name, pem) in tls_files {
+        input.write_all(pem.as_bytes()).await?;
+    }
+    Ok(DrillEtcd { script, client_port: addresses.client.port() })
+}
+
+/// Builds the script that restores a snapshot as a cluster of one member, and runs that member.
+/// `file_list` has the length and name of each file that the script reads from its input: `640:ca.pem 241:key.pem`.
+fn build_drill_script(paths: &DrillPaths<'_>, addresses: &ListenAddresses, file_list: &str) -> std::io::Result<String> {
+    let ListenAddresses { client, peer } = addresses;
     let memory_kib = choose_drill_memory(&std::fs::read_to_string("/proc/meminfo")?) / 1024;
+    let work_folder = absolute(paths.scratch)?.join(format!("drill-{:016x}", rand::random::<u64>()));
     let text = PrivateEtcdScript {
-        work: &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display(),
-        programs: &programs.display(),
-        archive: &absolute(archive)?.display(),
-        snapshot: &absolute(snapshot)?.display(),
-        // Only `LENGTH:NAME` of each file. The contents follow on the script's input, which keeps the key out of `ps`.
-        files: &tls_files.map(|(name, text)| format!("{}:{name}", text.len())).join(" "),
+        work: &work_folder.display(),
+        programs: &paths.programs.display(),
+        archive: &absolute(paths.archive)?.display(),
+        snapshot: &absolute(paths.snapshot)?.display(),
+        files: &file_list,
         memory: &memory_kib,
         // The output is read only after the script has ended, so it must fit into the pipe.
         log_lines: &1,
@@ -168,12 +198,7 @@ async fn start_private_etcd(
         ),
     }
     .text();
-    let mut script = spawn_isolated_script(&text)?;
-    let input = script.stdin.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
-    for (_name, text) in tls_files {
-        input.write_all(text.as_bytes()).await?;
-    }
-    Ok((script, client.port()))
+    Ok(text)
 }
 
 /// Where the private etcd listens.

@@ -56,15 +56,19 @@ pub(crate) async fn verify_in_store(
     if let Ok(Verification { proof, .. }) = &result {
         record_proof(manifest, proof);
     }
-    // Even a failed examination may have changed the manifest. A failed write leaves the result valid, so it is only a warning.
+    // Even a failed examination may have changed the manifest.
     let has_changed = manifest_before.as_ref() != Some(&*manifest);
-    if has_changed
-        && updates == ManifestUpdates::Write
-        && let Err(error) = store.write_manifest(manifest).await
-    {
-        notifier.warn(format!("the result is not noted in the manifest: {}", line(&error)));
+    if has_changed && updates == ManifestUpdates::Write {
+        write_manifest_or_warn(notifier, store, manifest).await;
     }
     result
+}
+
+/// Stores a manifest after a verification. A failed write leaves the verification valid, so it is only a warning.
+async fn write_manifest_or_warn(notifier: Notifier<'_>, store: &Store<'_>, manifest: &Manifest) {
+    if let Err(error) = store.write_manifest(manifest).await {
+        notifier.warn(format!("the result is not noted in the manifest: {}", line(&error)));
+    }
 }
 
 /// Notes the result of a verification in the manifest. A mere checksum is the weakest result, and never replaces an earlier one.

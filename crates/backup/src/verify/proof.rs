@@ -4,7 +4,7 @@ use crate::catalog::open::VerifyError;
 use crate::live::source::reported_status;
 use crate::snapshot::Opened;
 use crate::workspace::Notifier;
-use etcd::api::{CallError, KeyHash};
+use etcd::api::{CallError, KeyHash, Status};
 use etcd::snapshot::manifest::{DIFFERS, DamageKind, Proof};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
@@ -104,14 +104,11 @@ impl MemberCheck<'_> {
     ///
     /// A hash delays the member's writes, so only as many as must confirm a backup are asked, one after the other.
     pub async fn read_early_hashes(&self, source: &Host, revisions_before: &Revisions) -> EarlyHashes {
-        let Ok(source_member) = self.fleet.member(source).await else { return EarlyHashes::default() };
-        let Ok(revision) = source_member.revision().await else { return EarlyHashes::default() };
-        // `revisions_before` has the members' revisions just before the snapshot. After any write since, the snapshot's own
-        // revision is unknown, and no hash is requested.
-        if revisions_before.values().any(|before| *before != revision) {
+        let Some(revision) = self.predict_snapshot_revision(source, revisions_before).await else {
             return EarlyHashes::default();
-        }
+        };
         let mut witnesses = self.find_witnesses().await;
+        // Only members that have answered just before the snapshot are asked.
         witnesses.retain(|host| revisions_before.contains_key(&host.name));
         let mut by_host = BTreeMap::new();
         for host in witnesses.into_iter().take(NEEDED_CONFIRMATIONS) {
@@ -120,6 +117,15 @@ impl MemberCheck<'_> {
             by_host.insert(host.name.clone(), hash);
         }
         EarlyHashes { revision, by_host }
+    }
+
+    /// Predicts the revision of the snapshot that `source` is still sending. That works only in an idle cluster, where `source`
+    /// still has the revision that the members had just before the snapshot. `None` otherwise, or if `source` does not answer.
+    async fn predict_snapshot_revision(&self, source: &Host, revisions_before: &Revisions) -> Option<i64> {
+        let member = self.fleet.member(source).await.ok()?;
+        let current_revision = member.revision().await.ok()?;
+        let is_cluster_idle = revisions_before.values().all(|before| *before == current_revision);
+        if is_cluster_idle { Some(current_revision) } else { None }
     }
 
     /// Compares an older snapshot with the members. Their revisions prove nothing then: it is the members that may have lost data.
@@ -190,8 +196,8 @@ impl MemberCheck<'_> {
         Ok(())
     }
 
-    /// Finds the members to compare a snapshot with: the voters of its cluster that have a leader. The snapshot's own source counts
-    /// only in a cluster of one. The leader comes last, since computing a hash delays a member's writes.
+    /// Finds the witnesses: the members to compare a snapshot with.
+    /// The leader comes last, since computing a hash delays a member's writes.
     async fn find_witnesses(&self) -> Vec<&Host> {
         let hosts = &self.fleet.inventory.hosts;
         // An empty ID means that the snapshot's cluster is unknown.
@@ -203,16 +209,12 @@ impl MemberCheck<'_> {
         let mut followers = Vec::new();
         let mut leaders = Vec::new();
         for host in hosts {
-            if host.name == self.source && hosts.len() > 1 {
-                continue;
-            }
             let Some(status) = reported_status(&members, host) else { continue };
-            let is_voter = !status.learner;
-            let can_confirm = is_voter && status.leader.is_some() && status.cluster.to_string() == self.cluster_id;
-            if !can_confirm {
+            if !self.can_be_witness(host, status) {
                 continue;
             }
-            if status.leader == Some(status.member) {
+            let is_leader = status.leader == Some(status.member);
+            if is_leader {
                 leaders.push(host);
             } else {
                 followers.push(host);
@@ -221,8 +223,20 @@ impl MemberCheck<'_> {
         [followers, leaders].concat()
     }
 
+    /// Whether the member on `host` can confirm the snapshot. It must be a voter of the snapshot's cluster, and have a leader.
+    /// The snapshot's own source counts only if there is no other host.
+    fn can_be_witness(&self, host: &Host, status: &Status) -> bool {
+        let has_other_hosts = self.fleet.inventory.hosts.len() > 1;
+        if host.name == self.source && has_other_hosts {
+            return false;
+        }
+        let is_voter = !status.learner;
+        let is_in_same_cluster = status.cluster.to_string() == self.cluster_id;
+        is_voter && is_in_same_cluster && status.leader.is_some()
+    }
+
     /// Finds out whether the member on `host` has the snapshot's data at the snapshot's revision, by the hash of all keys.
-    /// For a new snapshot, `revision_before` is the member's revision just before it, and `early_hashes` may have its hash already.
+    /// `revision_before` is the member's revision just before a new snapshot, and `None` for a stored one.
     /// A member abstains if it cannot be reached, or no longer has that revision.
     async fn compare_with_member(
         &self,
@@ -233,7 +247,6 @@ impl MemberCheck<'_> {
         early_hashes: &EarlyHashes,
     ) -> Result<Vote, TaskError> {
         let revision = snapshot.contents.newest;
-        let compacted = snapshot.keys.compacted;
         let call_error = |source| TaskError::Member { member: host.name.clone(), source };
         let Ok(member) = self.fleet.member(host).await else { return Ok(Vote::Abstains) };
         // This read makes the member catch up. A new snapshot's revision must lie between the reads before and after it.
@@ -242,26 +255,30 @@ impl MemberCheck<'_> {
             return Ok(Vote::Differs);
         }
 
-        let member_hash = match early_hashes.comparable(&host.name, revision, compacted) {
-            Some(early_hash) => Some(early_hash),
-            None => self.request_hash(host, &member, snapshot).await.map_err(call_error)?,
-        };
+        let member_hash =
+            self.reuse_or_request_hash(host, &member, snapshot, early_hashes).await.map_err(call_error)?;
         let Some(member_hash) = member_hash else { return Ok(Vote::Abstains) };
         let has_same_data = self.do_hashes_match(snapshot, snapshot_hash, member_hash).await?
             || are_both_empty(snapshot, &member).await.map_err(call_error)?;
         Ok(if has_same_data { Vote::Confirms } else { Vote::Differs })
     }
 
-    /// Asks a member for the hash of its keys at the snapshot's revision. `None` if the member no longer has that revision.
-    async fn request_hash(
+    /// Returns the hash of a member's keys at the snapshot's revision. `None` if the member no longer has that revision.
+    /// The member is asked only if `early_hashes`, which were read during the download, have no fitting hash.
+    async fn reuse_or_request_hash(
         &self,
         host: &Host,
         member: &MemberClient,
         snapshot: &Opened,
+        early_hashes: &EarlyHashes,
     ) -> Result<Option<KeyHash>, CallError> {
-        let label = format!("waiting for the hash of {}", host.name);
         let revision = snapshot.contents.newest;
-        self.notifier.show_waiting(&label, member.comparable_hash(revision, snapshot.keys.compacted)).await
+        let compacted_revision = snapshot.keys.compacted;
+        if let Some(early_hash) = early_hashes.comparable(&host.name, revision, compacted_revision) {
+            return Ok(Some(early_hash));
+        }
+        let label = format!("waiting for the hash of {}", host.name);
+        self.notifier.show_waiting(&label, member.comparable_hash(revision, compacted_revision)).await
     }
 
     /// Whether a member's hash matches the snapshot. A compaction changes the hash, so if the member has compacted since,

@@ -212,8 +212,11 @@ impl MemberCredentials {
         matches!(*borrowed, BorrowedAccess::Available(_))
     }
 
-    /// Reads credentials from a member's host, and offers them only if this machine's copy of the PKI folder is outdated.
-    /// It is outdated if the user of another copy has aborted its CA rotation, or if the member has none of its CAs.
+    /// Returns credentials from a member's host if this machine's copy of the PKI folder is outdated. There are two signs:
+    /// - The user of another copy has aborted the folder's CA rotation.
+    /// - The member has none of the CAs in `folder_ca`.
+    ///
+    /// `Unavailable` is final: the folder is current, or no host gives credentials. `NotAsked` allows a later attempt.
     async fn borrow_if_folder_is_outdated(&self, folder_ca: &str) -> BorrowedAccess {
         let is_rotation_aborted = is_rotation_aborted_elsewhere(&self.inventory, &self.facts_cache).await;
         let is_rotation_under_way = self.is_rotating_ca() && !is_rotation_aborted;

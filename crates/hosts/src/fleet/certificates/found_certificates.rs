@@ -76,14 +76,18 @@ async fn collect_ca_keys(
     for (host, facts) in facts_cache.observed_hosts().await {
         for CaOnHost { pem: ca, key_path } in find_cas_with_key_file(host, &facts) {
             // Hosts often share a CA, whose key is then downloaded only once.
-            let has_key_already = ca_keys.iter().any(|(known_ca, key)| known_ca == ca && pki::is_key_of(key, ca, now));
-            if !has_key_already {
+            if !has_working_key(&ca_keys, ca, now) {
                 let key = download_ca_key(connections, host, key_path).await?;
                 ca_keys.push((ca.to_owned(), key));
             }
         }
     }
     Ok(ca_keys)
+}
+
+/// Whether `ca_keys` has the CA file `ca` with a key that can issue certificates for it.
+fn has_working_key(ca_keys: &[CaWithKey], ca: &str, now: OffsetDateTime) -> bool {
+    ca_keys.iter().any(|(known_ca, key)| known_ca == ca && pki::is_key_of(key, ca, now))
 }
 
 /// Returns the CAs among the host's TLS files that have a private key file beside them.
@@ -110,8 +114,8 @@ async fn download_ca_key(connections: &Connections, host: &Host, path: &str) -> 
     Ok(Zeroizing::new(String::from_utf8_lossy(&output).into_owned()))
 }
 
-/// Renews the hosts' leaf certificates in memory. If `signers` lack the CA key for a certificate that is still valid, that is
-/// only a warning, since the peers may have a CA of their own.
+/// Renews the hosts' leaf certificates in memory. Each needs the key of its CA in `signers`.
+/// Without that key, a valid certificate is skipped with a warning, since the peers may have a CA of their own.
 ///
 /// # Errors
 /// `signers` lack the CA key for a certificate that has expired.

@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 /// The subcommands of `certs` that change whom the members trust, as the hosts' logs name them.
 const COMMANDS_CHANGING_TRUST: [&str; 2] = ["rotate-ca", "renew"];
 
-/// Summarizes this machine's PKI folder if `needs` asks for that, or if the hosts suggest that the folder is the wrong one or
-/// outdated. `None` if there is no such reason to look at it.
+/// Summarizes this machine's PKI folder if there is a reason to, and else returns `None`. There are two reasons:
+/// - The folder is suspect: the hosts suggest that it is outdated or the wrong one.
+/// - `needs` asks for the summary.
 pub(crate) async fn inspect_pki_folder(
     inventory: &Inventory,
     controller: &Controller,
@@ -23,24 +24,35 @@ pub(crate) async fn inspect_pki_folder(
 ) -> Result<Option<LocalPki>, TaskError> {
     let is_folder_suspect = does_any_member_ca_differ_from_folder(controller, facts_cache).await
         || do_hosts_record_a_rotation(inventory, facts_cache).await;
-    let is_summary_wanted = needs.pki || is_folder_suspect;
-    if !is_summary_wanted {
-        return Ok(None);
+    if is_folder_suspect {
+        let summary = summarize_suspect_folder(inventory, controller, connections, facts_cache, needs).await?;
+        return Ok(Some(summary));
     }
+    if needs.pki {
+        let pki = controller.pki().await?;
+        return Ok(Some(summarize_pki(inventory, &pki)?));
+    }
+    Ok(None)
+}
+
+/// Summarizes a PKI folder that may be outdated or the wrong one, with details that help the user to find the right folder.
+/// A folder that cannot be loaded counts as empty if the run can do without it.
+async fn summarize_suspect_folder(
+    inventory: &Inventory,
+    controller: &Controller,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    needs: Needs,
+) -> Result<LocalPki, TaskError> {
     let pki = match controller.pki().await {
         Ok(pki) => pki,
-        Err(_) if is_folder_suspect && can_run_without_folder(inventory, needs) => {
-            return Ok(Some(summarize_empty_folder()));
-        }
+        Err(_) if can_run_without_folder(inventory, needs) => return Ok(summarize_empty_folder()),
         Err(error) => return Err(error),
     };
     let mut summary = summarize_pki(inventory, &pki)?;
-    if is_folder_suspect {
-        // Both help the user to find the right folder.
-        summary.other_cas = find_sibling_pki_folders(inventory);
-        summary.last_change = describe_last_ca_change(inventory, connections, facts_cache, &summary).await;
-    }
-    Ok(Some(summary))
+    summary.other_cas = find_sibling_pki_folders(inventory);
+    summary.last_change = describe_last_ca_change(inventory, connections, facts_cache, &summary).await;
+    Ok(summary)
 }
 
 /// Whether the run can go on without the PKI folder: it has not asked for it, or it lets members keep their certificates.

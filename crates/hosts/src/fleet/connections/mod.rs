@@ -92,31 +92,41 @@ impl Connections {
         self.connect_with_held_permit(host).await
     }
 
-    /// The connection to `host`, opened with the permit of the caller.
+    /// Returns the SSH connection to `host`, and opens it if needed. The result is kept for later calls, even a failure.
+    /// The caller must hold a permit from [`Self::acquire_permit`], which limits the number of parallel attempts.
     #[boxed]
     pub(crate) async fn connect_with_held_permit(&self, host: &Host) -> Result<Connection, TaskError> {
         let link = self.find_link(host).ok_or_else(|| TaskError::unobserved(host))?;
-        let mut slot = link.connection.lock().await;
-        if let Some(result) = reuse_last_attempt(&slot) {
+        let mut last_attempt = link.connection.lock().await;
+        if let Some(result) = reuse_last_attempt(&last_attempt) {
             return result;
         }
+        let attempt = self.open_and_lock(host).await.map_err(Arc::new);
+        *last_attempt = Some(attempt.clone());
+        attempt.map_err(TaskError::Host)
+    }
+
+    /// Opens a new SSH connection with the run's options. If the run has already taken its locks, this host is locked too.
+    async fn open_and_lock(&self, host: &Host) -> Result<Connection, HostError> {
         let password = self.options.become_password.clone();
-        let open = async {
-            let connection = Connection::open(&self.options.connector, host, password).await?;
-            self.lock_late(host, &connection).await?;
-            if let Err(error) = connection.check_trust() {
-                let hint = error.hint().map_or_else(String::new, |hint| format!("; {hint}"));
-                let message = format!("{}{hint}", common::error::line(&error));
-                self.reporter.emit(Event::Warning { host: Some(host.name.clone()), message });
-            }
-            if let Some(bandwidth) = &self.options.bandwidth {
-                connection.session().throttle(bandwidth);
-            }
-            Ok::<_, HostError>(connection)
+        let connection = Connection::open(&self.options.connector, host, password).await?;
+        self.lock_late(host, &connection).await?;
+        self.warn_if_untrusted(host, &connection);
+        if let Some(bandwidth) = &self.options.bandwidth {
+            connection.session().throttle(bandwidth);
+        }
+        Ok(connection)
+    }
+
+    /// Warns if `host` must not receive secrets, because its host key has changed or its sudo logs the input of commands.
+    fn warn_if_untrusted(&self, host: &Host, connection: &Connection) {
+        let Err(error) = connection.check_trust() else { return };
+        let problem = common::error::line(&error);
+        let message = match error.hint() {
+            Some(hint) => format!("{problem}; {hint}"),
+            None => problem,
         };
-        let opened = open.await.map_err(Arc::new);
-        *slot = Some(opened.clone());
-        opened.map_err(TaskError::Host)
+        self.reporter.emit(Event::Warning { host: Some(host.name.clone()), message });
     }
 
     /// The connection to `host` if it is open, without waiting.

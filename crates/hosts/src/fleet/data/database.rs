@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 
 /// The number of bytes per script.
-const PART: u64 = 1 << 17;
+const PART_SIZE: u64 = 1 << 17;
 /// The maximum number of parts. The list of a real cluster takes fewer than ten.
-const PARTS: usize = 32;
+const MAX_PARTS: usize = 32;
 /// No database has more bytes than this, and the reader needs memory for each page.
-const LARGEST: u64 = 1 << 38;
+const FILE_SIZE_LIMIT: u64 = 1 << 38;
 
 /// The parts of a file that were fetched. Reading any other fails, and notes it.
 #[derive(Default)]
@@ -23,11 +23,11 @@ struct Parts {
 
 impl Read for Parts {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let Some(part) = self.parts.get(&(self.position / PART)) else {
-            self.missing = Some(self.position / PART);
+        let Some(part) = self.parts.get(&(self.position / PART_SIZE)) else {
+            self.missing = Some(self.position / PART_SIZE);
             return Err(ErrorKind::NotFound.into());
         };
-        let offset = usize::try_from(self.position % PART).unwrap_or_default();
+        let offset = usize::try_from(self.position % PART_SIZE).unwrap_or_default();
         let length = part.get(offset..).unwrap_or_default().read(buffer)?;
         self.position += length as u64;
         Ok(length)
@@ -42,28 +42,56 @@ impl Seek for Parts {
     }
 }
 
-/// The cluster of the member with this data folder. `None` if the database is missing or damaged.
+/// Reads the member list and the cluster's version from a member's database. `None` if the database is missing or damaged.
+/// To avoid downloading the whole file, it parses the parts that it has, fetches the part that the parser misses, and repeats.
 ///
 /// # Errors
 /// The host cannot be reached.
 pub async fn read_cluster_from_database(
     connection: &Connection,
-    data: &str,
+    data_folder: &str,
 ) -> Result<Option<StoredCluster>, HostError> {
-    let (file, mut parts, mut next) = (format!("{data}/member/snap/db"), Parts::default(), 0);
-    for _ in 0..PARTS {
-        let text = ReadDatabaseScript { file: &file, size: &PART, part: &next }.text();
-        let answer = connection.run(Script::read_only("read the member list", &text).printing_secrets()).await?;
-        let answer = String::from_utf8_lossy(&answer);
-        let Some((Ok(size @ ..LARGEST), bytes)) = answer.split_once('\n').map(|(size, rest)| (size.parse(), rest))
-        else {
-            break;
-        };
-        parts.parts.insert(next, data_encoding::BASE64.decode(bytes.trim().as_bytes()).unwrap_or_default());
-        match (StoredCluster::read(&mut parts, size), parts.missing.take()) {
-            (Err(_), Some(missing)) => next = missing,
-            (stored, _) => return Ok(stored.ok()),
+    let path = format!("{data_folder}/member/snap/db");
+    let mut partial_file = Parts::default();
+    let mut part_number = 0;
+    for _ in 0..MAX_PARTS {
+        let Some(part) = download_database_part(connection, &path, part_number).await? else { return Ok(None) };
+        partial_file.parts.insert(part_number, part.bytes);
+        if let Ok(cluster) = StoredCluster::read(&mut partial_file, part.file_size) {
+            return Ok(Some(cluster));
         }
+        // `partial_file` notes which part the parser has missed. A failure without such a part means damage.
+        let Some(missing_part) = partial_file.missing.take() else { return Ok(None) };
+        part_number = missing_part;
     }
     Ok(None)
+}
+
+struct DatabasePart {
+    /// The size of the whole file in bytes.
+    file_size: u64,
+    bytes: Vec<u8>,
+}
+
+/// Downloads one part of the database at `path`. The parts are numbered from 0. `None` if the host reports no plausible size.
+async fn download_database_part(
+    connection: &Connection,
+    path: &str,
+    part_number: u64,
+) -> Result<Option<DatabasePart>, HostError> {
+    let script = ReadDatabaseScript { file: &path, size: &PART_SIZE, part: &part_number }.text();
+    let output = connection.run(Script::read_only("read the member list", &script).printing_secrets()).await?;
+    Ok(parse_database_part(&String::from_utf8_lossy(&output)))
+}
+
+/// Parses a line with the file's size, and a part in Base64 after it, such as `20480\nAAAA`.
+/// `None` if the size is missing or implausible. Invalid Base64 yields an empty part.
+fn parse_database_part(output: &str) -> Option<DatabasePart> {
+    let (size_line, base64) = output.split_once('\n')?;
+    let file_size: u64 = size_line.parse().ok()?;
+    if file_size >= FILE_SIZE_LIMIT {
+        return None;
+    }
+    let bytes = data_encoding::BASE64.decode(base64.trim().as_bytes()).unwrap_or_default();
+    Some(DatabasePart { file_size, bytes })
 }

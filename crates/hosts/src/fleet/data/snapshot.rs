@@ -54,16 +54,20 @@ pub async fn download_snapshot(
     if let Some(ssh) = find_connection_worth_compressing(fleet, host, expected.database_size) {
         match Box::pin(download.receive_compressed(&ssh, &fleet.credentials, &fleet.facts_cache)).await {
             Ok(snapshot) => return Ok(snapshot),
-            // sudo would log the compressed data, but sees nothing of a plain download. That needs no warning.
-            Err(error) if error.is_output_logged() => {}
-            // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.
-            Err(error) => {
-                let message = format!("a compressed snapshot failed, and a plain one follows: {}", line(&error));
-                fleet.warn(&host.name, message);
-            }
+            Err(error) => warn_of_failed_compression(fleet, host, &error),
         }
     }
     download.receive_plain().await
+}
+
+/// Warns that the compressed download of a snapshot has failed, and that a plain one follows.
+/// That can still work: the host may only lack etcdctl, or its certificate the right to take snapshots.
+fn warn_of_failed_compression(fleet: &Fleet, host: &Host, error: &TaskError) {
+    if error.is_output_logged() {
+        // The host has withheld the data because sudo would log it. sudo sees nothing of a plain download, so all is well.
+        return;
+    }
+    fleet.warn(&host.name, format!("a compressed snapshot failed, and a plain one follows: {}", line(error)));
 }
 
 /// Returns the SSH connection to `host` if compressing a snapshot pays off: it is large, and comes over SSH from a distant host.

@@ -36,6 +36,13 @@ struct CachedHealth {
     health: Arc<ClusterHealth>,
 }
 
+impl CachedHealth {
+    /// Whether the members were asked at `since` or later. Without `since`, any age will do.
+    fn is_recent_enough(&self, since: Option<Instant>) -> bool {
+        since.is_none_or(|since| self.asked_at >= since)
+    }
+}
+
 impl HealthCache {
     /// Creates an empty cache, without asking any member.
     pub(crate) fn new(
@@ -85,33 +92,33 @@ impl HealthCache {
         &self,
         since: Option<Instant>,
     ) -> Result<Arc<ClusterHealth>, TaskError> {
-        let mut cached = self.answers.lock().await;
-        // A host that was observed meanwhile may have shown that the admin certificate is revoked, which outdates the cache.
-        let refused_admin = self.credentials.explain_refused_admin().await;
-        if let Some(cached) = &*cached
-            && cached.health.refused_admin == refused_admin
-            && since.is_none_or(|since| cached.asked_at >= since)
-        {
-            return Ok(cached.health.clone());
+        let mut cache = self.answers.lock().await;
+        let admin_refusal = self.credentials.explain_refused_admin().await;
+        if let Some(cached) = &*cache {
+            // The status can change during a run: a newly observed host may show that the admin certificate is revoked.
+            let has_same_admin_status = cached.health.refused_admin == admin_refusal;
+            if has_same_admin_status && cached.is_recent_enough(since) {
+                return Ok(cached.health.clone());
+            }
         }
         let asked_at = Instant::now();
         let health = self.ask_members().await?;
-        let health = Arc::new(ClusterHealth { refused_admin, ..health });
-        *cached = Some(CachedHealth { asked_at, health: health.clone() });
+        let health = Arc::new(ClusterHealth { refused_admin: admin_refusal, ..health });
+        *cache = Some(CachedHealth { asked_at, health: health.clone() });
         Ok(health)
     }
 
-    /// Asks all members for their status. If none answers and TLS fails, this machine's certificates may be outdated,
-    /// so it tries once more with those from a member's host.
+    /// Asks all members for their status.
+    /// If this machine's certificates turn out to be outdated, asks once more with those from a member's host.
     async fn ask_members(&self) -> Result<ClusterHealth, TaskError> {
         let mut access = self.credentials.get_even_if_invalid().await?;
         let mut probes = self.clients.probe_all(&access).await;
-        let none_answers = probes.iter().all(|probe| probe.report.is_err());
-        let has_tls_failed = probes.iter().any(|probe| matches!(probe.report, Err(CallError::Tls(_))));
-        if none_answers && has_tls_failed && self.credentials.borrow_instead_of(&access).await {
-            // `borrow_instead_of` has switched the credentials, so this call now returns those from the host.
-            access = self.credentials.get_even_if_invalid().await?;
-            probes = self.clients.probe_all(&access).await;
+        if may_certificates_be_outdated(&probes) {
+            let has_switched_credentials = self.credentials.borrow_instead_of(&access).await;
+            if has_switched_credentials {
+                access = self.credentials.get_even_if_invalid().await?;
+                probes = self.clients.probe_all(&access).await;
+            }
         }
         Ok(self.assess_answers(probes, &access).await)
     }
@@ -189,6 +196,13 @@ impl HealthCache {
     pub(crate) async fn forget_findings_about(&self, host: &Host) {
         self.findings.lock().await.forget(&host.name);
     }
+}
+
+/// Whether the failures point to this machine's certificates: no member answers, and at least one call has failed in TLS.
+fn may_certificates_be_outdated(probes: &[MemberProbe]) -> bool {
+    let none_answers = probes.iter().all(|probe| probe.report.is_err());
+    let has_tls_failed = probes.iter().any(|probe| matches!(probe.report, Err(CallError::Tls(_))));
+    none_answers && has_tls_failed
 }
 
 /// Calls the members that etcd lists but the inventory lacks. Returns the failure of each, or `None` for one that works.

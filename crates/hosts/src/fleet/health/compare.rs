@@ -58,12 +58,19 @@ pub(super) async fn compare_members(
 ) -> Comparison {
     let readable_hosts = find_readable_hosts(health);
     let hosts: Vec<&Host> = inventory.hosts.iter().filter(|host| readable_hosts.contains(&host.name)).collect();
-    let can_compare_hashes = hosts.len() > 1 && !health.reports().any(|(_, report)| is_too_old_to_hash(report));
-    // With a single member, or an etcd without hashes, only the revisions are compared, whatever was requested.
-    let method = if can_compare_hashes { requested_method } else { ComparedBy::Revision };
+    let method = choose_possible_method(requested_method, hosts.len(), health);
     // Hashing a large database delays the member's writes, so only one member does that at a time.
     let max_parallel_hashes = if are_databases_small(health) { hosts.len().max(1) } else { 1 };
     compare_with_retries(clients, &hosts, method, max_parallel_hashes, retry_limit).await
+}
+
+/// Returns the requested method, unless only revisions can be compared. Hashes need two members, and an etcd that has them.
+fn choose_possible_method(requested_method: ComparedBy, member_count: usize, health: &ClusterHealth) -> ComparedBy {
+    let is_any_member_too_old = health.reports().any(|(_, report)| is_too_old_to_hash(report));
+    if member_count <= 1 || is_any_member_too_old {
+        return ComparedBy::Revision;
+    }
+    requested_method
 }
 
 /// Compares the data of the members on `hosts`. Tries again after a transient failure, for up to `retry_limit`.
@@ -80,12 +87,17 @@ async fn compare_with_retries(
     loop {
         let comparison = compare_once(clients, hosts, method, max_parallel_hashes).await;
         let is_mismatch = comparison.contradiction().is_some();
-        let should_retry =
-            if is_mismatch { !has_seen_mismatch } else { comparison.transient && started.elapsed() <= retry_limit };
-        if !should_retry {
-            return comparison;
+        if is_mismatch {
+            if has_seen_mismatch {
+                return comparison;
+            }
+            has_seen_mismatch = true;
+        } else {
+            let is_worth_retrying = comparison.transient && started.elapsed() <= retry_limit;
+            if !is_worth_retrying {
+                return comparison;
+            }
         }
-        has_seen_mismatch |= is_mismatch;
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
