@@ -47,14 +47,7 @@ pub(super) fn plan_certificates(
         return Ok(vec![pass]);
     }
     require_settled_cluster(cluster)?;
-    let mut rollout = Rollout { inventory: build_rollout_inventory(cluster)?, allow_outage, skips_dead_members: false };
-    // `Supersede` is a rotation that takes the place of one begun from another PKI folder.
-    if matches!(action, Rotate | Supersede) && allow_outage {
-        skip_unremovable_dead_members(cluster, &mut rollout, remarks);
-        if request.dry_run {
-            announce_outage_of_rotation(cluster, remarks);
-        }
-    }
+    let rollout = prepare_rollout(request, cluster, action, allow_outage, remarks)?;
     check_new_certificates_against_settings(cluster, &rollout.inventory, action, remarks)?;
     match action {
         Renew { ca } => Ok(vec![plan_renewal(cluster, evidence, &rollout, *ca)?]),
@@ -63,6 +56,27 @@ pub(super) fn plan_certificates(
         Finish => plan_finish_of_rotation(inventory, cluster, evidence, rollout, remarks),
         Abort => plan_abort_of_rotation(inventory, cluster, evidence, rollout, remarks),
     }
+}
+
+/// Decides which members get new certificate files. Usually all do. A CA rotation that may cause an outage can skip dead members,
+/// and its dry run tells the user if the outage is needed.
+fn prepare_rollout(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    action: &CertificateAction,
+    allow_outage: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<Rollout, Halt> {
+    let mut rollout = Rollout { inventory: build_rollout_inventory(cluster)?, allow_outage, skips_dead_members: false };
+    // `Supersede` is a rotation that takes the place of one begun from another PKI folder.
+    let rotates_ca = matches!(action, CertificateAction::Rotate | CertificateAction::Supersede);
+    if rotates_ca && allow_outage {
+        skip_unremovable_dead_members(cluster, &mut rollout, remarks);
+        if request.dry_run {
+            announce_outage_of_rotation(cluster, remarks);
+        }
+    }
+    Ok(rollout)
 }
 
 /// Plans the pass that makes one change in the PKI folder on this machine. The next pass depends on the new files, so the planner

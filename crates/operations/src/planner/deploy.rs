@@ -33,9 +33,7 @@ pub(super) struct DeployOptions<'a> {
 }
 
 /// Plans the passes that bring the cluster to what the inventory says.
-///
-/// With `--prune`, surplus members that are down leave first, since etcd adds no member while a voter is down. Those that serve
-/// leave last, so that the cluster can spare a member all the time.
+/// With `--prune`, that includes the removal of surplus members: those that the inventory lacks.
 pub(super) fn plan_deploy(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -52,6 +50,20 @@ pub(super) fn plan_deploy(
     if evidence.done.contains(&Step::Deploy) {
         return plan_pruning(&request.inventory, surplus_members);
     }
+    plan_deploy_between_removals(request, cluster, evidence, options, surplus_members)
+}
+
+/// Plans a deploy together with the removal of `surplus_members`, which the inventory lacks:
+/// 1. Surplus members that are down leave, since etcd adds no member while a voter is down.
+/// 2. The inventory's members are prepared, and get its version and settings.
+/// 3. Surplus members that serve leave. They go last so that the cluster can spare a member all the time.
+fn plan_deploy_between_removals(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    options: &DeployOptions<'_>,
+    surplus_members: Vec<UnknownHost>,
+) -> Result<Vec<Pass>, Halt> {
     let (serving_surplus, dead_surplus) = surplus_members.into_iter().partition(|member| member.serves);
     let takes_over = has_agreed_to_takeover(request.take_over, evidence);
 
@@ -113,29 +125,42 @@ fn plan_upgrade_path(
     let desired_version = &request.inventory.version;
     let member_versions = cluster.versions();
 
-    let unnamed_stopovers = stopover_candidates(&member_versions, desired_version, options.upgrade);
-    let upgrade = choose_stopover_releases(options.upgrade, &unnamed_stopovers, evidence)?;
-    let upgrade_path =
-        stopovers(&request.inventory, &request.limit, &upgrade, &member_versions).map_err(TaskError::refused)?;
+    // The user may have named the release of a stopover. For each other stopover, one of several candidates is chosen.
+    let release_candidates = stopover_candidates(&member_versions, desired_version, options.upgrade);
+    let chosen_releases = choose_stopover_releases(options.upgrade, &release_candidates, evidence)?;
+    let inventory_per_version = stopovers(&request.inventory, &request.limit, &chosen_releases, &member_versions)
+        .map_err(TaskError::refused)?;
 
     let mut passes = Vec::new();
-    for (inventory, warnings) in upgrade_path {
-        let version = &inventory.version;
-        let is_stopover = version != desired_version;
-        let step = if is_stopover { Step::Stopover(version.clone()) } else { Step::Deploy };
-        // A pass that is due again after it has run would repeat forever.
-        if evidence.done.contains(&step) {
-            let problem = ValueProblem::new(format!("not all members run etcd {version} yet"));
-            return Err(Halt::Refused(problem.into()));
-        }
-        let mut pass = Pass::new(step, options.playbook.clone(), &inventory).with_host_limit(&request.limit);
-        // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
-        pass.decides_again = options.prune || is_stopover;
+    for (inventory, warnings) in inventory_per_version {
+        let mut pass = plan_pass_to_version(request, &inventory, &evidence.done, options)?;
         pass.warnings = warnings;
-        pass.warnings.extend(describe_fallback_release(&unnamed_stopovers, version));
+        pass.warnings.extend(describe_fallback_release(&release_candidates, &inventory.version));
         passes.push(pass);
     }
     Ok(passes)
+}
+
+/// Plans the pass that brings the members to the etcd version of `inventory`. That is either the requested version, or a stopover
+/// on the way to it.
+fn plan_pass_to_version(
+    request: &Request,
+    inventory: &Arc<Inventory>,
+    done_steps: &[Step],
+    options: &DeployOptions<'_>,
+) -> Result<Pass, Halt> {
+    let version = &inventory.version;
+    let is_stopover = *version != request.inventory.version;
+    let step = if is_stopover { Step::Stopover(version.clone()) } else { Step::Deploy };
+    // A pass that is due again after it has run would repeat forever.
+    if done_steps.contains(&step) {
+        let problem = ValueProblem::new(format!("not all members run etcd {version} yet"));
+        return Err(Halt::Refused(problem.into()));
+    }
+    let mut pass = Pass::new(step, options.playbook.clone(), inventory).with_host_limit(&request.limit);
+    // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
+    pass.decides_again = options.prune || is_stopover;
+    Ok(pass)
 }
 
 /// Completes the user's choice of intermediate versions (stopovers) for an upgrade. Each stopover for which the user has named no

@@ -23,7 +23,7 @@ pub(super) async fn find_rival_members(
 ) -> Vec<(OtherHost, ClusterId)> {
     let observed_hosts = facts_cache.observed_hosts().await;
     let data_dirs: Vec<Found> = observed_hosts.iter().map(|(host, facts)| Found::on(host, facts)).collect();
-    let own_cluster_id = live_cluster(&data_dirs);
+    let restored_cluster_id = live_cluster(&data_dirs);
 
     // The restore has stored the list of the excluded hosts on the hosts that took part.
     let excluded_hosts = left_out(inventory, observed_hosts.iter().map(|(_, facts)| facts.as_ref()));
@@ -32,10 +32,11 @@ pub(super) async fn find_rival_members(
     let mut rivals = Vec::new();
     for (host, report) in answers {
         // A member that refuses this machine's credentials gives no report, so its cluster is unknown.
-        if let Some(report) = report
-            && Some(report.status.cluster) != own_cluster_id
-        {
-            rivals.push((host, report.status.cluster));
+        let Some(report) = report else { continue };
+        let reported_cluster_id = report.status.cluster;
+        // If the data directories do not tell which cluster is the restored one, every cluster counts as another one.
+        if restored_cluster_id != Some(reported_cluster_id) {
+            rivals.push((host, reported_cluster_id));
         }
     }
     rivals

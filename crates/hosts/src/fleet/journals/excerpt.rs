@@ -32,38 +32,63 @@ pub enum Excerpt {
 impl Excerpt {
     fn read(line: &str) -> Option<Self> {
         if let Some(oldest) = line.strip_prefix("begins ") {
-            return Some(Self::Begins(split_log_line(oldest)?.0));
+            return Some(Self::Begins(parse_log_line(oldest)?.time));
         }
-        let (time, program, message) = split_log_line(line)?;
+        let LogLine { time, program, message } = parse_log_line(line)?;
         Some(Self::Event(time, Event::read(program, message)?))
     }
 }
 
-/// The time, the program and the message.
-fn split_log_line(line: &str) -> Option<(f64, &str, &str)> {
-    if let Some(time) = own_time(line) {
-        return Some((time, "etcd", line));
+struct LogLine<'a> {
+    /// In seconds since 1970.
+    time: f64,
+    program: &'a str,
+    message: &'a str,
+}
+
+/// Parses a line of etcd's log file, of the journal, or of a pod's log. `None` if it has none of these formats.
+fn parse_log_line(line: &str) -> Option<LogLine<'_>> {
+    parse_file_line(line).or_else(|| parse_journal_line(line)).or_else(|| parse_pod_line(line))
+}
+
+/// Parses a line as etcd writes it, such as `{"ts":"2026-11-22T08:00:00Z","msg":"slow fdatasync"}`. All of it is the message.
+fn parse_file_line(line: &str) -> Option<LogLine<'_>> {
+    let time = find_etcd_timestamp(line)?;
+    Some(LogLine { time, program: "etcd", message: line })
+}
+
+/// Parses a line of the journal, such as `1795334400.500000 etcd[812]: MESSAGE`.
+fn parse_journal_line(line: &str) -> Option<LogLine<'_>> {
+    let (timestamp, rest) = line.split_once(' ')?;
+    let received_at: f64 = timestamp.parse().ok()?;
+    if !received_at.is_finite() {
+        return None;
     }
-    let (time, rest) = line.split_once(' ')?;
-    let Ok(received) = time.parse::<f64>() else {
-        // A pod's line has the time, the stream, a flag and the message.
-        return Some((seconds(time)?, "etcd", rest.splitn(3, ' ').nth(2)?));
-    };
-    let (program, message) = rest.split_once(": ")?;
-    // On a slow disk, the journal receives a line late.
-    Some((own_time(message).unwrap_or(received), program.split('[').next()?, message)).filter(|_| received.is_finite())
+    let (program_with_pid, message) = rest.split_once(": ")?;
+    let program = program_with_pid.split('[').next()?;
+    // Prefer the time in the message: on a slow disk, the journal receives a line late.
+    let time = find_etcd_timestamp(message).unwrap_or(received_at);
+    Some(LogLine { time, program, message })
+}
+
+/// Parses a line of a pod's log, such as `2026-11-22T08:00:00.5Z stderr F MESSAGE`.
+fn parse_pod_line(line: &str) -> Option<LogLine<'_>> {
+    let (timestamp, rest) = line.split_once(' ')?;
+    let (_stream, rest) = rest.split_once(' ')?;
+    let (_flag, message) = rest.split_once(' ')?;
+    Some(LogLine { time: parse_timestamp(timestamp)?, program: "etcd", message })
 }
 
 /// The time in a line of etcd, as JSON or in the console format.
-fn own_time(line: &str) -> Option<f64> {
+fn find_etcd_timestamp(line: &str) -> Option<f64> {
     match line.strip_prefix('{') {
-        Some(json) => seconds(json.split_once("\"ts\":\"")?.1.split('"').next()?),
-        None => seconds(line.split([' ', '\t']).next().filter(|time| line[time.len()..].starts_with('\t'))?),
+        Some(json) => parse_timestamp(json.split_once("\"ts\":\"")?.1.split('"').next()?),
+        None => parse_timestamp(line.split([' ', '\t']).next().filter(|time| line[time.len()..].starts_with('\t'))?),
     }
 }
 
-/// etcd writes an offset without a colon.
-fn seconds(text: &str) -> Option<f64> {
+/// Converts an RFC 3339 time to seconds since 1970. Also accepts an offset without a colon, as etcd writes it: `+0100`.
+fn parse_timestamp(text: &str) -> Option<f64> {
     let with_colon = || {
         let (head, minutes) = text.split_at_checked(text.len().checked_sub(2)?)?;
         OffsetDateTime::parse(&format!("{head}:{minutes}"), &Rfc3339).ok()

@@ -65,7 +65,7 @@ fn find_ports_for_clients(host: &Host, facts: &HostFacts) -> BTreeSet<u16> {
     ports
 }
 
-/// A line of `ss -p`.
+/// A line of `ss -p`, such as `0 0 10.0.0.1:2379 10.0.0.9:40000 users:(("etcd",pid=7,fd=9))`.
 struct Socket<'a> {
     local: SocketAddr,
     peer: SocketAddr,
@@ -85,31 +85,39 @@ impl<'a> Socket<'a> {
 fn parse_client_connections(
     text: &str,
     ports: &BTreeSet<u16>,
-    mut etcd_ha_address: Option<IpAddr>,
+    etcd_ha_address: Option<IpAddr>,
 ) -> BTreeSet<ClientConnection> {
     let sockets: Vec<Socket<'_>> = text.lines().filter_map(Socket::read).collect();
     let programs_by_address: BTreeMap<SocketAddr, &str> =
         sockets.iter().map(|socket| (socket.local, socket.program)).collect();
-    let mut connections = BTreeSet::new();
+    let mut local_clients = Vec::new();
+    let mut remote_clients = Vec::new();
     for socket in sockets.iter().filter(|socket| ports.contains(&socket.local.port())) {
         let connection = ClientConnection { client: socket.peer.ip(), socket: socket.local };
-        let is_client = if let Some(local_program) = programs_by_address.get(&socket.peer) {
-            is_client_program(local_program, socket.program)
-        } else if connection.is_local() {
-            // The calling program is unknown, so it may be etcd itself or a tunnel of etcd-ha.
-            false
-        } else if etcd_ha_address == Some(connection.client) {
-            // Any further connection from this address is a client's.
-            etcd_ha_address = None;
-            false
-        } else {
-            true
-        };
-        if is_client {
-            connections.insert(connection);
+        // For a caller on the same host, `ss` also lists the calling end, with its program.
+        if let Some(calling_program) = programs_by_address.get(&socket.peer) {
+            if is_client_program(calling_program, socket.program) {
+                local_clients.push(connection);
+            }
+            continue;
         }
+        // An unknown local program may be etcd itself or a tunnel of etcd-ha.
+        if connection.is_local() {
+            continue;
+        }
+        remote_clients.push(connection);
     }
-    connections
+    if let Some(address) = etcd_ha_address {
+        remove_first_connection_from(address, &mut remote_clients);
+    }
+    local_clients.into_iter().chain(remote_clients).collect()
+}
+
+/// Removes the first connection that comes from `address`, if there is one.
+fn remove_first_connection_from(address: IpAddr, connections: &mut Vec<ClientConnection>) {
+    if let Some(position) = connections.iter().position(|connection| connection.client == address) {
+        connections.remove(position);
+    }
 }
 
 /// Whether a program that calls etcd on the same host is a real client. Two callers are not: etcd, whose HTTP gateway calls

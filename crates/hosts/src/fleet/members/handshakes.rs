@@ -89,8 +89,7 @@ impl PeerHandshakeTest<'_> {
         self.facts_cache.hosts().iter().filter(|host| self.health.member(&host.name).is_some_and(MemberHealth::serves))
     }
 
-    /// Tests the TLS handshakes that `caller` begins, with its own peer certificate. The member under test calls all others,
-    /// and any other member calls only the one under test.
+    /// Tests the TLS handshakes that `caller` begins, with its own peer certificate.
     async fn test_calls_from(&self, caller: &Host) -> Handshakes {
         let is_under_test = caller.name == self.tested_host.name;
         let staged_generation = if is_under_test { self.staged_generation } else { None };
@@ -98,16 +97,22 @@ impl PeerHandshakeTest<'_> {
             load_peer_access(self.controller, self.connections, self.facts_cache, caller, staged_generation).await;
         // Without the caller's certificate and key, none of its calls can be tested.
         let Some(access) = &access else { return Handshakes::new() };
-        let callees: Vec<&Host> = if is_under_test {
-            self.serving_hosts().filter(|host| host.name != self.tested_host.name).collect()
-        } else {
-            self.serving_hosts().filter(|host| host.name == self.tested_host.name).collect()
-        };
-        let calls = callees.into_iter().map(async |callee| {
+        let calls = self.list_callees_of(caller).into_iter().map(async |callee| {
             let outcome = repeat_if_refused(async || self.call_peer(caller, access, callee).await).await?;
             Some((Call { from: Some(caller.name.clone()), to: callee.name.clone() }, outcome))
         });
         join_all(calls).await.into_iter().flatten().collect()
+    }
+
+    /// Returns the serving hosts that `caller` has to call. The member under test calls all others. Any other member calls only
+    /// the one under test.
+    fn list_callees_of(&self, caller: &Host) -> Vec<&Host> {
+        let tested_name = &self.tested_host.name;
+        if caller.name == *tested_name {
+            self.serving_hosts().filter(|host| host.name != *tested_name).collect()
+        } else {
+            self.serving_hosts().filter(|host| host.name == *tested_name).collect()
+        }
     }
 
     /// Makes a TLS handshake with the peer port of `callee`, through an SSH tunnel from `caller`.

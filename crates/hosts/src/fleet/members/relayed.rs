@@ -72,11 +72,7 @@ impl MemberClients {
     async fn ask_over_all_routes(&self, target: &OtherHost, address: &MemberAddress, access: &Access) -> RelayedAnswer {
         let attempts = FuturesUnordered::new();
         for relay in &self.inventory.hosts {
-            // A member that is cut off from the network still answers its own host, so that route proves nothing.
-            let is_target = OtherHost::of(relay) == *target;
-            // `--direct` opens no SSH connection for this, but uses those that are open.
-            let may_use_ssh = !self.options.direct || self.connections.find_open_connection(relay).is_some();
-            if !is_target && may_use_ssh {
+            if self.can_relay_to(relay, target) {
                 attempts.push(self.ask_through_host(relay, address, access).left_future());
             }
         }
@@ -85,6 +81,19 @@ impl MemberClients {
             attempts.push(self.ask_from_controller(address, access).right_future());
         }
         choose_best_answer(attempts).await
+    }
+
+    /// Whether the member on `target` may be asked through an SSH connection to `relay`.
+    fn can_relay_to(&self, relay: &Host, target: &OtherHost) -> bool {
+        // A member that is cut off from the network still answers its own host, so that route proves nothing.
+        if OtherHost::of(relay) == *target {
+            return false;
+        }
+        // `--direct` opens no SSH connection for this, but uses those that are open.
+        if self.options.direct {
+            return self.connections.find_open_connection(relay).is_some();
+        }
+        true
     }
 
     /// Asks a member for its status without SSH. Sends the etcd password only over TLS, unless the user has chosen `--direct`.

@@ -27,63 +27,109 @@ pub(super) fn digest(inventory: &Inventory) -> String {
     data_encoding::HEXLOWER.encode(&Sha256::digest(parts.concat())[..8])
 }
 
-/// The warning if this inventory may be an older copy. `options` are the etcd options that it changes. `notes` are the
-/// records of a host, which are not trusted: they only lead to a warning.
+/// Returns a warning if the inventory with the given digests, which `user` is about to deploy, may be an older copy.
+/// `past_runs` are a host's records, the oldest first. They are not trusted, so they only lead to a warning.
 #[must_use]
 pub(super) fn describe_possible_revert(
-    notes: &[Note],
-    digest: &str,
-    specs: &str,
-    by: &str,
-    options: &[String],
+    past_runs: &[Note],
+    inventory_digest: &str,
+    specs_digest: &str,
+    user: &str,
+    changed_options: &[String],
 ) -> Option<String> {
-    let deployed = || notes.iter().rev().filter(|note| note.inventory.is_some());
-    let last = deployed().next()?;
-    let same = |note: &&Note| {
-        note.inventory.as_deref() == Some(digest) && note.specs.as_deref().is_none_or(|own| own == specs)
-    };
-    let before = deployed().find(same);
-    if same(&last) || (before.is_none() && last.by == by) {
+    // Only runs that deploy record an inventory.
+    let last_deploy = past_runs.iter().rfind(|run| run.inventory.is_some())?;
+    if has_used_inventory(last_deploy, inventory_digest, specs_digest) {
         return None;
     }
-    let effect = match before {
-        Some(before) => format!("this one was deployed on {}, and reverts later changes", day(before.time)),
+    let earlier_use = past_runs.iter().rfind(|run| has_used_inventory(run, inventory_digest, specs_digest));
+    let effect = match earlier_use {
+        Some(run) => format!("this one was deployed on {}, and reverts later changes", format_time(run.time)),
+        // A new inventory from the user who deployed last is an ordinary edit.
+        None if last_deploy.by == user => return None,
         None => "if this one is older, it reverts later changes".to_owned(),
     };
-    let options =
-        if options.is_empty() { String::new() } else { format!(" (changed options: {})", options.join(", ")) };
-    let (user, day, version) = (&last.by, day(last.time), &last.version);
-    Some(format!(
-        "the last deploy, by {user} on {day}, used a different inventory, with etcd {version}; {effect}{options}"
-    ))
+    Some(format_revert_warning(last_deploy, &effect, changed_options))
 }
 
-/// The warning if this inventory brings back a host that left the cluster. `joining` are its hosts without data, `logs` the
-/// records of all its hosts, and `unknown` the members that it lacks.
+/// Whether `run` has used the inventory with these digests. The digest of the members' specs counts only if the run recorded one.
+fn has_used_inventory(run: &Note, inventory_digest: &str, specs_digest: &str) -> bool {
+    if run.inventory.as_deref() != Some(inventory_digest) {
+        return false;
+    }
+    run.specs.as_deref().is_none_or(|recorded_digest| recorded_digest == specs_digest)
+}
+
+/// Words the warning that `last_deploy` used a different inventory. `effect` says what deploying the present one would do.
+fn format_revert_warning(last_deploy: &Note, effect: &str, changed_options: &[String]) -> String {
+    let user = &last_deploy.by;
+    let time = format_time(last_deploy.time);
+    let version = &last_deploy.version;
+    let warning =
+        format!("the last deploy, by {user} on {time}, used a different inventory, with etcd {version}; {effect}");
+    if changed_options.is_empty() {
+        return warning;
+    }
+    format!("{warning} (changed options: {})", changed_options.join(", "))
+}
+
+/// Returns a warning if one of the inventory's `joining_hosts` seems to be a former member, which suggests an older inventory.
 ///
-/// Each sign alone has an everyday cause, such as a host that is used again, or an edit that exchanges two hosts.
+/// That takes two of three signs. One alone has an everyday cause, such as a reused host, or an edit that exchanges two hosts.
 #[must_use]
 pub(super) fn describe_returning_host(
-    joining: &[&str],
-    logs: &[(&str, Vec<Note>)],
-    unknown: &[String],
-    digest: &str,
+    joining_hosts: &[&str],
+    past_runs_by_host: &[(&str, Vec<Note>)],
+    members_not_in_inventory: &[String],
+    inventory_digest: &str,
 ) -> Option<String> {
-    let mut notes = logs.iter().flat_map(|(_, notes)| notes.iter().rev().take_while(|note| note.command != "destroy"));
-    let deployed = notes.any(|note| note.exit == Some(0) && note.inventory.as_deref() == Some(digest));
-    let (host, _) = logs.iter().filter(|(host, _)| joining.contains(host)).find(|(_, notes)| {
-        // A scheduled `backup` with the old inventory may still record its deletions there.
-        let last = notes.iter().rfind(|note| !note.command.starts_with("backup") && note.command != "connect");
-        let left = last.is_some_and(|note| ["replace", "remove"].contains(&note.command.as_str()));
-        [deployed, left, !unknown.is_empty()].into_iter().filter(|sign| *sign).count() >= 2
-    })?;
-    let lacks = if unknown.is_empty() { String::new() } else { format!(", and lacks {}", unknown.join(", ")) };
-    Some(format!(
-        "this inventory has {host}, which left the cluster{lacks}; if it is an older copy, it reverts later changes"
-    ))
+    const MIN_SIGNS: usize = 2;
+    let inventory_was_deployed =
+        past_runs_by_host.iter().any(|(_, runs)| was_deployed_to_present_cluster(inventory_digest, runs));
+    let inventory_lacks_members = !members_not_in_inventory.is_empty();
+    for (host, past_runs) in past_runs_by_host {
+        if !joining_hosts.contains(host) {
+            continue;
+        }
+        let signs = [inventory_was_deployed, inventory_lacks_members, was_last_change_a_removal(past_runs)];
+        let sign_count = signs.into_iter().filter(|applies| *applies).count();
+        if sign_count >= MIN_SIGNS {
+            return Some(format_returning_host_warning(host, members_not_in_inventory));
+        }
+    }
+    None
 }
 
-fn day(time: OffsetDateTime) -> String {
+/// Whether a host's `past_runs`, the oldest first, include a successful deploy of the inventory with this digest.
+/// Runs before a `destroy` belong to an earlier cluster, and do not count.
+fn was_deployed_to_present_cluster(inventory_digest: &str, past_runs: &[Note]) -> bool {
+    let runs_since_destroy = past_runs.iter().rev().take_while(|run| run.command != "destroy");
+    let mut successful_runs = runs_since_destroy.filter(|run| run.exit == Some(0));
+    successful_runs.any(|run| run.inventory.as_deref() == Some(inventory_digest))
+}
+
+/// Whether a host's `past_runs`, the oldest first, end with a command that removes a member. `backup` and `connect` do not count.
+fn was_last_change_a_removal(past_runs: &[Note]) -> bool {
+    for run in past_runs.iter().rev() {
+        // A scheduled `backup` with the old inventory may still record its deletions on a host that has left.
+        if run.command.starts_with("backup") || run.command == "connect" {
+            continue;
+        }
+        return run.command == "replace" || run.command == "remove";
+    }
+    false
+}
+
+/// Words the warning that the inventory brings back `host`, and names the members that the inventory lacks, if any.
+fn format_returning_host_warning(host: &str, members_not_in_inventory: &[String]) -> String {
+    let mut finding = format!("this inventory has {host}, which left the cluster");
+    if !members_not_in_inventory.is_empty() {
+        finding = format!("{finding}, and lacks {}", members_not_in_inventory.join(", "));
+    }
+    format!("{finding}; if it is an older copy, it reverts later changes")
+}
+
+fn format_time(time: OffsetDateTime) -> String {
     time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).unwrap_or_default()
 }
 

@@ -1,6 +1,6 @@
 //! Gives an inventory without `etcd.version` the version that its cluster runs.
 
-use crate::fleet::{Connections, Controller, FactsCache, Fleet, TaskError, read_past_runs};
+use crate::fleet::{Connections, Controller, FactsCache, Fleet, Note, TaskError, read_past_runs};
 use common::error::ExitStatus;
 use etcd::version;
 use model::cluster::restore::{Action, Restore};
@@ -133,15 +133,19 @@ async fn read_last_installed_versions(connections: &Connections, cluster: &Clust
             continue;
         }
         let runs = read_past_runs(connections, &cluster.inventory.cluster, host).await.unwrap_or_default();
-        let mut successful_runs = runs.iter().filter(|run| run.exit == Some(ExitStatus::Done.code()));
-        let last_installation = successful_runs.rfind(|run| INSTALLING_COMMANDS.contains(&run.command.as_str()));
-        if let Some(run) = last_installation
-            && let Ok(version) = run.version.parse()
-        {
+        if let Some(version) = find_last_installed_version(&runs) {
             versions.push(version);
         }
     }
     versions
+}
+
+/// Returns the etcd version of the last successful run that installs etcd. `past_runs` has the oldest run first.
+/// `None` if there is no such run, or its version cannot be parsed.
+fn find_last_installed_version(past_runs: &[Note]) -> Option<Version> {
+    let mut successful_runs = past_runs.iter().filter(|run| run.exit == Some(ExitStatus::Done.code()));
+    let last_installation = successful_runs.rfind(|run| INSTALLING_COMMANDS.contains(&run.command.as_str()))?;
+    last_installation.version.parse().ok()
 }
 
 /// Returns the error for an inventory that names no etcd version, and whose settings are invalid for the cluster's `version`.

@@ -21,23 +21,40 @@ pub(super) fn check_pki_folder_for_action(
     evidence: &Evidence,
     action: &CertificateAction,
 ) -> Result<(), Halt> {
-    use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
     let folder_has_no_rotation = cluster.local.rotation.is_none();
-    let conflicts_with_other_rotation = match action {
-        Renew { .. } | Rotate | Finish | Abort => true,
-        // `Supersede` exists to replace another folder's CA rotation. For `Revoke`, the folder is checked later.
-        Supersede | Revoke(_) => false,
-    };
-    if folder_has_no_rotation && conflicts_with_other_rotation {
+    if folder_has_no_rotation && conflicts_with_rotation_of_other_folder(action) {
         refuse_rotation_of_other_folder(cluster)?;
     }
-    // The folder is still at a rotation that was aborted from elsewhere. `--abort` is how it catches up.
-    if *action != Abort && was_rotation_aborted_on_any_host(cluster) {
-        require_pki_folder_of_members(cluster, evidence)?;
-    }
-    let begins_rotation = folder_has_no_rotation && matches!(action, Rotate | Supersede);
-    if begins_rotation {
+    check_folder_after_aborted_rotation(cluster, evidence, action)?;
+    let rotates_ca = matches!(action, CertificateAction::Rotate | CertificateAction::Supersede);
+    if folder_has_no_rotation && rotates_ca {
         refuse_untrusted_ca(inventory, cluster)?;
+    }
+    Ok(())
+}
+
+/// Whether `action` is refused at once while the members are in a CA rotation that was begun from another PKI folder.
+fn conflicts_with_rotation_of_other_folder(action: &CertificateAction) -> bool {
+    use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
+    match action {
+        Renew { .. } | Rotate | Finish | Abort => true,
+        // `Supersede` exists to replace such a rotation. For `Revoke`, the folder is checked later.
+        Supersede | Revoke(_) => false,
+    }
+}
+
+/// If the PKI folder is still at a CA rotation that was aborted from elsewhere, requires that it has what the members trust.
+fn check_folder_after_aborted_rotation(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    action: &CertificateAction,
+) -> Result<(), Halt> {
+    // `--abort` is how such a folder catches up, so it is exempt.
+    if *action == CertificateAction::Abort {
+        return Ok(());
+    }
+    if was_rotation_aborted_on_any_host(cluster) {
+        require_pki_folder_of_members(cluster, evidence)?;
     }
     Ok(())
 }
@@ -117,8 +134,10 @@ fn refuse_mixed_versions(cluster: &Cluster<'_>) -> Result<(), Halt> {
     Ok(())
 }
 
-/// Requires that a change of the trusted CAs or of the revocation list reaches every member, and that no undo of a restore can
-/// bring back the files from before the change.
+/// Refuses a change of the trusted CAs or of the revocation list if a member could end up with the old ones:
+/// - A host is silent, so it would miss the change.
+/// - A member is not in the inventory, so it would miss the change, too.
+/// - Undoing the last restore would bring back another tool's systemd unit, with its old certificate files.
 pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), Halt> {
     if let Some(silent_host) = hosts.iter().find(|host| !cluster.node(host).is_observed()) {
         // Tells the refusal whether it may advise removing the silent host.

@@ -59,24 +59,38 @@ fn find_unmodified_unit(facts: &HostFacts) -> Option<String> {
     if deployed_digest == sha256(unit_text) { Some(unit_text.clone()) } else { None }
 }
 
-/// Plans the next of two passes: first `change` is made in the PKI folder, and on the planner's next call it is rolled out to the
-/// members. If the change affects whom the members trust, this checks beforehand that the rollout will be possible.
+/// Plans the next pass of a change of certificates. There are two, and the planner is called once for each:
+/// 1. `change` is made in the PKI folder on this machine.
+/// 2. The folder's new files are rolled out to the members.
 pub(super) fn plan_pki_change_or_rollout(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     rollout: &Rollout,
     change: ChangePki,
 ) -> Result<Pass, Halt> {
-    if evidence.has_changed_pki(&change) {
+    let is_folder_changed = evidence.has_changed_pki(&change);
+    if is_folder_changed {
         return plan_rollout(cluster, evidence, rollout);
     }
-    // A renewal keeps the CA. If all members have aborted the folder's CA rotation already, only the folder catches up.
-    let changes_trust_of_members = change != ChangePki::RenewMembers && !was_rotation_aborted_on_all_members(cluster);
-    if changes_trust_of_members {
+    if changes_whom_members_trust(cluster, &change) {
+        // Make sure that the rollout will be possible before the folder is changed.
         require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
         refuse_unwanted_outage(cluster, rollout.allow_outage)?;
     }
     Ok(plan_pki_folder_change(&rollout.inventory, change))
+}
+
+/// Whether `change` of the PKI folder may give the members other CAs or another revocation list.
+fn changes_whom_members_trust(cluster: &Cluster<'_>, change: &ChangePki) -> bool {
+    // The members' new certificates come from the same CA.
+    if *change == ChangePki::RenewMembers {
+        return false;
+    }
+    // The folder only catches up with what the members trust already.
+    if was_rotation_aborted_on_all_members(cluster) {
+        return false;
+    }
+    true
 }
 
 /// Whether the PKI folder is at a CA rotation that all members have recorded as aborted, so that only the folder is behind.
@@ -142,7 +156,9 @@ pub(super) fn find_reason_for_outage(cluster: &Cluster<'_>) -> Option<String> {
         return Some("the members run, but no quorum of them answers".to_owned());
     }
     let members = list_members_with_data(cluster);
-    if members.len() == 2 && members.iter().all(|facts| facts.unit.ready()) {
+    let all_members_run = members.iter().all(|facts| facts.unit.ready());
+    // The quorum of two members is two, so the restart of either stops the service.
+    if members.len() == 2 && all_members_run {
         return Some("two members cannot spare one".to_owned());
     }
     None

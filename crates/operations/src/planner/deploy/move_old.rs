@@ -43,12 +43,23 @@ pub(super) fn plan_migration_of_old_etcd(
         return Ok(None);
     };
     require_migration_possible(request, cluster, evidence, &old_version)?;
+    plan_stop_or_restore(request, cluster, evidence, &old_version, remarks).map(Some)
+}
+
+/// Plans the next of a migration's two passes. The first stops all members of `old_version`. The second restores their data.
+fn plan_stop_or_restore(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    old_version: &Version,
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
     let is_stop_done = evidence.done.contains(&Step::StopOld) || are_old_members_stopped(cluster);
     if !is_stop_done {
-        return plan_stop_of_old_members(inventory, evidence, &old_version).map(Some);
+        return plan_stop_of_old_members(&request.inventory, evidence, old_version);
     }
     let restore = prepare_restore_of_old_data(request, cluster, evidence, remarks)?;
-    build_migration_pass(restore, inventory).map(Some)
+    build_migration_pass(restore, &request.inventory)
 }
 
 /// Checks what a migration from `old_version` needs: the user's consent to stop all members, a target version that etcd-ha can
@@ -168,8 +179,7 @@ fn plan_stop_of_old_members(
     Ok(pass)
 }
 
-/// Prepares the restore of the data of the stopped member with the newest raft log. Raft would elect that member, since it has
-/// every entry that a quorum had. Refuses unless all members are stopped, and all logs could be read.
+/// Prepares the restore that moves the newest data of the stopped old members into new members.
 fn prepare_restore_of_old_data(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -177,19 +187,31 @@ fn prepare_restore_of_old_data(
     remarks: &mut Vec<Remark>,
 ) -> Result<Restore, Halt> {
     let inventory = &request.inventory;
-    let members_newest_first = survivors(cluster, evidence.ask_for_raft_logs()?);
-    let all_have_data = members_newest_first.len() == inventory.hosts.len();
-    let all_logs_are_read = members_newest_first.iter().all(|member| member.last.is_some());
-    if !all_have_data || !all_logs_are_read || !are_old_members_stopped(cluster) {
-        return Err(Obstacle::OldMembersNotStopped.into());
-    }
-    let newest_member = members_newest_first.first().ok_or(Obstacle::OldMembersNotStopped)?;
-    let snapshot = evidence.ask_for_snapshot(Origin::Survivor(newest_member.host.clone().into()))?;
+    let source_host = find_host_with_newest_log(inventory, cluster, evidence)?;
+    let snapshot = evidence.ask_for_snapshot(Origin::Survivor(source_host.clone().into()))?;
+    // The restore counts as a recovery, since its data comes from a member.
     let new_restore = NewRestore { snapshot, inventory, is_recovery: true, gone_hosts: &[], nonce: request.nonce };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     // All members count as having served, so that an undo brings them all back.
     restore.record.serving = inventory.hosts.len();
     Ok(restore)
+}
+
+/// Returns the host of the member with the newest raft log. Raft would elect that member: it has every entry that a quorum had.
+/// Refuses unless all members are stopped, and all logs could be read.
+fn find_host_with_newest_log<'a>(
+    inventory: &Inventory,
+    cluster: &Cluster<'a>,
+    evidence: &Evidence,
+) -> Result<&'a Host, Halt> {
+    let members_newest_first = survivors(cluster, evidence.ask_for_raft_logs()?);
+    let all_have_data = members_newest_first.len() == inventory.hosts.len();
+    let all_last_entries_are_known = members_newest_first.iter().all(|member| member.last.is_some());
+    let can_compare_logs = all_have_data && all_last_entries_are_known && are_old_members_stopped(cluster);
+    match members_newest_first.first() {
+        Some(newest_member) if can_compare_logs => Ok(newest_member.host),
+        _ => Err(Obstacle::OldMembersNotStopped.into()),
+    }
 }
 
 /// Builds the pass that restores the old members' data. The rest of the deploy is planned after it has run.

@@ -59,7 +59,7 @@ pub(crate) fn has_other_peer_url(facts: &HostFacts, entry: &Host) -> bool {
 }
 
 /// Plans the pass that adds the new peer addresses of `moving_pass` to the members' certificates, and changes nothing else.
-/// `None` if no certificate lacks its address, if there are no peers, or if the pass would change more than certificates.
+/// `None` if no such pass is needed, or if it could not keep everything else as it is.
 fn plan_certificates_for_new_addresses(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
@@ -67,15 +67,41 @@ fn plan_certificates_for_new_addresses(
 ) -> Result<Option<Pass>, Halt> {
     let member_versions = cluster.versions();
     let Some(any_member) = member_versions.first() else { return Ok(None) };
-    // A pass has one version of etcd, so it would change that of some members.
+    // A pass installs one version of etcd. With mixed versions, it would upgrade or downgrade some members.
     if has_mixed_versions(cluster) {
         return Ok(None);
     }
+    let Some(AddressCertification { deployed_hosts, hosts_to_certify }) =
+        prepare_address_certification(cluster, moving_pass)
+    else {
+        return Ok(None);
+    };
+    // A single member has no peer that would check its certificate.
+    let is_single_member = deployed_hosts.len() == 1;
+    if hosts_to_certify.is_empty() || is_single_member {
+        return Ok(None);
+    }
+    let mut deployed_inventory = inventory.at(any_member.version.clone());
+    deployed_inventory.hosts = deployed_hosts;
+    let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
+    Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).with_host_limit(&hosts_to_certify)))
+}
+
+/// The hosts of a pass that adds new peer addresses to certificates.
+struct AddressCertification {
+    /// The members' entries as they are deployed, plus the addresses to add.
+    deployed_hosts: Vec<Host>,
+    /// The names of the hosts that need a new certificate.
+    hosts_to_certify: Vec<String>,
+}
+
+/// Reads each member's deployed settings, and requests a new certificate if its present one lacks the peer address that
+/// `moving_pass` gives it. `None` if the settings of a member are unknown, since a pass could not keep them.
+fn prepare_address_certification(cluster: &Cluster<'_>, moving_pass: &Pass) -> Option<AddressCertification> {
     let mut deployed_hosts = Vec::new();
     let mut hosts_to_certify = Vec::new();
     for (host, facts) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
-        // Settings that are unknown cannot be kept.
-        let Some(mut deployed_host) = deployed_entry(host, facts) else { return Ok(None) };
+        let mut deployed_host = deployed_entry(host, facts)?;
         if let Some(moved_host) = moving_pass.find_planned_host(host)
             && lacks_next_address(moved_host, &deployed_host, facts)
         {
@@ -84,14 +110,7 @@ fn plan_certificates_for_new_addresses(
         }
         deployed_hosts.push(deployed_host);
     }
-    let has_peers = deployed_hosts.len() > 1;
-    if hosts_to_certify.is_empty() || !has_peers {
-        return Ok(None);
-    }
-    let mut deployed_inventory = inventory.at(any_member.version.clone());
-    deployed_inventory.hosts = deployed_hosts;
-    let playbook = Playbook::built_in("certs")?.preparation().without_backup_job();
-    Ok(Some(Pass::new(Step::PeerAddresses, playbook, &Arc::new(deployed_inventory)).with_host_limit(&hosts_to_certify)))
+    Some(AddressCertification { deployed_hosts, hosts_to_certify })
 }
 
 /// Changes a member's present entry, `deployed_host`, so that its certificate also gets the peer address of its future entry,

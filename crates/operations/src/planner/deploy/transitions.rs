@@ -14,6 +14,7 @@ use model::cluster::Cluster;
 use model::desired::served::{present_options, served};
 use model::desired::stopovers::at_version;
 use model::desired::upgrade::Candidates;
+use model::host::HostFacts;
 use model::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use semver::Version;
 use std::sync::Arc;
@@ -105,12 +106,21 @@ fn list_member_protocols<'a>(inventory: &'a Inventory, cluster: &Cluster<'_>) ->
 /// or is fenced (a restore keeps its clients out).
 fn find_served_tls(cluster: &Cluster<'_>, host: &Host) -> Option<Tls> {
     let facts = cluster.node(host).facts().required().ok()?;
-    let is_configured = facts.config.environment.is_some() || facts.installation().is_foreign();
-    if !facts.has_wal() || facts.restores.fenced || !is_configured {
+    if facts.restores.fenced {
         return None;
     }
-    let options = present_options(facts)?;
-    served(&options, &host.tls)
+    if !has_configured_member(facts) {
+        return None;
+    }
+    let etcd_options = present_options(facts)?;
+    served(&etcd_options, &host.tls)
+}
+
+/// Whether the host has a member's data, and a configuration for that member.
+fn has_configured_member(facts: &HostFacts) -> bool {
+    let has_environment_file = facts.config.environment.is_some();
+    let is_set_up_by_other_tool = facts.installation().is_foreign();
+    facts.has_wal() && (has_environment_file || is_set_up_by_other_tool)
 }
 
 /// Refuses a change of a member's protocols that would break connections. Clients must keep HTTP or HTTPS, and peers may only go
@@ -119,16 +129,29 @@ fn require_compatible_protocols(member: &MemberProtocols<'_>) -> Result<(), Halt
     let present = &member.served;
     let desired = &member.host.tls;
     let host = member.host.name.clone();
-    let keeps_http = present.serves_http() && desired.serves_http();
-    let keeps_https = present.serves_https() && desired.serves_https();
-    if !keeps_http && !keeps_https {
-        return Err(refused(ConnectionObstacle::OtherClientProtocol { host, has_tls: !present.serves_http() }));
+    if !have_common_client_protocol(present, desired) {
+        let serves_only_https = !present.serves_http();
+        return Err(refused(ConnectionObstacle::OtherClientProtocol { host, has_tls: serves_only_https }));
     }
-    let turns_peer_tls_on = present.peers == PeerScheme::Http && desired.peers == PeerScheme::Https;
-    if present.peers != desired.peers && !turns_peer_tls_on {
+    if !can_peers_switch(present.peers, desired.peers) {
         return Err(refused(ConnectionObstacle::OtherPeerProtocol { host }));
     }
     Ok(())
+}
+
+/// Whether clients can use one protocol, HTTP or HTTPS, with both the present and the desired settings.
+fn have_common_client_protocol(present: &Tls, desired: &Tls) -> bool {
+    let keeps_http = present.serves_http() && desired.serves_http();
+    let keeps_https = present.serves_https() && desired.serves_https();
+    keeps_http || keeps_https
+}
+
+/// Whether the peers can go from the `present` protocol to the `desired` one. The only possible change is from HTTP to HTTPS.
+fn can_peers_switch(present: PeerScheme, desired: PeerScheme) -> bool {
+    if present == desired {
+        return true;
+    }
+    present == PeerScheme::Http && desired == PeerScheme::Https
 }
 
 /// Refuses to begin serving both HTTP and HTTPS on the client port with a release that does so unreliably. In a race at its start,
@@ -138,18 +161,21 @@ fn require_reliable_mixed_port(
     members: &[MemberProtocols<'_>],
     version: &Version,
 ) -> Result<(), Halt> {
-    const FIRST_FIXED_RELEASES: [Version; 2] = [Version::new(3, 4, 25), Version::new(3, 5, 8)];
     let wants_both = desired.hosts.iter().any(|host| host.tls.clients == ClientSchemes::Both);
     let serves_both_already = members.iter().any(|member| member.served.clients == ClientSchemes::Both);
-    if !wants_both || serves_both_already {
-        return Ok(());
-    }
-    for fixed in FIRST_FIXED_RELEASES {
-        if version.minor == fixed.minor && *version < fixed {
-            return Err(refused(ConnectionObstacle::BothProtocolsUnreliable { version: version.clone(), fixed }));
-        }
+    let begins_serving_both = wants_both && !serves_both_already;
+    if begins_serving_both && let Some(fixed) = find_missing_mixed_port_fix(version) {
+        return Err(refused(ConnectionObstacle::BothProtocolsUnreliable { version: version.clone(), fixed }));
     }
     Ok(())
+}
+
+/// Returns the later patch release of `version` that first serves HTTP and HTTPS reliably on one port.
+/// `None` if `version` has that fix already, or no fix is listed for its minor version.
+fn find_missing_mixed_port_fix(version: &Version) -> Option<Version> {
+    const FIRST_FIXED_RELEASES: [Version; 2] = [Version::new(3, 4, 25), Version::new(3, 5, 8)];
+    let first_fixed = FIRST_FIXED_RELEASES.into_iter().find(|release| release.minor == version.minor)?;
+    if *version < first_fixed { Some(first_fixed) } else { None }
 }
 
 /// Returns the releases that the members may run while they are prepared for an upgrade: a preferred one, and fallbacks in case
@@ -197,14 +223,22 @@ fn list_due_transitions(
     if any_member_awaits_takeover(cluster) {
         transitions.push(Transition::TakeOver);
     }
-    let changes_peer_protocol = members.iter().any(|member| member.served.peers != member.host.tls.peers);
-    let lacks_peer_certificate = members.iter().any(|member| !member.served.has_peer_certificate());
-    // A silent host may lack its peer certificate, too.
-    let has_silent_host = desired.hosts.iter().any(|host| !cluster.node(host).is_observed());
-    if changes_peer_protocol && (lacks_peer_certificate || has_silent_host) {
+    if needs_peer_certificates_first(desired, cluster, members) {
         transitions.push(Transition::PeerCertificates);
     }
     transitions
+}
+
+/// Whether the peers are to change their protocol while some member may still lack its peer certificate.
+fn needs_peer_certificates_first(desired: &Inventory, cluster: &Cluster<'_>, members: &[MemberProtocols<'_>]) -> bool {
+    let changes_peer_protocol = members.iter().any(|member| member.served.peers != member.host.tls.peers);
+    if !changes_peer_protocol {
+        return false;
+    }
+    let lacks_peer_certificate = members.iter().any(|member| !member.served.has_peer_certificate());
+    // A silent host may lack its peer certificate, too.
+    let has_silent_host = desired.hosts.iter().any(|host| !cluster.node(host).is_observed());
+    lacks_peer_certificate || has_silent_host
 }
 
 /// Returns a copy of the inventory in which each host keeps the peer protocol that it serves now. For a takeover, it also keeps
