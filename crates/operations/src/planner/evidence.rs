@@ -310,29 +310,31 @@ impl Evidence {
         self.answers.retain(|_, report| report.is_none());
     }
 
-    /// The problem if the members have a quorum that the controller does not see.
+    /// Returns a message if the members have a quorum, but refuse this machine's login or do not answer it.
     pub(crate) fn describe_unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
-        let members = cluster.members.as_deref();
-        if let Some(refusal) =
-            members.filter(|members| members.has_undisputed_quorum()).and_then(|members| members.refused_login())
-        {
-            return Ok(Some(format!("the members have a quorum, but {refusal}")));
+        if let Some(health) = cluster.members.as_deref() {
+            if health.has_undisputed_quorum()
+                && let Some(refusal) = health.refused_login()
+            {
+                return Ok(Some(format!("the members have a quorum, but {refusal}")));
+            }
+            let members_contradict_each_other = health.undecided().is_some();
+            if health.has_quorum() || members_contradict_each_other {
+                // This machine sees the cluster's real state.
+                return Ok(None);
+            }
         }
-        let issue = |host: &Host| members?.member(&host.name)?.issue.as_ref();
-        let mut ready = cluster.observed().filter(|(_, facts)| facts.unit.ready());
-        if members.is_some_and(|members| members.has_quorum() || members.undecided().is_some()) {
+        if !has_running_member_without_answer(cluster) {
             return Ok(None);
         }
-        if !ready.any(|(host, _)| members.is_none() || issue(host).is_some_and(|issue| issue.error().is_some())) {
-            return Ok(None);
+        // This check runs on the hosts, so it works even if this machine cannot call etcd.
+        let names_in_quorum = self.ask_for_hosts_in_quorum()?;
+        for host in names_in_quorum.iter().filter_map(|name| cluster.inventory.host(name)) {
+            if let Some(why) = explain_missing_answer(cluster, host) {
+                return Ok(Some(format!("the members have a quorum, but do not answer this machine: {why}")));
+            }
         }
-        let hosts = self.ask_for_hosts_in_quorum()?.iter();
-        let mut hosts = hosts.filter_map(|name| cluster.inventory.host(name));
-        let why = |host: &Host| match members {
-            Some(_) => Some(issue(host)?.error()?.to_string()),
-            None => Some("it has no valid certificates".to_owned()),
-        };
-        Ok(hosts.find_map(why).map(|why| format!("the members have a quorum, but do not answer this machine: {why}")))
+        Ok(None)
     }
 
     pub(crate) fn ask_for_auth_state(&self) -> Result<Option<&Auth>, Halt> {
@@ -382,4 +384,16 @@ impl Evidence {
         let known = self.newer_backups.get(&revision).map(Option::as_deref);
         or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
     }
+}
+
+/// Whether systemd reports some member as ready, although this machine gets no answer from that member.
+fn has_running_member_without_answer(cluster: &Cluster<'_>) -> bool {
+    cluster.observed().any(|(host, facts)| facts.unit.ready() && explain_missing_answer(cluster, host).is_some())
+}
+
+/// Returns why this machine has no answer from the host's member: it could not call any member, or this call has failed.
+fn explain_missing_answer(cluster: &Cluster<'_>, host: &Host) -> Option<String> {
+    let Some(health) = cluster.members.as_deref() else { return Some("it has no valid certificates".to_owned()) };
+    let issue = health.member(&host.name)?.issue.as_ref()?;
+    issue.error().map(ToString::to_string)
 }

@@ -101,8 +101,8 @@ fn check_adopted_hosts_in_member_change(
     check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
 }
 
-/// Has the planner called again after the last pass, if the user wants a takeover and the passes leave an adopted host untouched.
-/// That call then plans the takeover.
+/// Schedules another round of planning after the last pass, to take over the adopted hosts (those that another tool has set up)
+/// that these passes skip. Does so only if the user has agreed to a takeover.
 fn schedule_takeover_of_other_members(
     take_over: TakeOver,
     cluster: &Cluster<'_>,
@@ -112,11 +112,19 @@ fn schedule_takeover_of_other_members(
     if !has_agreed_to_takeover(take_over, evidence) {
         return;
     }
-    let is_untouched = |host: &Host| passes.iter().all(|pass| !pass.limit.contains(&host.name));
-    let has_untouched_host = find_adopted_hosts(cluster).iter().any(|(host, _)| is_untouched(host));
-    if has_untouched_host && let Some(last_pass) = passes.last_mut() {
+    let covers_all_adopted_hosts =
+        find_adopted_hosts(cluster).iter().all(|(host, _)| is_target_of_any_pass(host, passes));
+    if covers_all_adopted_hosts {
+        return;
+    }
+    if let Some(last_pass) = passes.last_mut() {
         last_pass.decides_again = true;
     }
+}
+
+/// Whether some pass names the host among those that it is limited to.
+fn is_target_of_any_pass(host: &Host, passes: &[Pass]) -> bool {
+    passes.iter().any(|pass| pass.limit.contains(&host.name))
 }
 
 /// Plans the pass in which the host's member leaves the cluster by `playbook`. The inventory may lack the host.
@@ -132,16 +140,24 @@ pub(super) fn plan_leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook:
 fn include_leaving_host(inventory: &Arc<Inventory>, host: &NamedHost) -> Result<Arc<Inventory>, Halt> {
     let name = &host.name;
     if let Some(entry) = inventory.host(name) {
-        if host.address.as_ref().is_some_and(|address| *address != entry.address) {
-            let problem = format!("`{name}` has the address {} in the inventory", entry.address);
-            let hint = "to remove another member with that name, use its ID as the name: `etcd-ha etcdctl member list` shows it";
-            return Err(TaskError::problem(ExitStatus::Usage, problem, hint).into());
-        }
+        refuse_contradicting_address(host, entry)?;
         return Ok(inventory.clone());
     }
     let extended_text = host.address.as_ref().and_then(|address| with_host(inventory.written(), name, address));
     let Some(extended_text) = extended_text else { return Err(NoSuchHost::among(inventory, name).into()) };
     Ok(Arc::new(inventory.edited(&extended_text)?))
+}
+
+/// Refuses if the user has given an address for a host, and the host's `entry` in the inventory has another one.
+fn refuse_contradicting_address(requested: &NamedHost, entry: &Host) -> Result<(), Halt> {
+    let NamedHost { name, address: Some(requested_address) } = requested else { return Ok(()) };
+    if *requested_address != entry.address {
+        let problem = format!("`{name}` has the address {} in the inventory", entry.address);
+        let hint =
+            "to remove another member with that name, use its ID as the name: `etcd-ha etcdctl member list` shows it";
+        return Err(TaskError::problem(ExitStatus::Usage, problem, hint).into());
+    }
+    Ok(())
 }
 
 /// Builds the edit that gives the inventory's file `new_text` after the member of the host `name` has left. If the new text still

@@ -117,8 +117,9 @@ fn is_allowed_on_every_host(change: Change, restriction: &Restriction) -> bool {
     restriction.allows(change, host_facts)
 }
 
-/// Checks a request that has to take adopted members over, which replaces another tool's unit with etcd-ha's. An intent that cannot
-/// take members over is refused with `restriction`.
+/// Checks whether the request may take adopted members over, that is, replace another tool's systemd unit with etcd-ha's.
+///
+/// `restriction` says why the takeover is needed. It becomes the error if this kind of request cannot do one.
 fn check_takeover_by_intent(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -126,30 +127,44 @@ fn check_takeover_by_intent(
     restriction: Restriction,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let adopted_hosts = find_adopted_hosts(cluster);
+    let is_first_takeover = matches!(restriction, Restriction::NotTakenOver { .. });
+    let has_take_over_flag = request.take_over != TakeOver::No;
     match &request.intent {
-        // This undoes the last restore. The user agreed to the takeover when that restore began.
-        Intent::Restore { data: Data::Before { .. }, .. } => Ok(()),
-        // Without a backup's name, this resumes an interrupted restore, so the user has agreed as well.
-        Intent::Restore { data: Data::Backup { name: None, .. }, .. } => Ok(()),
-        Intent::Restore { data: Data::Backup { name: Some(_), .. } | Data::Survivor { .. }, .. } => {
-            check_takeover_of_hosts(request, cluster, evidence, &adopted_hosts, remarks)
+        // The user agreed to the takeover when the earlier restore began.
+        Intent::Restore { data, .. } if resumes_or_undoes_restore(data) => Ok(()),
+        Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {
+            check_takeover_of_hosts(request, cluster, evidence, &find_adopted_hosts(cluster), remarks)
         }
-        // These are checked later, when their passes show which hosts they change.
+        // These are checked later, when their plan shows which hosts they change.
         Intent::Repair | Intent::Replace { .. } | Intent::Remove { .. } => Ok(()),
-        // A `certs` command can do a first takeover, but not repeat one after another tool has rewritten the unit.
-        Intent::Certificates { .. } if matches!(restriction, Restriction::NotTakenOver { .. }) => {
-            for (host, facts) in adopted_hosts {
-                refuse_guessed_settings(cluster.inventory, host, facts)?;
-            }
-            require_consent_to_takeover(request.take_over, cluster, evidence)
+        Intent::Certificates { .. } if is_first_takeover => {
+            check_takeover_by_certs(request.take_over, cluster, evidence)
         }
-        // A deploy never asks for consent: it needs `--take-over`, except in a dry run.
-        Intent::Deploy { upgrade, .. } if request.take_over != TakeOver::No || request.dry_run => {
+        Intent::Deploy { upgrade, .. } if has_take_over_flag || request.dry_run => {
             check_takeover_by_deploy(request, cluster, upgrade, remarks)
         }
         _ => Err(restriction.into()),
     }
+}
+
+/// Whether a restore from `source` only resumes or undoes an earlier restore.
+fn resumes_or_undoes_restore(source: &Data) -> bool {
+    match source {
+        // Going back to the data from before the last restore undoes that restore.
+        Data::Before { .. } => true,
+        // The user resumes an interrupted restore by naming no backup.
+        Data::Backup { name, .. } => name.is_none(),
+        Data::Survivor { .. } | Data::Current => false,
+    }
+}
+
+/// Checks an `etcd-ha certs` command that takes members over from another tool. Their settings must be known, and the user must
+/// agree.
+fn check_takeover_by_certs(take_over: TakeOver, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    for (host, facts) in find_adopted_hosts(cluster) {
+        refuse_guessed_settings(cluster.inventory, host, facts)?;
+    }
+    require_consent_to_takeover(take_over, cluster, evidence)
 }
 
 /// Checks a deploy that takes adopted members over: it replaces another tool's systemd unit with etcd-ha's. Refuses an upgrade
@@ -209,27 +224,36 @@ fn refuse_cluster_recreated_since_adoption(cluster: &Cluster<'_>) -> Result<(), 
     require_cluster_id_of_adoption(cluster)
 }
 
-/// Refuses if the data of all adopted members has one cluster ID, and `adopt` has recorded another one in the inventory.
+/// Refuses if the adopted members now belong to another cluster than the one that `adopt` has recorded in the inventory.
 fn require_cluster_id_of_adoption(cluster: &Cluster<'_>) -> Result<(), Halt> {
-    struct ClusterIds {
-        in_data: ClusterId,
-        in_inventory: ClusterId,
+    let ids_of_hosts = list_cluster_ids_of_adopted_hosts(cluster);
+    let Some(&ClusterIds { in_data, in_inventory }) = ids_of_hosts.first() else { return Ok(()) };
+    let members_disagree = ids_of_hosts.iter().any(|ids| ids.in_data != in_data);
+    if members_disagree {
+        // There is no single ID to compare with the inventory's.
+        return Ok(());
     }
+    if in_data != in_inventory {
+        return Err(refused(AdoptionObstacle::OtherClusterAdopted { other: in_data, adopted: in_inventory }));
+    }
+    Ok(())
+}
+
+/// The cluster ID of one adopted host, according to two sources.
+struct ClusterIds {
+    in_data: ClusterId,
+    in_inventory: ClusterId,
+}
+
+/// Returns the cluster IDs of each adopted host whose write-ahead log is readable.
+fn list_cluster_ids_of_adopted_hosts(cluster: &Cluster<'_>) -> Vec<ClusterIds> {
     let mut ids_of_hosts = Vec::new();
     for (host, facts) in cluster.observed() {
         let Some(wal) = wal_head(facts) else { continue };
         let Some(adopted) = host.adopted else { continue };
         ids_of_hosts.push(ClusterIds { in_data: wal.cluster, in_inventory: adopted.cluster_id });
     }
-    let Some(first) = ids_of_hosts.first() else { return Ok(()) };
-    let members_agree = ids_of_hosts.iter().all(|ids| ids.in_data == first.in_data);
-    if members_agree && first.in_data != first.in_inventory {
-        return Err(refused(AdoptionObstacle::OtherClusterAdopted {
-            other: first.in_data,
-            adopted: first.in_inventory,
-        }));
-    }
-    Ok(())
+    ids_of_hosts
 }
 
 /// Requires that the user allows etcd-ha's unit to replace another tool's on these hosts, and that the hosts are fit for it.
@@ -328,18 +352,15 @@ pub(crate) fn refuse_guessed_settings(inventory: &Inventory, host: &Host, facts:
     Err(refused(AdoptionObstacle::NotRead { host: host.name.clone(), adopt_command }))
 }
 
-/// Refuses a systemd drop-in of the member's unit, or of its template, that lies outside the unit's own drop-in folder. A takeover
-/// and its rollback handle only that folder, so the drop-in would stay in effect.
+/// Refuses a systemd drop-in that would stay in effect after etcd-ha has replaced the member's unit. The replacement and its
+/// rollback handle only the unit's own drop-in folder, such as `/etc/systemd/system/etcd.service.d/`.
 fn refuse_shared_drop_ins(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
-    let layout = HostLayout::of(host);
-    let own_folder = format!("{}.d/", layout.unit_file());
-    let mut folder_names = vec![format!("/{}.d/", layout.unit)];
-    if let Some((template, _instance)) = host.service.split_once('@') {
-        folder_names.push(format!("/{template}@.service.d/"));
-    }
+    let own_folder = format!("{}.d/", HostLayout::of(host).unit_file());
     for path in facts.unit.drop_ins.split(' ') {
-        let is_for_this_unit = folder_names.iter().any(|folder_name| path.contains(folder_name));
-        if is_for_this_unit && !path.starts_with(&own_folder) {
+        if path.starts_with(&own_folder) {
+            continue;
+        }
+        if is_drop_in_of_member(host, path) {
             return Err(refused(AdoptionObstacle::SharedDropIn {
                 path: path.to_owned(),
                 name: host.name.clone(),
@@ -348,4 +369,15 @@ fn refuse_shared_drop_ins(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
         }
     }
     Ok(())
+}
+
+/// Whether the systemd drop-in at `path` is meant for the member's unit or for its template. For the unit `etcd@a.service`, that
+/// is a file in any folder called `etcd@a.service.d` or `etcd@.service.d`.
+fn is_drop_in_of_member(host: &Host, path: &str) -> bool {
+    let unit_folder = format!("/{}.d/", HostLayout::of(host).unit);
+    if path.contains(&unit_folder) {
+        return true;
+    }
+    let Some((template, _instance)) = host.service.split_once('@') else { return false };
+    path.contains(&format!("/{template}@.service.d/"))
 }

@@ -40,23 +40,24 @@ pub(crate) fn protect_clients_of_leaving_members(
         // The removal of the last member is refused later, for its own reason.
         return Ok(());
     }
-    require_endpoint_for_each_client(
-        request,
-        evidence.ask_for_recorded_clients()?,
-        &leaving_hosts,
-        &staying_hosts,
-        remarks,
-    )?;
+    let recorded_clients = evidence.ask_for_recorded_clients()?;
+    require_endpoint_for_each_client(request, recorded_clients, &leaving_hosts, &staying_hosts, remarks)?;
+    check_connections_to_leaving_members(health, evidence, leaving_hosts, remarks)
+}
 
-    let leaving_hosts_in_service: Vec<Host> =
-        leaving_hosts.into_iter().filter(|host| has_serving_member(health, host)).collect();
-    if !leaving_hosts_in_service.is_empty() {
-        warn_of_clients_with_one_member(
-            evidence.ask_for_client_connections(&leaving_hosts_in_service)?,
-            &leaving_hosts_in_service,
-            remarks,
-        );
+/// Warns of clients that are connected only to leaving members. Members that do not serve are skipped.
+fn check_connections_to_leaving_members(
+    health: &ClusterHealth,
+    evidence: &Evidence,
+    mut leaving_hosts: Vec<Host>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    leaving_hosts.retain(|host| has_serving_member(health, host));
+    if leaving_hosts.is_empty() {
+        return Ok(());
     }
+    let connections_by_host = evidence.ask_for_client_connections(&leaving_hosts)?;
+    warn_of_clients_with_one_member(connections_by_host, &leaving_hosts, remarks);
     Ok(())
 }
 
@@ -107,8 +108,9 @@ fn find_remaining_endpoints(
     staying_hosts
 }
 
-/// Refuses if a client that `etcd-ha connect` has set up knows a leaving host, and none of the staying ones. Only warns if the user
-/// allows cutting clients off.
+/// Refuses to take the last endpoint from a client that `etcd-ha connect` has set up.
+///
+/// If the user allows cutting clients off, the refusal becomes a warning.
 fn require_endpoint_for_each_client(
     request: &Request,
     clients: &[Connected],
@@ -117,9 +119,7 @@ fn require_endpoint_for_each_client(
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     for client in clients {
-        let keeps_an_endpoint = has_endpoint_among(client, staying_hosts);
-        let is_unaffected = !has_endpoint_among(client, leaving_hosts);
-        if keeps_an_endpoint || is_unaffected {
+        if !loses_last_endpoint(client, leaving_hosts, staying_hosts) {
             continue;
         }
         let obstacle = ConnectionObstacle::NoEndpointLeft {
@@ -137,6 +137,11 @@ fn require_endpoint_for_each_client(
     Ok(())
 }
 
+/// Whether the client has an endpoint on a leaving host, and none on a staying host.
+fn loses_last_endpoint(client: &Connected, leaving_hosts: &[Host], staying_hosts: &[Host]) -> bool {
+    has_endpoint_among(client, leaving_hosts) && !has_endpoint_among(client, staying_hosts)
+}
+
 /// Whether at least one of the client's endpoints leads to one of these hosts.
 fn has_endpoint_among(client: &Connected, hosts: &[Host]) -> bool {
     let endpoints_elsewhere = stale(client, hosts);
@@ -150,12 +155,7 @@ fn warn_of_clients_with_one_member(
     leaving_hosts: &[Host],
     remarks: &mut Vec<Remark>,
 ) {
-    let mut clients_of_staying_hosts = BTreeSet::new();
-    for (host_name, connections) in connections_by_host {
-        if leaving_hosts.iter().all(|host| host.name != *host_name) {
-            clients_of_staying_hosts.extend(connections.iter().map(|connection| connection.client));
-        }
-    }
+    let clients_of_staying_hosts = list_clients_of_staying_hosts(connections_by_host, leaving_hosts);
     for Host { name, .. } in leaving_hosts {
         let Some(connections) = connections_by_host.get(name) else { continue };
         let remote_connections = connections.iter().filter(|connection| !connection.is_local());
@@ -169,6 +169,21 @@ fn warn_of_clients_with_one_member(
             )));
         }
     }
+}
+
+/// Returns the addresses of the clients that are connected to any host other than `leaving_hosts`.
+fn list_clients_of_staying_hosts(
+    connections_by_host: &BTreeMap<String, BTreeSet<ClientConnection>>,
+    leaving_hosts: &[Host],
+) -> BTreeSet<IpAddr> {
+    let mut clients = BTreeSet::new();
+    for (host_name, connections) in connections_by_host {
+        let is_leaving = leaving_hosts.iter().any(|host| host.name == *host_name);
+        if !is_leaving {
+            clients.extend(connections.iter().map(|connection| connection.client));
+        }
+    }
+    clients
 }
 
 /// Warns if a deploy upgrades a cluster with a Patroni client to an etcd that wants a login for leases. Older releases of Patroni

@@ -17,12 +17,21 @@ use std::sync::Arc;
 
 /// Whether the host's member needs certificates that the PKI folder cannot issue.
 pub(crate) fn needs_unobtainable_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
-    let has_own = |facts: &HostFacts| {
-        facts.generation().is_some_and(|active| active.sha256("ssl/ca.pem").is_some())
-            && CertificateFile::active(host, facts).is_some()
-            && !have_expired(facts, cluster.local.begun)
-    };
-    host.tls.has_certificates() && cluster.unfit_folder().is_some() && !cluster.node(host).facts().is_known_and(has_own)
+    let uses_certificates = host.tls.has_certificates();
+    if !uses_certificates {
+        return false;
+    }
+    let is_pki_folder_lost_or_outdated = cluster.unfit_folder().is_some();
+    is_pki_folder_lost_or_outdated && !has_usable_certificates(cluster, host)
+}
+
+/// Whether the host's active configuration has a CA file and unexpired certificates. False if the host was not inspected.
+fn has_usable_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
+    let Fact::Known(facts) = cluster.node(host).facts() else { return false };
+    let Some(active_config) = facts.generation() else { return false };
+    let has_ca_file = active_config.sha256("ssl/ca.pem").is_some();
+    let now = cluster.local.begun;
+    has_ca_file && CertificateFile::active(host, facts).is_some() && !have_expired(facts, now)
 }
 
 /// Returns what is in the PKI folder on this machine. If the observation lacks that, the run has to observe again first.
@@ -183,17 +192,24 @@ fn can_do_without_pki_folder(intent: &Intent, cluster: &Cluster<'_>, done_steps:
     }
 }
 
-/// Whether a deploy may go on although the PKI folder, which holds the CA, is lost. The user then has to rotate to a new CA, so a
-/// deploy is allowed only to clear what blocks a rotation: mixed versions, etcd-ha's old file layout, or surplus members.
+/// Whether this machine has lost the CA, and a deploy may run all the same.
+///
+/// The remedy for a lost CA is a rotation to a new one. A deploy is allowed only to clear the way for that rotation.
 fn can_deploy_without_pki_folder(cluster: &Cluster<'_>, prune: bool, done_steps: &[Step]) -> bool {
     if !is_local_ca_lost(cluster) {
         return false;
     }
+    // A deploy that has begun may finish, even if its first steps have cleared the way already.
+    let has_deploy_begun = !done_steps.is_empty();
+    would_deploy_unblock_ca_rotation(cluster, prune) || has_deploy_begun
+}
+
+/// Whether a deploy would clear what blocks a CA rotation: mixed versions of etcd, etcd-ha's old file layout, or members
+/// that the inventory lacks. Only a deploy with `--prune` removes such members.
+fn would_deploy_unblock_ca_rotation(cluster: &Cluster<'_>, prune: bool) -> bool {
     let has_old_layout = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
     let prunes_members_outside_inventory = prune && cluster.nodes().any(|node| node.host().is_none());
-    // This is asked again between the steps of a deploy, which may finish even if its first steps have cleared the blocker.
-    let has_deploy_begun = !done_steps.is_empty();
-    has_mixed_versions(cluster) || has_old_layout || prunes_members_outside_inventory || has_deploy_begun
+    has_mixed_versions(cluster) || has_old_layout || prunes_members_outside_inventory
 }
 
 /// Whether this machine has lost the members' CA: neither the PKI folder nor a folder beside it holds any CA.

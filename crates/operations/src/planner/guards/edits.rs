@@ -6,7 +6,7 @@ use diagnosis::refusal::ChangeObstacle;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::{Found, has_member};
 use model::host::{HostFacts, HostLayout};
-use model::inventory::{Host, KeyChange};
+use model::inventory::{Host, KeyChange, MemberSpec};
 
 /// Refuses an inventory whose `paths.config` or `service` was edited after the deploy. etcd-ha finds a member by those keys, and
 /// would take its own member for that of another cluster.
@@ -40,24 +40,34 @@ fn find_former_config_folder<'a>(host: &Host, facts: &'a HostFacts) -> Option<&'
     None
 }
 
-/// Looks among the host's other etcd services for the member that the inventory means: one of the same cluster that shares a port
-/// or the data folder with `host`. Returns the name of that service.
+/// Returns the service name with which the host's member was deployed, if the user has since changed `service` in the inventory.
+/// The member then shows up among the other etcd services on its machine.
 fn find_former_service_name<'a>(cluster_name: &str, host: &Host, facts: &'a HostFacts) -> Option<&'a str> {
     let other_services = &facts.neighbours;
     for deploy_record in &other_services.specs {
-        let Some(state) = deploy_record.states.first() else { continue };
-        let other = &state.deployed.spec;
-        let has_unit = other_services.units.contains_key(&format!("{}.service", other.service));
-        let shares_port = other.peer_port == host.peer_port || other.client_port == host.client_port;
-        let shares_data_folder = other.paths.data == host.paths.data;
-        if other.cluster == cluster_name && has_unit && (shares_port || shares_data_folder) {
-            return Some(&other.service);
+        let Some(newest_state) = deploy_record.states.first() else { continue };
+        let deployed = &newest_state.deployed.spec;
+        let is_still_installed = other_services.units.contains_key(&format!("{}.service", deployed.service));
+        if is_still_installed && is_same_member(cluster_name, host, deployed) {
+            return Some(&deployed.service);
         }
     }
     None
 }
 
-/// Refuses passes that would give the cluster another name, unless some member has `desired_name` already.
+/// Whether a member that is deployed on the host's machine is the one that the inventory means. Two different members on one
+/// machine could share neither a port nor a data folder.
+fn is_same_member(cluster_name: &str, host: &Host, deployed: &MemberSpec) -> bool {
+    if deployed.cluster != cluster_name {
+        return false;
+    }
+    let shares_port = deployed.peer_port == host.peer_port || deployed.client_port == host.client_port;
+    shares_port || deployed.paths.data == host.paths.data
+}
+
+/// Refuses passes (playbook runs) that would rename a deployed cluster to `desired_name`.
+///
+/// If any member was deployed with that cluster name already, this does not count as a renaming.
 pub(crate) fn refuse_renaming_of_cluster(
     desired_name: &str,
     cluster: &Cluster<'_>,

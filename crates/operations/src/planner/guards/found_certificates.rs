@@ -60,8 +60,8 @@ pub(crate) fn stays_without_certificates(cluster: &Cluster<'_>, host: &Host) -> 
     lacks_certificates(cluster, host) && !can_issue_certificates(cluster, host)
 }
 
-/// In a repair, replace or restore, lets etcd-ha issue the certificates of adopted hosts that have lost their own files. The last
-/// pass then removes the lost files from the inventory.
+/// In a repair, replace or restore, lets etcd-ha issue certificates for adopted hosts that have lost their certificate files.
+/// The last pass (playbook run) then removes the paths of those files from the user's inventory.
 pub(crate) fn reissue_lost_certificates(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -70,19 +70,31 @@ pub(crate) fn reissue_lost_certificates(
     if !matches!(request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
         return Ok(());
     }
-    // Each pass has its own inventory, so a host that one pass switches has to be switched in the later ones, too.
-    let mut host_names = Vec::new();
-    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
-        host_names.extend(find_hosts_with_lost_certificates(&request.inventory, cluster, pass)?);
-        switch_to_issued_certificates(pass, &host_names);
+    let host_names = switch_hosts_with_lost_certificates(&request.inventory, cluster, passes)?;
+    if host_names.is_empty() {
+        return Ok(());
     }
-    host_names.dedup();
-    if !host_names.is_empty()
-        && let Some(last_pass) = passes.last_mut()
-    {
+    if let Some(last_pass) = passes.last_mut() {
         add_edit_for_reissued_certificates(&request.inventory, &host_names, last_pass);
     }
     Ok(())
+}
+
+/// Switches each host that has lost its certificate files to certificates that etcd-ha issues, in the passes that write
+/// configuration files. Returns the names of those hosts.
+fn switch_hosts_with_lost_certificates(
+    user_inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    passes: &mut [Pass],
+) -> Result<Vec<String>, Halt> {
+    // Each pass has its own inventory, so a host that one pass switches has to be switched in the later ones, too.
+    let mut host_names = Vec::new();
+    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+        host_names.extend(find_hosts_with_lost_certificates(user_inventory, cluster, pass)?);
+        switch_to_issued_certificates(pass, &host_names);
+    }
+    host_names.dedup();
+    Ok(host_names)
 }
 
 /// Clears the certificate paths of these hosts in the pass's inventory. etcd-ha issues certificates for a host without any.
@@ -128,17 +140,22 @@ fn has_lost_certificate_files(user_inventory: &Inventory, cluster: &Cluster<'_>,
 /// Makes the pass remove the `certificates` key of these hosts from the inventory's file, on top of any edit that it has already.
 /// Changes nothing if the text cannot be edited that way.
 fn add_edit_for_reissued_certificates(inventory: &Inventory, host_names: &[String], pass: &mut Pass) {
-    let name_list = host_names.join(", ");
-    let mut edit = pass.edit.clone().unwrap_or_else(|| Edit {
-        old: inventory.written().to_owned(),
-        new: inventory.written().to_owned(),
-        by_hand: format!("remove `certificates` from {name_list} by hand"),
-        notes: Vec::new(),
-    });
+    let original_text = inventory.written();
+    let text_so_far = match &pass.edit {
+        Some(earlier_edit) => earlier_edit.new.as_str(),
+        None => original_text,
+    };
     let is_reissued = |name: &str| host_names.iter().any(|host_name| host_name == name);
-    let Some(new_text) = without_certificates(&edit.new, is_reissued) else { return };
-    edit.new = new_text;
+    let Some(new_text) = without_certificates(text_so_far, is_reissued) else { return };
+
+    let name_list = host_names.join(", ");
     let path = inventory.path.display();
-    edit.notes.push(format!("removed `certificates` of {name_list} from {path}: etcd-ha issues them now"));
-    pass.edit = Some(edit);
+    let note = format!("removed `certificates` of {name_list} from {path}: etcd-ha issues them now");
+    if let Some(earlier_edit) = &mut pass.edit {
+        earlier_edit.new = new_text;
+        earlier_edit.notes.push(note);
+    } else {
+        let by_hand = format!("remove `certificates` from {name_list} by hand");
+        pass.edit = Some(Edit { old: original_text.to_owned(), new: new_text, by_hand, notes: vec![note] });
+    }
 }

@@ -69,8 +69,11 @@ pub(crate) fn protect_own_writes(
     Ok(())
 }
 
-/// Refuses to drop writes that only `host` may have, unless the user has given them up. Even then, this refuses if saving the
-/// writes has failed, and warns otherwise.
+/// Checks that the data of `host` may be dropped, in case it has "own writes": writes that the other members lack.
+///
+/// - Refuses if the user has not given those writes up.
+/// - Refuses if the attempt to back them up has failed.
+/// - Warns of them if both checks pass.
 fn require_own_writes_given_up(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -81,15 +84,24 @@ fn require_own_writes_given_up(
     let Some(PossibleOwnWrites { finding, comparison }) = find_possible_own_writes(cluster, evidence, host)? else {
         return Ok(());
     };
-    // A user who has restored the cluster without this host has decided against its data.
-    let given_up_by_restore = is_left_out(cluster, host) && matches!(comparison, OwnWrites::Found(_));
-    let is_given_up = request.discards_writes || given_up_by_restore;
-    if !is_given_up {
+    if !has_user_given_up_own_writes(request, cluster, host, &comparison) {
         return Err(refuse_to_drop_own_writes(request, host, finding));
     }
     require_own_writes_saved(host, &comparison)?;
     warn_with_figures(finding.headline(), &finding.evidence, remarks);
     Ok(())
+}
+
+/// Whether the user has chosen to lose the writes that only `host` has: with `--discard-writes`, or by an earlier restore of the
+/// cluster without this host.
+fn has_user_given_up_own_writes(request: &Request, cluster: &Cluster<'_>, host: &Host, comparison: &OwnWrites) -> bool {
+    if request.discards_writes {
+        return true;
+    }
+    // The restore counts as a choice only if it is known which writes are lost.
+    let was_restored_without_host = is_left_out(cluster, host);
+    let are_writes_known = matches!(comparison, OwnWrites::Found(_));
+    was_restored_without_host && are_writes_known
 }
 
 /// What is known about a member that may have writes that the others lack.

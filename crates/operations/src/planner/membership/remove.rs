@@ -31,6 +31,23 @@ pub(super) fn plan_removal_pass(
     if forget {
         require_forgettable_host(evidence, name, left_out_host.as_ref())?;
     }
+    let leaving_host = resolve_leaving_host(inventory, requested, left_out_host)?;
+    let playbook = Playbook::built_in(if forget { "remove-forget" } else { "remove" })?;
+    let mut pass = plan_leave(inventory, &leaving_host, playbook)?;
+    if let Some(new_text) = without_host(inventory.written(), name) {
+        pass.edit = Some(build_edit_after_leave(inventory, name, new_text));
+    }
+    Ok(pass)
+}
+
+/// Returns the host to remove, with its address. If a restore has left the host out, the members have recorded the address.
+/// Otherwise it comes from the user, who may omit it only for a host in the inventory.
+fn resolve_leaving_host(
+    inventory: &Inventory,
+    requested: &NamedHost,
+    left_out_host: Option<OtherHost>,
+) -> Result<NamedHost, Halt> {
+    let name = &requested.name;
     let address = match left_out_host {
         Some(host) => Some(host.address),
         None => requested.address.clone(),
@@ -38,12 +55,7 @@ pub(super) fn plan_removal_pass(
     if address.is_none() && inventory.host(name).is_none() {
         return Err(refuse_host_without_address(inventory, name));
     }
-    let playbook = Playbook::built_in(if forget { "remove-forget" } else { "remove" })?;
-    let mut pass = plan_leave(inventory, &NamedHost { name: name.clone(), address }, playbook)?;
-    if let Some(new_text) = without_host(inventory.written(), name) {
-        pass.edit = Some(build_edit_after_leave(inventory, name, new_text));
-    }
-    Ok(pass)
+    Ok(NamedHost { name: name.clone(), address })
 }
 
 /// Builds the refusal to remove a host that is not in the inventory, and whose address is unknown. The hint suggests no similar

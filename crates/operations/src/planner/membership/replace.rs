@@ -13,7 +13,7 @@ use model::cluster::bootstrap::Found;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::own_writes::Suspicion;
 use model::cluster::replacement::{Order, Refused, Replacement};
-use model::host::OtherHost;
+use model::host::{HostFacts, OtherHost};
 use model::inventory::{Host, Inventory, with_address, with_host, without_certificates, without_host};
 use std::slice;
 use std::sync::Arc;
@@ -50,8 +50,8 @@ pub(super) fn plan_replacement_in_place(
     Ok(vec![preparation, leave, join])
 }
 
-/// Plans the move of the member on the host `old_name` to `new_host`. If the old member serves, the new one joins first, so that
-/// the cluster can spare a member all the time. Otherwise the old one leaves first.
+/// Plans the passes (playbook runs) that move the member on the host `old_name` to `new_host`: the new member joins and the old
+/// one leaves, in the order that is safe for the cluster.
 pub(super) fn plan_move_to_host(
     inventory: &Arc<Inventory>,
     cluster: &Cluster<'_>,
@@ -65,14 +65,7 @@ pub(super) fn plan_move_to_host(
     evidence.require_members_and_hashes()?;
     // Without a member list, the old member cannot be found.
     let Some(health) = cluster.members.as_deref() else { return Err(Refused::NoHost(old_name.to_owned()).into()) };
-    let replacement = Replacement {
-        old: old_name,
-        name: &new_host.name,
-        address: new_host.address.as_deref(),
-        serves: does_member_serve(inventory, health, evidence, old_name)?,
-        stopped: is_member_only_stopped(inventory, cluster, evidence, old_name)?,
-    };
-    let order = replacement.order(inventory, health)?;
+    let order = choose_order_of_move(inventory, cluster, health, evidence, old_name, new_host)?;
     // If the old member has left already, as after an interrupted run, only the join remains.
     if order == Order::JoinOnly {
         return Ok(vec![plan_join(inventory, cluster, &new_host.name)?]);
@@ -86,6 +79,27 @@ pub(super) fn plan_move_to_host(
     }
 }
 
+/// Decides whether the new member joins before or after the old one leaves. Joining first lets the cluster spare a member all the
+/// time, but needs an old member that serves: etcd adds no member while a voter is down.
+fn choose_order_of_move(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    health: &ClusterHealth,
+    evidence: &Evidence,
+    old_name: &str,
+    new_host: &NamedHost,
+) -> Result<Order, Halt> {
+    let replacement = Replacement {
+        old: old_name,
+        name: &new_host.name,
+        address: new_host.address.as_deref(),
+        serves: does_member_serve(inventory, health, evidence, old_name)?,
+        stopped: is_member_only_stopped(inventory, cluster, evidence, old_name)?,
+    };
+    let order = replacement.order(inventory, health)?;
+    Ok(order)
+}
+
 /// Works out the inventory at each stage of a member's move from the host `old_name` to `new_host`. Refuses if the inventory's
 /// text cannot be edited that way.
 fn prepare_host_move<'a>(
@@ -96,6 +110,7 @@ fn prepare_host_move<'a>(
     new_host: &'a NamedHost,
 ) -> Result<HostMove<'a>, Halt> {
     let text_with_both = write_new_host_into_text(inventory, cluster, old_name, new_host).ok_or(Refused::NoPlace)?;
+    // A host that keeps its name has only one entry, which must stay.
     let must_delete_old_entry = inventory.host(old_name).is_some() && new_host.name != old_name;
     let final_text = if must_delete_old_entry {
         without_host(&text_with_both, old_name).ok_or(Refused::NoPlace)?
@@ -103,10 +118,14 @@ fn prepare_host_move<'a>(
         text_with_both.clone()
     };
     let final_inventory = Arc::new(inventory.edited(&final_text)?);
-    // If the user has deleted the old host from the inventory already, etcd's member list has its address.
-    let deleted_host = health.unknown_hosts().into_iter().find(|host| host.name == old_name);
-    let old_host = NamedHost { name: old_name.to_owned(), address: deleted_host.map(|host| host.address) };
+    let old_host = NamedHost { name: old_name.to_owned(), address: find_address_outside_inventory(health, old_name) };
     Ok(HostMove { old_host, new_name: &new_host.name, text_with_both, final_text, final_inventory })
+}
+
+/// Returns the address that etcd's member list has for the member `name`, if the inventory no longer lists its host.
+fn find_address_outside_inventory(health: &ClusterHealth, name: &str) -> Option<String> {
+    let hosts_outside_inventory = health.unknown_hosts();
+    hosts_outside_inventory.into_iter().find(|host| host.name == name).map(|host| host.address)
 }
 
 /// Returns the inventory's text with `new_host` in it: as a new entry or, if it keeps the name `old_name`, as the new address of
@@ -254,16 +273,26 @@ fn is_member_only_stopped(
 ) -> Result<bool, Halt> {
     let Some(host) = inventory.host(name) else { return Ok(false) };
     let Ok(facts) = cluster.facts.of(name).required() else { return Ok(false) };
-    let has_usable_data = facts.has_wal() && !Found::on(host, facts).is_lost();
-    let has_wrong_data = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(name));
-    let has_sound_data = has_usable_data && !has_wrong_data;
-    let is_ready_to_start = facts.unit.stopped() && has_sound_data;
+    let is_ready_to_start = facts.unit.stopped() && has_sound_data(cluster, host, facts);
     if !is_ready_to_start {
         return Ok(false);
     }
     // A start could lose writes that only this member has.
     let may_have_own_writes = has_intact_but_disputed_data(inventory, cluster, evidence, name)?;
     Ok(!may_have_own_writes)
+}
+
+/// Whether the host's member has data that is neither damaged nor known to differ from the cluster's.
+fn has_sound_data(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
+    if !facts.has_wal() {
+        return false;
+    }
+    let installed_member = Found::on(host, facts);
+    if installed_member.is_lost() {
+        return false;
+    }
+    let differs_from_cluster = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(&host.name));
+    !differs_from_cluster
 }
 
 /// Refuses a move if the new host has the old member's data: it is the old host under another address, or a clone of it.

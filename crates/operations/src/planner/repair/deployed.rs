@@ -2,8 +2,8 @@
 
 use model::cluster::Cluster;
 use model::desired::deployed::as_deployed;
-use model::host::HostFacts;
 use model::inventory::{Host, Inventory, MemberSpec};
+use semver::Version;
 
 /// Returns an inventory of the members as they were deployed, at the cluster's version. Hosts that have yet to join are left out.
 pub(crate) fn build_deployed_inventory(cluster: &Cluster<'_>) -> Inventory {
@@ -17,20 +17,57 @@ pub(super) fn build_deployed_inventory_for_host(cluster: &Cluster<'_>, host_name
     reconstruct_inventory(cluster, Some(host_name))
 }
 
-/// Returns the inventory with the hosts as they were deployed, and with the version of `target_host` or else the cluster's. Other
-/// hosts that have yet to join are left out.
+/// Returns an inventory with the version and the host settings that are deployed. Hosts that have yet to join are left out.
+///
+/// `target_host` is the host to be repaired, if any. It is always kept, and its version is preferred.
 fn reconstruct_inventory(cluster: &Cluster<'_>, target_host: Option<&str>) -> Inventory {
-    let has_our_member = |facts: &&HostFacts| facts.has_data() && !facts.installation().is_foreign();
-    let own =
-        target_host.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(has_our_member);
-    let newest = || cluster.versions().into_iter().map(|member| member.version).max();
-    let version = own.and_then(HostFacts::active_version).or_else(|| cluster.found_version()).or_else(newest);
-    // A takeover finds versions that etcd-ha does not install.
-    let has_found = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
-    let version = version.filter(|version| !has_found || etcd::version::supported(version).is_ok());
-    let mut inventory = cluster.inventory.at(version.unwrap_or_else(|| cluster.inventory.version.clone()));
-    inventory.hosts.retain(|host| !cluster.is_pending(host) || target_host == Some(&host.name));
-    with_deployed_hosts(cluster, inventory, None)
+    let version = choose_version_for_repair(cluster, target_host);
+    let mut inventory = cluster.inventory.at(version);
+    inventory.hosts.retain(|host| {
+        let has_joined = !cluster.is_pending(host);
+        has_joined || target_host == Some(&host.name)
+    });
+    let no_host_to_set_up_anew = None;
+    with_deployed_hosts(cluster, inventory, no_host_to_set_up_anew)
+}
+
+/// Returns the version of etcd that a repair installs: the deployed one, with the inventory's as the fallback.
+fn choose_version_for_repair(cluster: &Cluster<'_>, target_host: Option<&str>) -> Version {
+    let inventory_version = &cluster.inventory.version;
+    let Some(deployed_version) = find_deployed_version(cluster, target_host) else { return inventory_version.clone() };
+    // Members that another tool has set up may run a version that etcd-ha cannot install.
+    let has_member_of_other_tool = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    if has_member_of_other_tool && etcd::version::supported(&deployed_version).is_err() {
+        return inventory_version.clone();
+    }
+    deployed_version
+}
+
+/// Returns the first of these versions of etcd that is known:
+///
+/// 1. The one that etcd-ha has deployed on `target_host`.
+/// 2. The one with which etcd-ha takes members over from another tool.
+/// 3. The newest one of any member.
+fn find_deployed_version(cluster: &Cluster<'_>, target_host: Option<&str>) -> Option<Version> {
+    if let Some(host_name) = target_host
+        && let Some(host_version) = find_version_of_managed_member(cluster, host_name)
+    {
+        return Some(host_version);
+    }
+    if let Some(takeover_version) = cluster.found_version() {
+        return Some(takeover_version);
+    }
+    cluster.versions().into_iter().map(|member| member.version).max()
+}
+
+/// Returns the active version of etcd on the host, if it has a member with data that etcd-ha manages.
+fn find_version_of_managed_member(cluster: &Cluster<'_>, host_name: &str) -> Option<Version> {
+    let facts = cluster.facts.of(host_name).required().ok()?;
+    let is_managed_by_etcd_ha = !facts.installation().is_foreign();
+    if facts.has_data() && is_managed_by_etcd_ha {
+        return facts.active_version();
+    }
+    None
 }
 
 /// The inventory with its hosts as they were deployed. Those without files, and the host `anew`, are like the others.

@@ -26,23 +26,19 @@ use model::cluster::Cluster;
 use model::inventory::Inventory;
 use std::sync::Arc;
 
-/// Diagnoses the cluster, and plans the pass for the most urgent fix. If no fix is left, the repair ends: with a last pass if all
-/// is well, or with a refusal that lists the user's choices.
+/// Diagnoses the cluster, and plans the next pass (playbook run) of a repair.
 ///
-/// Some fixes need a takeover, which replaces another tool's systemd unit. They run only if the user agrees.
+/// - If there are automatic fixes, the pass applies the most urgent one.
+/// - If only the user can solve what is left, this refuses with a list of choices.
+/// - If all is well, the pass ends the repair.
 pub(crate) fn plan_repair(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    let mut findings = diagnose_for_repair(cluster, evidence)?;
-    let is_stuck_without_takeover = does_user_decline_needed_takeover(request, cluster, evidence, &findings)?;
-    if !has_agreed_to_takeover(request.take_over, evidence) {
-        leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
-    }
-    drop_advice_that_would_be_refused(cluster, evidence, &mut findings)?;
-
+    let RepairDiagnosis { findings, is_stuck_without_takeover } =
+        diagnose_with_allowed_remedies(request, cluster, evidence)?;
     // Fixes that others depend on sort first.
     let most_urgent_fix = findings.iter().filter_map(Finding::fix).min();
     if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
@@ -53,6 +49,30 @@ pub(crate) fn plan_repair(
     let pass = plan_fix(cluster, fix, select_hosts_for_fix(cluster, &findings, fix))?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
     Ok(pass)
+}
+
+/// What a repair has found, and may do about it.
+struct RepairDiagnosis {
+    findings: Vec<Finding>,
+    /// Whether only a takeover of adopted members would help, and the user has declined it.
+    is_stuck_without_takeover: bool,
+}
+
+/// Diagnoses the cluster, and keeps only the remedies that may run.
+///
+/// Some fixes need a takeover, which replaces another tool's systemd unit. They stay automatic only if the user agrees.
+fn diagnose_with_allowed_remedies(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<RepairDiagnosis, Halt> {
+    let mut findings = diagnose_for_repair(cluster, evidence)?;
+    let is_stuck_without_takeover = does_user_decline_needed_takeover(request, cluster, evidence, &findings)?;
+    if !has_agreed_to_takeover(request.take_over, evidence) {
+        leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
+    }
+    drop_advice_that_would_be_refused(cluster, evidence, &mut findings)?;
+    Ok(RepairDiagnosis { findings, is_stuck_without_takeover })
 }
 
 /// Returns the findings that matter to a repair: faults, whatever it can fix, and whatever keeps it from succeeding.
@@ -135,9 +155,9 @@ fn end_repair_with_choices(
 ) -> Halt {
     let advice = describe_findings(cluster.inventory, findings).concat();
     let hint = format!("`repair` risks no data. Choose a step, then run it again:\n{}", advice.trim_end());
-    // Once a fix has run, the repair reports the state that it leaves, and not the missing takeover.
-    let has_tried_a_fix = !done_steps.is_empty();
-    if is_stuck_without_takeover && !has_tried_a_fix {
+    // The missing takeover is the headline only if it has kept the repair from doing anything.
+    let has_done_nothing = done_steps.is_empty();
+    if is_stuck_without_takeover && has_done_nothing {
         return refuse_without_takeover(cluster, &hint);
     }
     let problem = if findings.iter().any(is_fault_of_cluster) {
@@ -156,7 +176,6 @@ fn is_fault_of_cluster(finding: &Finding) -> bool {
 }
 
 /// Plans what follows the last fix of a repair: the takeover of adopted members if the user wants it, or else a final health check.
-/// Warns of hosts in the inventory that have no member yet, unless the inventory is an old copy.
 fn plan_end_of_repair(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -167,14 +186,21 @@ fn plan_end_of_repair(
     if let Some(takeover) = plan_remaining_takeover(request, cluster, evidence, remarks)? {
         return Ok(takeover);
     }
-    let is_inventory_old = findings.iter().any(|finding| matches!(finding.cause, Cause::OldInventory { .. }));
-    if !is_inventory_old {
-        for host in cluster.inventory.hosts.iter().filter(|host| cluster.is_pending(host)) {
-            remarks.push(Remark::Warning(format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name)));
-        }
-    }
+    warn_of_hosts_without_member(cluster, findings, remarks);
     let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
     Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
+}
+
+/// Warns of each host in the inventory that has yet to join the cluster, and advises a deploy.
+fn warn_of_hosts_without_member(cluster: &Cluster<'_>, findings: &[Finding], remarks: &mut Vec<Remark>) {
+    let is_inventory_old = findings.iter().any(|finding| matches!(finding.cause, Cause::OldInventory { .. }));
+    if is_inventory_old {
+        // An outdated copy of the inventory may list hosts that were removed on purpose.
+        return;
+    }
+    for host in cluster.inventory.hosts.iter().filter(|host| cluster.is_pending(host)) {
+        remarks.push(Remark::Warning(format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name)));
+    }
 }
 
 /// Checks that `fix` may run on adopted hosts, which another tool has set up.
@@ -207,14 +233,18 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
         // These are safe on all hosts at once.
         Fix::OpenPorts | Fix::Start | Fix::Wait => {}
         // A pass writes the files of one version of etcd.
-        Fix::RestoreFiles | Fix::Revoke => {
-            let first_version = host_names.first().map(|name| build_deployed_inventory_for_host(cluster, name).version);
-            host_names.retain(|name| Some(build_deployed_inventory_for_host(cluster, name).version) == first_version);
-        }
+        Fix::RestoreFiles | Fix::Revoke => keep_hosts_with_version_of_first(cluster, &mut host_names),
         // All other fixes treat one host at a time.
         _ => host_names.truncate(1),
     }
     host_names
+}
+
+/// Keeps only the hosts for which a repair uses the same version of etcd as for the first host.
+fn keep_hosts_with_version_of_first(cluster: &Cluster<'_>, host_names: &mut Vec<String>) {
+    let Some(first_host) = host_names.first() else { return };
+    let first_version = build_deployed_inventory_for_host(cluster, first_host).version;
+    host_names.retain(|name| build_deployed_inventory_for_host(cluster, name).version == first_version);
 }
 
 /// Plans the pass that applies one fix of a repair for these hosts. The cluster is diagnosed again after it.
