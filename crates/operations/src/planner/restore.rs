@@ -55,8 +55,8 @@ pub(super) fn plan_restore(
 ) -> Result<Pass, Halt> {
     let inventory = &request.inventory;
     require_no_running_member(evidence, gone_hosts)?;
-    let only_discards_old_data = matches!(data, Data::Current);
-    if !only_discards_old_data {
+    let replaces_current_data = !matches!(data, Data::Current);
+    if replaces_current_data {
         require_all_hosts_observed(cluster)?;
     }
     // An earlier run may have been killed after it restored the data, but before it deleted `gone_hosts` from the inventory.
@@ -139,21 +139,28 @@ fn require_all_hosts_observed(cluster: &Cluster<'_>) -> Result<(), Halt> {
     Err(refused(RestoreObstacle::SilentHosts { hosts: silent_hosts, problems }))
 }
 
-/// Returns the record of the last restore, if it is recent and complete, its cluster works, and it has left out all of
-/// `gone_hosts`. Its run may then have been killed just before it deleted those hosts from the inventory.
+/// Returns the record of a recent, successful restore that has left out all of `gone_hosts`. `None` if `gone_hosts` is empty.
 fn find_recent_restore_without<'c>(cluster: &'c Cluster<'_>, gone_hosts: &[Host]) -> Option<&'c RestoreRecord> {
+    if gone_hosts.is_empty() {
+        return None;
+    }
+    let record = find_recent_successful_restore(cluster)?;
+    let facts_of_hosts = cluster.observed().map(|(_, facts)| facts);
+    let left_out_hosts = left_out(cluster.inventory, facts_of_hosts);
+    let is_left_out = |host: &Host| left_out_hosts.iter().any(|other| other.address == host.address);
+    if gone_hosts.iter().all(is_left_out) { Some(record) } else { None }
+}
+
+/// Returns the record of the last restore, if it is recent and complete, and the cluster has a quorum now.
+fn find_recent_successful_restore<'c>(cluster: &'c Cluster<'_>) -> Option<&'c RestoreRecord> {
     let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_undisputed_quorum());
-    if gone_hosts.is_empty() || !has_quorum {
+    if !has_quorum {
         return None;
     }
     let last_restore = cluster.last_restore()?;
-    let age = cluster.local.begun - last_restore.record.begun;
-    if !last_restore.is_at(Stage::Done) || age >= RERUN_WITHIN {
-        return None;
-    }
-    let left_out_hosts = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
-    let is_left_out = |host: &Host| left_out_hosts.iter().any(|other| other.address == host.address);
-    if gone_hosts.iter().all(is_left_out) { Some(last_restore.record) } else { None }
+    let now = cluster.local.begun;
+    let is_recent = now - last_restore.record.begun < RERUN_WITHIN;
+    if is_recent && last_restore.is_at(Stage::Done) { Some(last_restore.record) } else { None }
 }
 
 /// Whether the recorded restore has put the requested data in place, so that the request only repeats its command. With `--again`,
@@ -187,26 +194,30 @@ fn plan_only_inventory_edit(
     pass
 }
 
-/// Builds the edit that deletes `gone_hosts` from the inventory's file after a restore. `None` if `gone_hosts` is empty. Each
-/// host gets a note on how to retire it and, if its entry cannot be deleted from the text, one that asks the user to delete it.
+/// Builds the edit that deletes `gone_hosts` from the inventory's file after a restore. `None` if `gone_hosts` is empty.
 fn build_edit_without_hosts(inventory: &Inventory, gone_hosts: &[Host]) -> Option<Edit> {
     if gone_hosts.is_empty() {
         return None;
     }
-    let mut new_text = inventory.written().to_owned();
-    let mut manual_steps = Vec::new();
+    let old_text = inventory.written().to_owned();
+    let mut new_text = old_text.clone();
     let mut notes = Vec::new();
     for Host { name, .. } in gone_hosts {
-        let manual_step = format!("delete `{name}` from the inventory's `hosts`");
         match without_host(&new_text, name) {
             Some(shorter_text) => new_text = shorter_text,
-            None => notes.push(manual_step.clone()),
+            // This entry cannot be deleted automatically.
+            None => notes.push(describe_manual_deletion(name)),
         }
-        // These are shown only if the file cannot be written at all.
-        manual_steps.push(manual_step);
         notes.push(format!(
             "{name} is no longer in the inventory; `etcd-ha status` looks for it until `etcd-ha remove {name}` retires it"
         ));
     }
-    Some(Edit { old: inventory.written().to_owned(), new: new_text, by_hand: manual_steps.join("; "), notes })
+    // The user sees these steps only if the file cannot be written.
+    let manual_steps: Vec<String> = gone_hosts.iter().map(|host| describe_manual_deletion(&host.name)).collect();
+    Some(Edit { old: old_text, new: new_text, by_hand: manual_steps.join("; "), notes })
+}
+
+/// Returns the text that asks the user to delete a host from the inventory's file.
+fn describe_manual_deletion(host_name: &str) -> String {
+    format!("delete `{host_name}` from the inventory's `hosts`")
 }

@@ -116,8 +116,8 @@ fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) 
     key_changes
 }
 
-/// Plans the return to the members' settings from before the last deploy. If that deploy has failed before it changed any member,
-/// this only cleans up after it, unless `last_applied` asks to undo the last deploy that did change one.
+/// Plans the return to the members' settings from before the last deploy.
+/// `last_applied` is the user's `--last-applied`, which skips deploys that failed before they changed a member.
 pub(super) fn plan_rollback(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -125,8 +125,7 @@ pub(super) fn plan_rollback(
     last_applied: bool,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
-    let only_cleans_up = !last_applied && cluster.last_deploy_changed_no_member(evidence.ask_for_failed_deploys()?);
-    let scope = if only_cleans_up { RollbackScope::CleanUp } else { find_scope_of_last_applied_change(cluster) };
+    let scope = choose_rollback_scope(cluster, evidence, last_applied)?;
     let members = select_members(cluster, &request.limit, scope);
     // Refuses earlier files with which a member would listen on an address that its host has lost.
     members.iter().try_for_each(refuse_lost_listen_addresses)?;
@@ -146,6 +145,22 @@ pub(super) fn plan_rollback(
     // If members return to earlier peer addresses, their certificates need those addresses first.
     insert_peer_address_passes(&request.inventory, cluster, &evidence.done, &mut passes)?;
     Ok(passes)
+}
+
+/// Chooses what a rollback undoes. After a deploy that failed before it changed any member, it only cleans up.
+/// With `last_applied`, the user asks to skip such a deploy.
+fn choose_rollback_scope(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    last_applied: bool,
+) -> Result<RollbackScope, Halt> {
+    if !last_applied {
+        let failed_deploys = evidence.ask_for_failed_deploys()?;
+        if cluster.last_deploy_changed_no_member(failed_deploys) {
+            return Ok(RollbackScope::CleanUp);
+        }
+    }
+    Ok(find_scope_of_last_applied_change(cluster))
 }
 
 /// Returns what a rollback undoes: the last recorded deploy that has changed a member, or else each host's last change.
@@ -340,16 +355,19 @@ fn list_host_names_in<'h>(inventory: &Inventory, hosts: impl Iterator<Item = &'h
     entries.map(|entry| entry.name.clone()).collect()
 }
 
-/// Refuses files with which the member would listen on an address that its host has lost.
+/// Refuses a rollback to files with which the member would listen on an IP address that its host no longer has.
 fn refuse_lost_listen_addresses(member: &Member<'_>) -> Result<(), Halt> {
-    let Some(kept) = member.with_kept_files().and_then(|facts| facts.config.environment) else { return Ok(()) };
-    let options = values(&kept);
-    let all = ["listen-client-urls", "listen-peer-urls"].into_iter().flat_map(|name| listeners(&options, name));
-    match all.map(|listener| listener.socket.ip()).find(|address| member.facts.lacks_address(*address)) {
-        Some(address) => Err(refused(ConnectionObstacle::AddressGone {
-            host: member.host.name.clone(),
-            address: address.to_string(),
-        })),
-        None => Ok(()),
+    let Some(facts_after_rollback) = member.with_kept_files() else { return Ok(()) };
+    let Some(environment_file) = facts_after_rollback.config.environment else { return Ok(()) };
+    let etcd_options = values(&environment_file);
+    for option_name in ["listen-client-urls", "listen-peer-urls"] {
+        for listener in listeners(&etcd_options, option_name) {
+            let address = listener.socket.ip();
+            if member.facts.lacks_address(address) {
+                let host = member.host.name.clone();
+                return Err(refused(ConnectionObstacle::AddressGone { host, address: address.to_string() }));
+            }
+        }
     }
+    Ok(())
 }

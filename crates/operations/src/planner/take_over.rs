@@ -51,25 +51,20 @@ pub(super) fn require_takeover_outage_allowed(take_over: TakeOver, cluster: &Clu
     Ok(())
 }
 
-/// Plans the takeover of the members that still have another tool's unit. `None` if there are none, or the user has not agreed.
-///
-/// After a run has done its main work, such as a repair, an obstacle to the takeover is only a warning. The `certs` commands cannot
-/// do without the takeover, so they are refused.
+/// Plans the takeover, which gives etcd-ha's systemd unit to the members that still have another tool's.
+/// `None` if no takeover is due. An optional takeover that is refused also yields `None`, with a warning.
 pub(super) fn plan_remaining_takeover(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<Option<Pass>, Halt> {
-    let is_due = any_member_awaits_takeover(cluster) && !evidence.done.contains(&Step::TakeOver);
-    if !is_due || !has_agreed_to_takeover(request.take_over, evidence) {
+    if !is_takeover_due(request.take_over, cluster, evidence) {
         return Ok(None);
     }
-    let follows_main_work = !evidence.done.is_empty();
-    let is_optional = follows_main_work && !matches!(request.intent, Intent::Certificates { .. });
     match plan_takeover(request, cluster, evidence, remarks) {
         Ok(pass) => Ok(Some(pass)),
-        Err(Halt::Refused(error)) if is_optional => {
+        Err(Halt::Refused(error)) if is_takeover_optional(&request.intent, evidence) => {
             remarks.push(Remark::Warning(format!(
                 "the other members are not taken over: {}",
                 format_error_with_hint(&error)
@@ -78,6 +73,24 @@ pub(super) fn plan_remaining_takeover(
         }
         Err(halt) => Err(halt),
     }
+}
+
+/// Whether this run still has to take members over, with the user's consent. A run does that at most once.
+fn is_takeover_due(take_over: TakeOver, cluster: &Cluster<'_>, evidence: &Evidence) -> bool {
+    if evidence.done.contains(&Step::TakeOver) {
+        return false;
+    }
+    any_member_awaits_takeover(cluster) && has_agreed_to_takeover(take_over, evidence)
+}
+
+/// Whether the run may succeed without the takeover, because it has already done its main work, such as a repair.
+fn is_takeover_optional(intent: &Intent, evidence: &Evidence) -> bool {
+    // The `certs` commands cannot do without the takeover.
+    if matches!(intent, Intent::Certificates { .. }) {
+        return false;
+    }
+    let completed_steps = &evidence.done;
+    !completed_steps.is_empty()
 }
 
 /// Plans the pass that replaces another tool's systemd unit with etcd-ha's on all adopted members. They keep their version and
@@ -100,26 +113,36 @@ fn plan_takeover(
     Ok(pass)
 }
 
-/// Warns of versions that differ from the one which a takeover (the change to etcd-ha's systemd unit) keeps for the cluster. If
-/// all members that answer run a later minor version, that is the only warning. Otherwise it warns of each adopted host with
-/// another version installed, and of a later version in the inventory.
+/// A takeover (the change to etcd-ha's systemd unit) keeps the cluster at one version of etcd. Warns if the members or the
+/// inventory would lead the user to expect another.
 pub(super) fn warn_of_versions_in_takeover(
     inventory_version: &Version,
     cluster: &Cluster<'_>,
     remarks: &mut Vec<Remark>,
 ) {
     let Some(kept_version) = cluster.found_version() else { return };
-    if let Some(lowest_running_version) = cluster.answering().min()
-        && lowest_running_version.minor > kept_version.minor
-    {
+    if let Some(lowest_running_version) = find_later_minor_of_all_answering(cluster, &kept_version) {
         remarks.push(Remark::Warning(format!(
             "all members that answer run etcd {lowest_running_version}: if the last one with {kept_version} is replaced, \
              the cluster goes to {lowest_running_version}"
         )));
+        // The cluster may not stay at `kept_version`, as the warnings below would claim.
         return;
     }
     warn_of_hosts_with_other_version(cluster, &kept_version, remarks);
-    if *inventory_version > kept_version {
+    warn_of_upgrade_by_next_deploy(inventory_version, &kept_version, remarks);
+}
+
+/// If all members that answer run a later minor version of etcd than `version`, returns the lowest of their versions.
+fn find_later_minor_of_all_answering(cluster: &Cluster<'_>, version: &Version) -> Option<Version> {
+    let running_versions = cluster.answering();
+    let lowest_version = running_versions.min()?;
+    if lowest_version.minor > version.minor { Some(lowest_version) } else { None }
+}
+
+/// Warns if the inventory names a later version of etcd than the cluster keeps, since the next deploy would be an upgrade.
+fn warn_of_upgrade_by_next_deploy(inventory_version: &Version, kept_version: &Version, remarks: &mut Vec<Remark>) {
+    if inventory_version > kept_version {
         remarks.push(Remark::Warning(format!(
             "the cluster keeps etcd {kept_version}. Set `etcd.version` to that, or the next `deploy` upgrades it to {inventory_version}"
         )));
@@ -149,14 +172,19 @@ pub(super) fn announce_following_takeover(
     remarks: &mut Vec<Remark>,
 ) {
     let Some(last_pass) = passes.last() else { return };
-    let may_precede_takeover =
-        matches!(last_pass.step, Step::Repair(..) | Step::ChangePki(_) | Step::Join(_) | Step::Leave(_));
-    if !may_precede_takeover || !last_pass.decides_again {
+    if !may_precede_takeover(last_pass) {
         return;
     }
     if has_agreed_to_takeover(take_over, evidence) && !find_adopted_hosts(cluster).is_empty() {
         remarks.push(Remark::Note(TAKEOVER_FOLLOWS_NOTE.to_owned()));
     }
+}
+
+/// Whether a takeover can follow the pass. That needs a repair or a change of certificates or members, after which the run plans
+/// its next passes anew.
+fn may_precede_takeover(pass: &Pass) -> bool {
+    let plans_anew_afterwards = pass.decides_again;
+    plans_anew_afterwards && matches!(pass.step, Step::Repair(..) | Step::ChangePki(_) | Step::Join(_) | Step::Leave(_))
 }
 
 /// An error and its hint in one line.

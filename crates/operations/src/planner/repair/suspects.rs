@@ -8,15 +8,17 @@ use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::unusable_data::member_with_unusable_data;
-use etcd::wal::LogRelation;
+use etcd::identity::ClusterId;
+use etcd::wal::{LogRelation, Wal};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::bootstrap::wal_head;
-use model::cluster::health::{MemberHealth, quorum};
-use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
+use model::cluster::health::{ClusterHealth, MemberHealth, quorum};
+use model::cluster::own_writes::{OwnWrites, Sides, Suspect, Suspicion};
 use model::cluster::{Cluster, HostNode, MemberState};
 use model::host::Installation;
 use model::inventory::Host;
+use std::collections::BTreeMap;
 
 /// Whether a restore has replaced the host's cluster without the host.
 pub(crate) fn is_left_out(cluster: &Cluster<'_>, host: &Host) -> bool {
@@ -25,42 +27,90 @@ pub(crate) fn is_left_out(cluster: &Cluster<'_>, host: &Host) -> bool {
         && cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).any(|other| other.address == host.address)
 }
 
-/// Why the host's data has to be compared before it is dropped. `None` if it has none, or agrees with the others.
+/// Returns why the host's data may have writes that the other members lack, so that it has to be compared before it is dropped.
+/// `None` if no comparison is called for.
 pub(crate) fn find_reason_to_compare_data(cluster: &Cluster<'_>, host: &Host) -> Option<Suspicion> {
     if cluster.inventory.host(&host.name).is_none() {
-        return Some(if is_left_out(cluster, host) {
-            Suspicion::Differs
-        } else if host.adopted.is_some() {
-            Suspicion::MayBeOutvoted
-        } else {
-            Suspicion::NotHashed
-        });
+        return Some(choose_suspicion_outside_inventory(cluster, host));
     }
     let facts = cluster.node(host).facts().required().ok()?;
-    let node = HostNode { cluster, host, facts, turn: None, probe: None };
-    let serves = node.member().is_some_and(MemberHealth::serves);
-    let is_undecided = cluster.members.as_ref().is_some_and(|members| members.undecided().is_some());
-    let is_undecided = is_undecided || Split::of(cluster).is_some();
-    if !facts.may_have_database() || (serves && !is_undecided) {
+    if !facts.may_have_database() {
         return None;
     }
-    let found = cluster.found();
-    if strays(&found).contains_key(&host.name) || is_left_out(cluster, host) {
+    let node = HostNode { cluster, host, facts, turn: None, probe: None };
+    if serves_undisputed_data(&node) {
+        return None;
+    }
+    if has_parted_from_cluster(cluster, host) {
         return Some(Suspicion::Differs);
     }
     // No command touches the data of an unrelated cluster.
-    if wal_head(facts).zip(live_cluster(&found)).is_some_and(|(own, live)| own.cluster != live) {
+    if has_log_of_other_cluster(cluster, host) {
         return None;
     }
-    if is_undecided || member_with_unusable_data(&node).is_some() || node.has_rest() {
+    choose_suspicion_of_member(&node)
+}
+
+/// Returns why the data of a host that the inventory lacks has to be compared with the members' data.
+fn choose_suspicion_outside_inventory(cluster: &Cluster<'_>, host: &Host) -> Suspicion {
+    if is_left_out(cluster, host) {
+        return Suspicion::Differs;
+    }
+    // Another tool's unit may have started members without their data, which can then outvote this host.
+    if host.adopted.is_some() {
+        return Suspicion::MayBeOutvoted;
+    }
+    Suspicion::NotHashed
+}
+
+/// Whether the host's member serves clients, in a cluster where it is clear whose data is right.
+fn serves_undisputed_data(node: &HostNode<'_>) -> bool {
+    let serves_clients = node.member().is_some_and(MemberHealth::serves);
+    serves_clients && !is_data_disputed(node.cluster)
+}
+
+/// Whether the members contradict each other so that only the user can say whose data is right.
+fn is_data_disputed(cluster: &Cluster<'_>) -> bool {
+    let has_undecided_conflict = cluster.members.as_ref().is_some_and(|health| health.undecided().is_some());
+    let are_separate_clusters = Split::of(cluster).is_some();
+    has_undecided_conflict || are_separate_clusters
+}
+
+/// Whether the host was set up for this cluster, but now has data of another one, or was left out of a restore.
+fn has_parted_from_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
+    let host_states = cluster.found();
+    let own_hosts_with_foreign_data = strays(&host_states);
+    own_hosts_with_foreign_data.contains_key(&host.name) || is_left_out(cluster, host)
+}
+
+/// Whether the host's raft log is known to have another cluster ID than the one that prevails among the hosts.
+fn has_log_of_other_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
+    let Some(id_in_log) = read_cluster_id_in_log(cluster, host) else { return false };
+    let host_states = cluster.found();
+    live_cluster(&host_states).is_some_and(|prevailing_id| prevailing_id != id_in_log)
+}
+
+/// Returns the cluster ID at the start of the host's raft log. `None` if the host was not observed, or has no readable log.
+fn read_cluster_id_in_log(cluster: &Cluster<'_>, host: &Host) -> Option<ClusterId> {
+    let facts = cluster.node(host).facts().required().ok()?;
+    Some(wal_head(facts)?.cluster)
+}
+
+/// Returns why a member's data has to be compared with the others'. `None` for a joining member whose data raises no doubt.
+fn choose_suspicion_of_member(node: &HostNode<'_>) -> Option<Suspicion> {
+    if is_data_disputed(node.cluster) || member_with_unusable_data(node).is_some() {
+        return Some(Suspicion::Differs);
+    }
+    let has_remains_of_former_member = node.has_rest();
+    if has_remains_of_former_member {
         return Some(Suspicion::Differs);
     }
     match node.member_state() {
         MemberState::Removed(_) | MemberState::Lost { .. } => Some(Suspicion::Differs),
         MemberState::New | MemberState::Added(_) | MemberState::Learner(_) => None,
-        MemberState::Voter(_) | MemberState::Unknown => {
-            Some(if may_start_empty(cluster) { Suspicion::MayBeOutvoted } else { Suspicion::NotHashed })
-        }
+        // Members that start without their data can form a quorum that lacks this member's writes.
+        MemberState::Voter(_) | MemberState::Unknown if may_start_empty(node.cluster) => Some(Suspicion::MayBeOutvoted),
+        MemberState::Voter(_) | MemberState::Unknown => Some(Suspicion::NotHashed),
     }
 }
 
@@ -70,48 +120,103 @@ fn may_start_empty(cluster: &Cluster<'_>) -> bool {
     installations.any(|installation| installation.has_other_unit() || installation == Installation::Layout1)
 }
 
-/// The members whose data could take the place of the host's. One is enough if a majority agrees.
+/// Lists the hosts whose data could replace that of `host`. A comparison with them shows which writes `host` would lose.
 fn list_hosts_to_compare_with<'c>(
     cluster: &Cluster<'c>,
     evidence: &Evidence,
     host: &Host,
 ) -> Result<Vec<&'c Host>, Halt> {
-    let Some(members) = cluster.members.as_deref() else { return Ok(Vec::new()) };
-    if let Some(split) = Split::of(cluster) {
-        let other_sides = split.sides.iter().filter(|side| !side.has_host(&host.name));
-        return Ok(other_sides.filter_map(|side| cluster.inventory.host(side.representative(Some(members)))).collect());
+    let Some(health) = cluster.members.as_deref() else { return Ok(Vec::new()) };
+    if let Some(separate_clusters) = Split::of(cluster) {
+        return Ok(choose_one_host_per_other_cluster(cluster, health, &separate_clusters, host));
     }
-    let others = cluster.observed().map(|(other, _)| other).filter(|other| other.name != host.name);
-    let serving = others.clone().filter(|other| members.member(&other.name).is_some_and(MemberHealth::serves));
-    if members.undecided().is_some() {
-        // Members with different histories may answer, but serve no read.
-        let answers = |other: &&Host| members.reports().any(|(probe, _)| probe.host == other.name);
-        return Ok(others.filter(answers).collect());
+    let mut other_hosts: Vec<&Host> = cluster.observed().map(|(other, _)| other).collect();
+    other_hosts.retain(|other| other.name != host.name);
+
+    let has_undecided_conflict = health.undecided().is_some();
+    if has_undecided_conflict {
+        // Members with different histories may serve no read, so any answer counts.
+        other_hosts.retain(|other| has_answered(health, other));
+        return Ok(other_hosts);
     }
-    if members.has_quorum() {
-        // A download delays the member's writes, so the leader comes last.
-        let leads = |other: &&Host| members.member(&other.name).is_some_and(|member| member.id == members.leader());
-        return Ok(Vec::from_iter(serving.min_by_key(leads)));
+    if health.has_quorum() {
+        // The serving members agree, so one of them is enough.
+        return Ok(Vec::from_iter(choose_serving_host(health, &other_hosts)));
     }
-    if !may_start_empty(cluster) {
-        return Ok(Vec::new());
+    // Members that start without their data can begin a second history, which the raft logs show.
+    if may_start_empty(cluster) {
+        let logs = evidence.ask_for_raft_logs()?;
+        let quorum_size = quorum(health.voters());
+        other_hosts.retain(|other| may_have_different_histories(cluster, logs, quorum_size, host, other));
+        return Ok(other_hosts);
     }
-    let logs = evidence.ask_for_raft_logs()?;
-    // Members with different cluster IDs refuse each other.
-    let cluster_id = |host: &Host| Some(wal_head(cluster.node(host).facts().required().ok()?)?.cluster);
-    let relation = |one: &Host, other: &Host| match logs.get(&one.name).zip(logs.get(&other.name)) {
-        Some((own, others)) if cluster_id(one) == cluster_id(other) => own.relation_to(others),
-        _ => LogRelation::Unknown,
-    };
-    // In one history, each quorum has a member with all committed entries. This shows two even if the files do not overlap.
-    let is_ahead_of_quorum = |one: &Host| {
-        let behind = cluster.inventory.hosts.iter().filter(|other| relation(one, other) == LogRelation::Ahead);
-        behind.count() >= quorum(members.voters())
-    };
-    let is_opponent = |other: &&Host| {
-        relation(host, other) == LogRelation::Conflict || is_ahead_of_quorum(host) || is_ahead_of_quorum(other)
-    };
-    Ok(others.filter(is_opponent).collect())
+    Ok(Vec::new())
+}
+
+/// When the hosts form separate clusters (the sides of `split`), returns one host of each side to which `host` does not belong.
+fn choose_one_host_per_other_cluster<'c>(
+    cluster: &Cluster<'c>,
+    health: &ClusterHealth,
+    split: &Split,
+    host: &Host,
+) -> Vec<&'c Host> {
+    let other_sides = split.sides.iter().filter(|side| !side.has_host(&host.name));
+    let host_names = other_sides.map(|side| side.representative(Some(health)));
+    host_names.filter_map(|name| cluster.inventory.host(name)).collect()
+}
+
+/// Whether the host's member has answered the health check with a report.
+fn has_answered(health: &ClusterHealth, host: &Host) -> bool {
+    health.reports().any(|(probe, _)| probe.host == host.name)
+}
+
+/// Chooses a serving member whose database can be downloaded. A download delays the member's writes, so a follower is preferred.
+fn choose_serving_host<'h>(health: &ClusterHealth, hosts: &[&'h Host]) -> Option<&'h Host> {
+    let mut leader_host = None;
+    for &host in hosts {
+        let Some(member) = health.member(&host.name) else { continue };
+        if !member.serves() {
+            continue;
+        }
+        if member.id != health.leader() {
+            return Some(host);
+        }
+        leader_host = leader_host.or(Some(host));
+    }
+    leader_host
+}
+
+/// Whether the raft logs suggest that two hosts have different histories: their logs conflict, or one is ahead of a whole quorum.
+fn may_have_different_histories(
+    cluster: &Cluster<'_>,
+    logs: &BTreeMap<String, Wal>,
+    quorum_size: usize,
+    host: &Host,
+    other: &Host,
+) -> bool {
+    if compare_raft_logs(cluster, logs, host, other) == LogRelation::Conflict {
+        return true;
+    }
+    // Within one history, each quorum has a member with all committed entries, so no host can be ahead of a whole quorum.
+    // This test works even if the log files do not overlap.
+    count_hosts_behind(cluster, logs, host) >= quorum_size || count_hosts_behind(cluster, logs, other) >= quorum_size
+}
+
+/// Counts the hosts whose raft logs end before an entry that `host` has committed.
+fn count_hosts_behind(cluster: &Cluster<'_>, logs: &BTreeMap<String, Wal>, host: &Host) -> usize {
+    let all_hosts = &cluster.inventory.hosts;
+    all_hosts.iter().filter(|other| compare_raft_logs(cluster, logs, host, other) == LogRelation::Ahead).count()
+}
+
+/// Returns how the raft log of `host` relates to that of `other`. `logs` has the logs by host name.
+fn compare_raft_logs(cluster: &Cluster<'_>, logs: &BTreeMap<String, Wal>, host: &Host, other: &Host) -> LogRelation {
+    let Some(own_log) = logs.get(&host.name) else { return LogRelation::Unknown };
+    let Some(other_log) = logs.get(&other.name) else { return LogRelation::Unknown };
+    // Members with different cluster IDs refuse each other, so neither can overwrite the other's log.
+    if read_cluster_id_in_log(cluster, host) != read_cluster_id_in_log(cluster, other) {
+        return LogRelation::Unknown;
+    }
+    own_log.relation_to(other_log)
 }
 
 /// Whether the host's data has writes that would be lost if it joined the others.
@@ -126,45 +231,70 @@ pub(crate) fn find_own_writes(cluster: &Cluster<'_>, evidence: &Evidence, host: 
     Ok(OwnWrites::None)
 }
 
-/// The finding with both sides and the choices, if the host may have such writes.
+/// Returns a finding if the host has writes that the other members lack, or if the comparison of their data has failed.
 pub(crate) fn diagnose_own_writes(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     host: &Host,
 ) -> Result<Option<Finding>, Halt> {
-    let name = &host.name;
-    let mut finding = Finding::of(host, Cause::OwnWrites);
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
-    let found = find_own_writes(cluster, evidence, host)?;
-    match &found {
-        OwnWrites::None | OwnWrites::NotCompared => return Ok(None),
+    match find_own_writes(cluster, evidence, host)? {
+        OwnWrites::None | OwnWrites::NotCompared => Ok(None),
         OwnWrites::Unknown(why) => {
-            finding = finding
+            let finding = Finding::of(host, Cause::OwnWrites)
                 .because([format!("the comparison failed: {why}")])
                 .outside("remove that obstacle, and run the command again");
+            Ok(Some(offer_to_discard_data_of_host(cluster, host, finding)))
         }
-        OwnWrites::Found(sides) => {
-            finding = finding.because(sides.describe());
-            if cluster.inventory.host(name).is_some()
-                && let Some(without) = silent(cluster, evidence)?
-            {
-                let recover = Command::Restore(Source::Survivor(Some(name.clone())), without);
-                finding = finding.choose(
-                    recover,
-                    format!("keeps the data of {name}, and loses the writes that only the others have"),
-                );
-            }
-        }
+        OwnWrites::Found(histories) => Ok(Some(build_choice_between_histories(cluster, evidence, host, &histories)?)),
     }
-    if has_quorum {
-        let loss = format!("keeps the data of the others, and loses the writes that only {name} has");
-        finding = finding.choose(Command::ReplaceDiscarding(name.clone()), loss);
-    }
-    // A single key is more likely damage than another history.
-    if matches!(found, OwnWrites::Found(sides) if sides.unshared_keys == 1) {
+}
+
+/// Builds the finding that shows how the host's data differs from the others', and lets the user choose which to keep.
+fn build_choice_between_histories(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+    histories: &Sides,
+) -> Result<Finding, Halt> {
+    let mut finding = Finding::of(host, Cause::OwnWrites).because(histories.describe());
+    finding = offer_to_keep_data_of_host(cluster, evidence, host, finding)?;
+    finding = offer_to_discard_data_of_host(cluster, host, finding);
+    // A single differing key is more likely damage than another history, so the offer to discard comes first.
+    if histories.unshared_keys == 1 {
         finding.remedies.reverse();
     }
-    Ok(Some(finding))
+    Ok(finding)
+}
+
+/// Adds the choice to rebuild the cluster from the host's data, if such a recovery is possible.
+fn offer_to_keep_data_of_host(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+    finding: Finding,
+) -> Result<Finding, Halt> {
+    let name = &host.name;
+    if cluster.inventory.host(name).is_none() {
+        return Ok(finding);
+    }
+    let Some(hosts_to_leave_out) = silent(cluster, evidence)? else {
+        // No host can be reached, or a member still runs on an unreachable one.
+        return Ok(finding);
+    };
+    let recover = Command::Restore(Source::Survivor(Some(name.clone())), hosts_to_leave_out);
+    let loss = format!("keeps the data of {name}, and loses the writes that only the others have");
+    Ok(finding.choose(recover, loss))
+}
+
+/// Adds the choice to replace the host's member and discard its data, if the cluster has the quorum that this needs.
+fn offer_to_discard_data_of_host(cluster: &Cluster<'_>, host: &Host, finding: Finding) -> Finding {
+    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_undisputed_quorum());
+    if !has_quorum {
+        return finding;
+    }
+    let name = &host.name;
+    let loss = format!("keeps the data of the others, and loses the writes that only {name} has");
+    finding.choose(Command::ReplaceDiscarding(name.clone()), loss)
 }
 
 /// Whether the fix drops the member's data, or starts a member that others may have outvoted.

@@ -17,12 +17,22 @@ pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
     }
 }
 
-/// Leaves the remedies to the user that need a takeover.
+/// Keeps a repair from applying the fixes that need a takeover: the change from another tool's systemd unit to etcd-ha's.
+/// A takeover needs the user's consent, so those findings offer `repair --take-over` instead.
 pub(crate) fn leave_takeover_fixes_to_user(cluster: &Cluster<'_>, findings: &mut [Finding]) {
-    for finding in findings.iter_mut().filter(|finding| needs_takeover(cluster, finding)) {
-        let fix = finding.fix().map(Fix::describe).unwrap_or_default();
-        let loss = format!("loses nothing, but takes the members over; it will {fix}");
-        finding.postpone();
-        finding.remedies.push(Remedy::Choose(Command::TakingOver(Command::Repair.into()), loss));
+    for finding in findings {
+        if needs_takeover(cluster, finding) {
+            replace_fix_with_takeover_offer(finding);
+        }
     }
+}
+
+/// Replaces the finding's automatic fix with the offer to run `repair --take-over`.
+fn replace_fix_with_takeover_offer(finding: &mut Finding) {
+    let fix_description = finding.fix().map(Fix::describe).unwrap_or_default();
+    let consequence = format!("loses nothing, but takes the members over; it will {fix_description}");
+    let repair_with_takeover = Command::TakingOver(Command::Repair.into());
+    // Postponing drops all remedies but the manual steps.
+    finding.postpone();
+    finding.remedies.push(Remedy::Choose(repair_with_takeover, consequence));
 }

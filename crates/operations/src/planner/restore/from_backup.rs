@@ -51,12 +51,18 @@ pub(super) fn plan_restore_of_backup(
     if request.dry_run && !comparison_with_cluster.is_empty() {
         remarks.push(Remark::Note(comparison_with_cluster.clone()));
     }
-    let mut loss = comparison_with_cluster + LOSS_SINCE_BACKUP;
-    let had_serving_members = restore.record.serving > 0;
+    let loss = describe_loss(&comparison_with_cluster, &restore.record);
+    build_restore_pass(restore, &inventory, &loss)
+}
+
+/// Returns the text that the user confirms before a backup is restored. It mentions the undo if members were serving.
+fn describe_loss(comparison_with_cluster: &str, record: &RestoreRecord) -> String {
+    let mut loss = format!("{comparison_with_cluster}{LOSS_SINCE_BACKUP}");
+    let had_serving_members = record.serving > 0;
     if had_serving_members {
         loss += "\nAfterwards, `restore --undo` returns to the present data.";
     }
-    build_restore_pass(restore, &inventory, &loss)
+    loss
 }
 
 /// Returns the interrupted restore that the request goes on with: the user has named no backup, or one with the same data.
@@ -138,14 +144,7 @@ fn prepare_restore_of_backup(
     // Without a name, the user wants to resume a restore, and the caller has found none.
     let Some(backup_name) = wanted.name else { return Err(Obstacle::NothingToContinue.into()) };
     let snapshot = evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
-    refuse_harmful_rerun(cluster, wanted, snapshot)?;
-    if !wanted.allows_other_cluster {
-        require_backup_of_this_cluster(snapshot)?;
-        refuse_return_to_replaced_ca(cluster, snapshot)?;
-    }
-    warn_of_retired_hosts(cluster, remarks);
-    // No member may contradict the snapshot.
-    evidence.require_proof()?;
+    check_backup_may_be_restored(cluster, evidence, wanted, snapshot, remarks)?;
 
     let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
     let new_restore = NewRestore { snapshot, inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
@@ -154,21 +153,60 @@ fn prepare_restore_of_backup(
     Ok(restore)
 }
 
-/// Refuses the two cases in which repeating the command of a killed restore would do harm: `latest` means another backup by now,
-/// or the restore is complete already.
-fn refuse_harmful_rerun(cluster: &Cluster<'_>, wanted: &RequestedBackup<'_>, snapshot: &Snapshot) -> Result<(), Halt> {
+/// Refuses a backup that is probably not the one that the user means. `snapshot` is the content of the `wanted` backup.
+fn check_backup_may_be_restored(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    wanted: &RequestedBackup<'_>,
+    snapshot: &Snapshot,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    refuse_changed_latest_backup(cluster, wanted, snapshot)?;
+    refuse_repeat_of_completed_restore(cluster, wanted, snapshot)?;
+    if !wanted.allows_other_cluster {
+        require_backup_of_this_cluster(snapshot)?;
+        refuse_return_to_replaced_ca(cluster, snapshot)?;
+    }
+    warn_of_retired_hosts(cluster, remarks);
+    // No member may contradict the snapshot.
+    evidence.require_proof()
+}
+
+/// Refuses `restore latest` if an interrupted restore has staged another backup than `latest` means now. The members were not
+/// stopped, so they may since have backed up the very data that the user wants to get rid of.
+fn refuse_changed_latest_backup(
+    cluster: &Cluster<'_>,
+    wanted: &RequestedBackup<'_>,
+    snapshot: &Snapshot,
+) -> Result<(), Halt> {
+    if wanted.name != Some(LATEST) {
+        return Ok(());
+    }
     let Some(last_restore) = cluster.last_restore() else { return Ok(()) };
-    let is_same_data = last_restore.record.sha256 == snapshot.sha256;
-    // The members may have taken a backup of the very data that the user wants to get rid of.
-    if !is_same_data && last_restore.is_only_staged() && wanted.name == Some(LATEST) {
+    let is_other_backup = last_restore.record.sha256 != snapshot.sha256;
+    if last_restore.is_only_staged() && is_other_backup {
         return Err(refused(RestoreObstacle::LatestChanged {
             restore: last_restore.record.to_string(),
             backup: snapshot.name.clone(),
         }));
     }
-    // A second restore would drop what clients have written since the first.
+    Ok(())
+}
+
+/// Refuses to restore the same backup into a working cluster a second time, which would drop what clients have written since.
+/// `--again` overrides this check.
+fn refuse_repeat_of_completed_restore(
+    cluster: &Cluster<'_>,
+    wanted: &RequestedBackup<'_>,
+    snapshot: &Snapshot,
+) -> Result<(), Halt> {
+    if wanted.again {
+        return Ok(());
+    }
+    let Some(last_restore) = cluster.last_restore() else { return Ok(()) };
+    let is_same_backup = last_restore.record.sha256 == snapshot.sha256;
     let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
-    if is_same_data && last_restore.is_at(Stage::Done) && has_quorum && !wanted.again {
+    if is_same_backup && last_restore.is_at(Stage::Done) && has_quorum {
         return Err(refused(RestoreObstacle::Complete { restore: last_restore.record.to_string() }));
     }
     Ok(())

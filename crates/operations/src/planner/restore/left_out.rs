@@ -3,6 +3,7 @@
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use diagnosis::refusal::RestoreObstacle;
+use etcd::api::Report;
 use etcd::identity::ClusterId;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::Found;
@@ -43,27 +44,39 @@ pub(super) fn check_hosts_declared_gone(
     Ok(())
 }
 
-/// Returns the first of these hosts on which a member answers, if possible under its name in etcd's member list. A member of the
-/// inventory that answers on a second address does not count.
+/// Returns the first of `hosts` on which an etcd member answers that is not one of the inventory's members.
 pub(super) fn find_answering_member(
     health: Option<&ClusterHealth>,
     evidence: &Evidence,
     hosts: &[OtherHost],
 ) -> Result<Option<OtherHost>, Halt> {
-    let reports_of_inventory = health.into_iter().flat_map(|health| health.reports());
-    let ids_in_inventory: Vec<_> = reports_of_inventory.map(|(_, report)| report.status.member).collect();
     for (host, report) in evidence.ask_for_answering_members(hosts)? {
         // A member that refuses our credentials sends no report, but it runs.
         let Some(report) = report else { return Ok(Some(host.clone())) };
-        let member_id = report.status.member;
-        if ids_in_inventory.contains(&member_id) {
+        // One of the inventory's members may answer on a second address.
+        if is_from_inventory_member(health, report) {
             continue;
         }
-        let list_entry = report.members.iter().flatten().find(|member| member.id == member_id);
-        let host_as_listed = list_entry.and_then(host_of);
-        return Ok(Some(host_as_listed.unwrap_or_else(|| host.clone())));
+        // The name in `hosts` may be made up, so etcd's own entry is preferred.
+        let listed_host = find_own_host_in_member_list(report);
+        return Ok(Some(listed_host.unwrap_or_else(|| host.clone())));
     }
     Ok(None)
+}
+
+/// Whether the member that sent `report` has also answered the health check of the inventory's hosts.
+fn is_from_inventory_member(health: Option<&ClusterHealth>, report: &Report) -> bool {
+    let Some(health) = health else { return false };
+    let member_id = report.status.member;
+    health.reports().any(|(_, known_report)| known_report.status.member == member_id)
+}
+
+/// Returns the name and address that etcd's member list has for the member that sent `report`.
+fn find_own_host_in_member_list(report: &Report) -> Option<OtherHost> {
+    let own_id = report.status.member;
+    let mut listed_members = report.members.iter().flatten();
+    let own_entry = listed_members.find(|member| member.id == own_id)?;
+    host_of(own_entry)
 }
 
 /// Notes in `restore` which former members take no part in it, so that it disables their etcd where it can. The user has either
@@ -128,10 +141,12 @@ fn find_former_members(
     hosts: &[OtherHost],
     former_cluster_id: Option<ClusterId>,
 ) -> Result<Vec<Host>, Halt> {
+    // To connect to a host, the run needs an entry with the inventory's common settings.
     let entries: Vec<Host> = hosts.iter().filter_map(|host| entry_for(inventory, host)).collect();
     let mut former_members = Vec::new();
     for (host, facts) in evidence.ask_for_reachable_hosts(&entries)? {
-        let Some(cluster_id) = Found::on(host, facts).cluster() else { continue };
+        let member_state = Found::on(host, facts);
+        let Some(cluster_id) = member_state.cluster() else { continue };
         let is_of_former_cluster = former_cluster_id.is_none_or(|former_id| former_id == cluster_id);
         // A host of the inventory may answer on a second address.
         let is_in_inventory = cluster.observed().any(|(_, known)| known.system.machine_id == facts.system.machine_id);

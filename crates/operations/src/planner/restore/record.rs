@@ -158,8 +158,8 @@ fn choose_bumped_revision(
     Ok(Some(compute_bumped_revision(highest_known_revision, now)))
 }
 
-/// Builds the record of a new restore: its source, the new cluster's ID, and the revision and the hash that the restored members
-/// must show. Without `bumped_revision`, they keep the snapshot's revisions.
+/// Builds the record of a new restore: its source, the new cluster's ID, and what the restored members must show.
+/// `bumped_revision` is the raised revision at which they begin. With `None`, they keep the snapshot's revisions.
 fn build_restore_record(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
@@ -170,8 +170,7 @@ fn build_restore_record(
     let NewRestore { snapshot, inventory, nonce, .. } = new_restore;
     let last_number = cluster.last_restore().map_or(0, |last_restore| last_restore.record.number);
     let token = format!("{}-{nonce:016x}", inventory.cluster);
-    let revision_of_newest_key = snapshot.revision;
-    let revision_without_bump = snapshot.newest;
+    let revisions = compute_restored_revisions(snapshot, bumped_revision);
     Ok(RestoreRecord {
         number: last_number.saturating_add(1),
         begun: cluster.local.begun,
@@ -183,15 +182,34 @@ fn build_restore_record(
         members: inventory.hosts.len(),
         cluster_id: compute_cluster_id(inventory, &token),
         token,
-        bump: bumped_revision.map_or(0, |revision| revision - revision_of_newest_key),
-        revision: bumped_revision.unwrap_or(revision_without_bump),
+        bump: revisions.bump,
+        revision: revisions.current,
         hash: evidence.ask_for_hash_of_restored_data(bumped_revision)?,
         keys: snapshot.keys,
-        compacted: bumped_revision.unwrap_or(snapshot.compacted),
+        compacted: revisions.compacted,
         serving: cluster.members.as_ref().map_or(0, |health| health.serving()),
         former: former_cluster,
         undoes: false,
     })
+}
+
+/// The revisions of a member right after a restore.
+struct RestoredRevisions {
+    current: i64,
+    /// The revision of the last compaction.
+    compacted: i64,
+    /// What the restore adds to the revision of the snapshot's newest key.
+    bump: i64,
+}
+
+/// Returns the revisions of a member that is restored from `snapshot`. A bump raises the revision to `bumped_revision`, and marks
+/// all earlier ones as compacted.
+fn compute_restored_revisions(snapshot: &Snapshot, bumped_revision: Option<i64>) -> RestoredRevisions {
+    let Some(revision) = bumped_revision else {
+        return RestoredRevisions { current: snapshot.newest, compacted: snapshot.compacted, bump: 0 };
+    };
+    let revision_of_newest_key = snapshot.revision;
+    RestoredRevisions { current: revision, compacted: revision, bump: revision - revision_of_newest_key }
 }
 
 /// Returns the ID that etcd gives a new cluster with the inventory's hosts and this initial token.
@@ -233,11 +251,10 @@ fn describe_former_cluster(
     if let Some(host) = find_answering_member(health, evidence, &left_out)? {
         return Err(refused(RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named: false }));
     }
-    let serving_members = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
     let mut former = Former {
         cluster_id: find_present_cluster_id(cluster),
         members: list_present_voters(cluster, new_restore.gone_hosts),
-        served: serving_members.map(|member| member.probe.host.clone()).collect(),
+        served: list_serving_host_names(cluster),
         left_out,
         ..Former::default()
     };
@@ -249,6 +266,13 @@ fn describe_former_cluster(
         }
     }
     Ok(former)
+}
+
+/// Returns the names of the hosts whose members serve clients.
+fn list_serving_host_names(cluster: &Cluster<'_>) -> Vec<String> {
+    let Some(health) = &cluster.members else { return Vec::new() };
+    let serving_members = health.members.iter().filter(|member| member.serves());
+    serving_members.map(|member| member.probe.host.clone()).collect()
 }
 
 /// Returns the ID of the cluster to which most hosts belong, or else any ID that a host has recorded.
@@ -271,18 +295,19 @@ fn list_present_voters(cluster: &Cluster<'_>, gone_hosts: &[Host]) -> Vec<OtherH
 }
 
 /// Returns the hosts outside of the inventory that may have a member of the cluster: those that the user has declared gone, and
-/// those in etcd's member list. Without that list, the records of retired hosts and the snapshot's own member list stand in for it.
+/// those in etcd's member list.
 fn list_left_out_hosts(cluster: &Cluster<'_>, snapshot: &Snapshot, gone_hosts: &[Host]) -> Vec<OtherHost> {
     let mut candidates: Vec<OtherHost> = gone_hosts.iter().map(OtherHost::of).collect();
-    let has_member_list = cluster.members.as_ref().is_some_and(|health| !health.list().is_empty());
+    let lacks_member_list = cluster.members.as_ref().is_none_or(|health| health.list().is_empty());
     let is_snapshot_of_this_cluster = snapshot.foreign.is_none();
-    if !has_member_list && is_snapshot_of_this_cluster {
+    if lacks_member_list && is_snapshot_of_this_cluster {
+        // Older member lists stand in for the present one.
         candidates.extend(list_members_known_to_removed_hosts(cluster));
         candidates.extend(hosts_from_peer_urls(cluster.inventory, &snapshot.peer_urls));
     }
-    // These include the former address of a host that has moved.
-    let unknown_members = cluster.members.iter().flat_map(|health| health.unknown_members());
-    candidates.extend(unknown_members.filter_map(host_of));
+    // A member whose host has moved counts too, with its former address.
+    let members_outside_inventory = cluster.members.iter().flat_map(|health| health.unknown_members());
+    candidates.extend(members_outside_inventory.filter_map(host_of));
     // Drops duplicates, and the hosts that the inventory has.
     outside(cluster.inventory, candidates)
 }

@@ -90,17 +90,14 @@ fn choose_recovery_source<'a>(
 ) -> Result<RecoverySource<'a>, Halt> {
     // Hashes show whether a member has diverged: whether it has writes that the majority lacks.
     evidence.require_hashes()?;
-    // The members may have a quorum that this machine merely cannot see.
-    if let Some(why) = evidence.describe_unseen_quorum(cluster)? {
-        return Err(refused(RestoreObstacle::UnseenQuorum { why }));
-    }
+    refuse_unseen_quorum(cluster, evidence)?;
     let candidates = survivors(cluster, evidence.ask_for_raft_logs()?);
     remarks.push(Remark::Note(format_survivor_table(inventory, &candidates)));
     let source = match find_diverged_source(cluster, evidence, from_host, remarks)? {
         // The user has named a diverged member, which is allowed even if the others have a quorum.
         Some(host) => RecoverySource { host, has_diverged: true },
         None => {
-            // Refuses if there is no data to recover, or a way that loses nothing.
+            // Refuses if no host has data, or if the cluster can be brought back without a loss.
             let named_or_newest_host = best(cluster, &candidates, gone_hosts.len(), from_host)?;
             RecoverySource { host: named_or_newest_host, has_diverged: false }
         }
@@ -112,6 +109,14 @@ fn choose_recovery_source<'a>(
     )));
     warn_of_newer_databases(evidence, &candidates, source.host, remarks)?;
     Ok(source)
+}
+
+/// Refuses a recovery if the members may have a quorum that this machine merely cannot see.
+fn refuse_unseen_quorum(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    if let Some(why) = evidence.describe_unseen_quorum(cluster)? {
+        return Err(refused(RestoreObstacle::UnseenQuorum { why }));
+    }
+    Ok(())
 }
 
 /// Returns the host that the user has named with `--from` if it has diverged (it has writes that the majority lacks), and shows
@@ -165,9 +170,10 @@ fn warn_of_newer_databases(
     chosen_host: &Host,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    for survivor in survivors {
+    let damaged_survivors = survivors.iter().filter(|survivor| survivor.damage.is_some());
+    for survivor in damaged_survivors.filter(|survivor| survivor.has_database) {
         let name = &survivor.host.name;
-        if survivor.damage.is_none() || !survivor.has_database || *name == chosen_host.name {
+        if *name == chosen_host.name {
             continue;
         }
         let pair_to_compare =

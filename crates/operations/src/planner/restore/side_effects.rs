@@ -4,66 +4,97 @@ use common::words::quoted;
 use etcd::snapshot::Auth;
 use model::cluster::Cluster;
 use model::desired::deployed::as_deployed;
-use model::inventory::{Inventory, MemberSpec};
+use model::inventory::{Inventory, KeyChange, MemberSpec};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The names whose values in `now` and in `then` pass the test, after a text. `None` if there are none.
-fn listed<T>(
-    text: &str,
-    (now, then): (&BTreeMap<String, T>, &BTreeMap<String, T>),
-    test: fn(Option<&T>, Option<&T>) -> bool,
-) -> Option<String> {
-    let all: BTreeSet<&String> = now.keys().chain(then.keys()).collect();
-    let names: Vec<String> =
-        all.into_iter().filter(|name| test(now.get(*name), then.get(*name))).map(|name| quoted(name)).collect();
-    (!names.is_empty()).then(|| format!("{text} {}", names.join(", ")))
+/// Returns the names that `entries` has and `others` lacks, each in quotes.
+fn list_names_only_in<T>(entries: &BTreeMap<String, T>, others: &BTreeMap<String, T>) -> Vec<String> {
+    entries.keys().filter(|name| !others.contains_key(*name)).map(|name| quoted(name)).collect()
 }
 
-fn is_changed<T: PartialEq>(now: Option<&T>, then: Option<&T>) -> bool {
-    now.zip(then).is_some_and(|(now, then)| now != then)
-}
-
-/// The changes from the cluster's authentication, if that is known, to that of the restored data. `may_be_on` says whether the
-/// cluster may have had it on.
-pub(crate) fn describe_auth_changes(now: Option<&Auth>, then: &Auth, may_be_on: bool) -> Vec<String> {
-    let switch = match (now.map(|now| now.is_enabled), then.is_enabled) {
-        (Some(true), false) => Some("this turns authentication off: every client can then read and write all keys"),
-        (Some(false), true) => Some("this turns authentication on: clients without a user are then refused"),
-        (None, true) => Some("the restored data has authentication on, with the users and passwords of its time"),
-        (None, false) if may_be_on => {
-            Some("the restored data has authentication off; if the cluster had it on, turn it on again")
-        }
-        _ => None,
-    };
-    let differences = now.into_iter().flat_map(|now| {
-        let users = (&now.users, &then.users);
-        [
-            listed("this deletes the users", users, |_, then| then.is_none()),
-            listed("this brings back the users", users, |now, _| now.is_none()),
-            listed("this brings back the earlier passwords of", (&now.passwords, &then.passwords), is_changed),
-            listed("this brings back the earlier roles of", users, is_changed),
-            listed("this brings back the earlier permissions of the roles", (&now.roles, &then.roles), is_changed),
-        ]
-    });
-    switch.map(str::to_owned).into_iter().chain(differences.flatten()).collect()
-}
-
-/// The changes from what the members run to the inventory, which may be an old copy.
-pub(crate) fn describe_inventory_changes(cluster: &Cluster<'_>, inventory: &Inventory) -> BTreeSet<String> {
-    let others = cluster.versions().into_iter().filter(|member| member.version != inventory.version);
-    let mut changes: BTreeSet<String> =
-        others.map(|member| format!("this changes etcd from {} to {}", member.version, inventory.version)).collect();
-    for (host, facts) in cluster.observed() {
-        let Some((now, then)) = as_deployed(host, facts).zip(inventory.host(&host.name)) else { continue };
-        let others = MemberSpec::of(inventory, &now).changes_to(&MemberSpec::of(inventory, then));
-        for change in others {
-            changes.insert(match change.setting() {
-                Some(_) => format!("this applies the inventory's {change}"),
-                None => format!("this changes the members' `{}` to that of the inventory", change.section()),
-            });
+/// Returns the names that both maps have with different values, each in quotes.
+fn list_changed_names<T: PartialEq>(present: &BTreeMap<String, T>, restored: &BTreeMap<String, T>) -> Vec<String> {
+    let mut names = Vec::new();
+    for (name, present_value) in present {
+        let Some(restored_value) = restored.get(name) else { continue };
+        if restored_value != present_value {
+            names.push(quoted(name));
         }
     }
+    names
+}
+
+/// Describes how a restore changes authentication, users and roles, in one sentence per change.
+/// `present` is `None` if the cluster's state is unknown. `may_be_on` then says whether it may have had authentication on.
+pub(crate) fn describe_auth_changes(present: Option<&Auth>, restored: &Auth, may_be_on: bool) -> Vec<String> {
+    let Some(present) = present else { return Vec::from_iter(describe_restored_auth(restored, may_be_on)) };
+    let mut changes = Vec::new();
+    if present.is_enabled && !restored.is_enabled {
+        changes.push("this turns authentication off: every client can then read and write all keys".to_owned());
+    }
+    if !present.is_enabled && restored.is_enabled {
+        changes.push("this turns authentication on: clients without a user are then refused".to_owned());
+    }
+    changes.extend(describe_user_and_role_changes(present, restored));
     changes
+}
+
+/// Says whether the restored data has authentication on. `None` if it is off, and the cluster cannot have had it on either.
+fn describe_restored_auth(restored: &Auth, may_have_been_on: bool) -> Option<String> {
+    if restored.is_enabled {
+        return Some("the restored data has authentication on, with the users and passwords of its time".to_owned());
+    }
+    if may_have_been_on {
+        return Some("the restored data has authentication off; if the cluster had it on, turn it on again".to_owned());
+    }
+    None
+}
+
+/// Returns one sentence per kind of change that a restore makes to users and roles, such as "this deletes the users `a`, `b`".
+fn describe_user_and_role_changes(present: &Auth, restored: &Auth) -> Vec<String> {
+    let names_by_change = [
+        ("this deletes the users", list_names_only_in(&present.users, &restored.users)),
+        ("this brings back the users", list_names_only_in(&restored.users, &present.users)),
+        ("this brings back the earlier passwords of", list_changed_names(&present.passwords, &restored.passwords)),
+        ("this brings back the earlier roles of", list_changed_names(&present.users, &restored.users)),
+        ("this brings back the earlier permissions of the roles", list_changed_names(&present.roles, &restored.roles)),
+    ];
+    let mut sentences = Vec::new();
+    for (change, names) in names_by_change {
+        if !names.is_empty() {
+            sentences.push(format!("{change} {}", names.join(", ")));
+        }
+    }
+    sentences
+}
+
+/// Describes how a restore with `inventory` changes the members' version and settings, in one sentence per change.
+/// The inventory may be an old copy, so the user may not expect these changes.
+pub(crate) fn describe_inventory_changes(cluster: &Cluster<'_>, inventory: &Inventory) -> BTreeSet<String> {
+    let mut sentences = BTreeSet::new();
+    for member in cluster.versions() {
+        if member.version != inventory.version {
+            sentences.insert(format!("this changes etcd from {} to {}", member.version, inventory.version));
+        }
+    }
+    for (host, facts) in cluster.observed() {
+        let Some(deployed_host) = as_deployed(host, facts) else { continue };
+        let Some(wanted_host) = inventory.host(&host.name) else { continue };
+        let deployed_settings = MemberSpec::of(inventory, &deployed_host);
+        let wanted_settings = MemberSpec::of(inventory, wanted_host);
+        for change in deployed_settings.changes_to(&wanted_settings) {
+            sentences.insert(describe_key_change(&change));
+        }
+    }
+    sentences
+}
+
+/// Describes the change of one inventory key. An etcd setting is shown in full, any other key only by its section.
+fn describe_key_change(change: &KeyChange) -> String {
+    match change.setting() {
+        Some(_) => format!("this applies the inventory's {change}"),
+        None => format!("this changes the members' `{}` to that of the inventory", change.section()),
+    }
 }
 
 #[cfg(test)]

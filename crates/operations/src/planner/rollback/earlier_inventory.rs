@@ -7,10 +7,9 @@ use model::cluster::last_deploy::RollbackScope;
 use model::cluster::{Cluster, Fact};
 use model::desired::deployed::deployed_entry;
 use model::host::Deployed;
-use model::inventory::{ClientNetworks, Inventory};
+use model::inventory::{ClientNetworks, Host, Inventory};
 
-/// Builds the inventory to which a rollback leads, from the specs (the settings that each host has recorded). `members` get their
-/// earlier specs, all other members stay as they are deployed, and no new host joins.
+/// Builds the inventory to which a rollback leads. `members` get their earlier settings, and all others stay as deployed.
 pub(super) fn build_earlier_inventory(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -22,16 +21,24 @@ pub(super) fn build_earlier_inventory(
     // A pending host has no member yet. It stays only if the user's `--limit` names it.
     inventory.hosts.retain(|host| !cluster.is_pending(host) || request.limit.contains(&host.name));
     for host in &mut inventory.hosts {
-        let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
-        let member = members.iter().find(|member| member.host.name == host.name);
-        if let Some(earlier_spec) = member.and_then(|member| member.next_spec(cluster.inventory)) {
-            *host = earlier_spec.applied_to(host);
-        } else if let Some(deployed_host) = deployed_entry(host, facts) {
-            *host = deployed_host;
+        if let Some(entry) = build_entry_after_rollback(cluster, members, host) {
+            *host = entry;
         }
     }
     apply_earlier_shared_keys(&mut inventory, members, scope, remarks);
     inventory
+}
+
+/// Builds the host's inventory entry with the settings that it has after a rollback of `members`. `None` if they are unknown.
+fn build_entry_after_rollback(cluster: &Cluster<'_>, members: &[Member<'_>], host: &Host) -> Option<Host> {
+    let Fact::Known(facts) = cluster.facts.of(&host.name) else { return None };
+    if let Some(member) = members.iter().find(|member| member.host.name == host.name)
+        && let Some(settings_after_rollback) = member.next_spec(cluster.inventory)
+    {
+        return Some(settings_after_rollback.applied_to(host));
+    }
+    // The host has no earlier settings to return to, so it keeps the deployed ones.
+    deployed_entry(host, facts)
 }
 
 /// Gives the inventory the earlier values of the keys that all hosts share, such as `backup` and `firewall`. If the hosts' records
@@ -52,12 +59,19 @@ fn apply_earlier_shared_keys(
     let had_client_networks = inventory.client_networks.is_some();
     // Writes the earlier values into the inventory, and returns the backup targets that it cannot bring back.
     let missing_backup_targets = first_record.spec.shared.apply_to(inventory);
-    // Without the key, the firewall would stay as it is, so it has to be opened explicitly.
-    let loses_client_networks = had_client_networks && inventory.client_networks.is_none();
-    if loses_client_networks && records.iter().all(|record| record.is_open_to_all) {
-        inventory.client_networks = Some(ClientNetworks::All);
+    if had_client_networks {
+        reopen_firewall_if_it_was_open(inventory, &records);
     }
     warn_of_missing_backup_targets(members, &missing_backup_targets, remarks);
+}
+
+/// Admits all clients if the earlier settings name no client networks, and all hosts' firewalls were open then.
+/// This has to be explicit: an inventory without client networks leaves the present firewall rules in place.
+fn reopen_firewall_if_it_was_open(earlier_inventory: &mut Inventory, earlier_records: &[&Deployed]) {
+    let was_open_to_all = earlier_records.iter().all(|record| record.is_open_to_all);
+    if earlier_inventory.client_networks.is_none() && was_open_to_all {
+        earlier_inventory.client_networks = Some(ClientNetworks::All);
+    }
 }
 
 /// Warns if a rollback rewrites the backup job without some of its earlier targets. The hosts' records hold no credentials, so
