@@ -1,5 +1,9 @@
 //! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
 
+mod snapshot;
+
+pub use snapshot::{Origin, Snapshot};
+
 use super::pass::Step;
 use crate::tasks::ChangePki;
 use backup::{PutBack, Wanted};
@@ -16,13 +20,12 @@ use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
 use model::cluster::{Cluster, ExpiredCa, Needs, Restriction, health};
 use model::desired::upgrade::Candidates;
-use model::host::{HostFacts, OtherHost, RestoreRecord};
+use model::host::{HostFacts, OtherHost};
 use model::inventory::{Host, NoSuchHost};
 use model::yaml::DocumentError;
 use pki::Connected;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Why no pass can begin now.
@@ -98,47 +101,6 @@ pub enum Need {
     FailedDeploys,
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
-}
-
-/// Where the data of a restore comes from.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Origin {
-    /// `latest`, or the name, path or URL of a backup.
-    Backup(String),
-    /// A copy of this host's data.
-    Survivor(Box<Host>),
-    /// A copy of what this restore put aside, on one of these hosts. Each has the name of its release.
-    Before(Box<RestoreRecord>, BTreeMap<String, String>),
-}
-
-/// A verified snapshot on the controller.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Snapshot {
-    /// Where it comes from, for messages.
-    pub name: String,
-    pub path: PathBuf,
-    pub sha256: String,
-    /// In bytes.
-    pub size: u64,
-    /// The revision of its newest key.
-    pub revision: i64,
-    /// The revision of a member that is restored from it.
-    pub newest: i64,
-    /// The revision of its last compaction.
-    pub compacted: i64,
-    pub keys: u64,
-    /// The minor version that wrote it.
-    pub version: Option<Version>,
-    /// The version that the members ran, if an upgrade has taken it as its way back.
-    pub before_upgrade_from: Option<Version>,
-    pub peer_urls: Vec<String>,
-    pub auth: Auth,
-    /// Whether it or a later backup shows a CA that is later than the PKI folder's.
-    pub has_later_ca: bool,
-    /// Why it is not one of the inventory's cluster.
-    pub foreign: Option<String>,
-    /// What the user has to know before a restore of it.
-    pub warning: Option<String>,
 }
 
 /// What a run has done and found out so far.

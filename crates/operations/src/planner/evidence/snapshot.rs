@@ -1,0 +1,49 @@
+//! What the planner knows about the snapshot that a restore uses.
+
+use etcd::snapshot::Auth;
+use model::host::RestoreRecord;
+use model::inventory::Host;
+use semver::Version;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Where the data of a restore comes from.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Origin {
+    /// `latest`, or the name, path or URL of a backup.
+    Backup(String),
+    /// A copy of this host's data.
+    Survivor(Box<Host>),
+    /// A copy of what this restore put aside, on one of these hosts. Each has the name of its release.
+    Before(Box<RestoreRecord>, BTreeMap<String, String>),
+}
+
+/// A verified snapshot on the controller.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    /// Where it comes from, for messages.
+    pub name: String,
+    pub path: PathBuf,
+    pub sha256: String,
+    /// In bytes.
+    pub size: u64,
+    /// The revision of its newest key.
+    pub revision: i64,
+    /// The revision of a member that is restored from it.
+    pub newest: i64,
+    /// The revision of its last compaction.
+    pub compacted: i64,
+    pub keys: u64,
+    /// The minor version that wrote it.
+    pub version: Option<Version>,
+    /// The version that the members ran, if an upgrade has taken it as its way back.
+    pub before_upgrade_from: Option<Version>,
+    pub peer_urls: Vec<String>,
+    pub auth: Auth,
+    /// Whether it or a later backup shows a CA that is later than the PKI folder's.
+    pub has_later_ca: bool,
+    /// Why it is not one of the inventory's cluster.
+    pub foreign: Option<String>,
+    /// What the user has to know before a restore of it.
+    pub warning: Option<String>,
+}
