@@ -15,18 +15,21 @@ use model::inventory::{Host, Inventory, Place};
 /// Each folder costs a round trip, so a host cannot name any number of them.
 const MAX_FOLDERS: usize = 32;
 
-/// Assembles a script for `host`: the shell functions that find its folders with backups, and then `section`, which calls them.
-fn assemble_script(cluster: &str, host: &Host, section: ScriptSection<MemberFoldersScript<'static>>) -> String {
+/// Returns a shell script for `host`: functions that find its folders with backups, and `main_code`, which calls them.
+fn assemble_script(cluster: &str, host: &Host, main_code: ScriptSection<MemberFoldersScript<'static>>) -> String {
     let layout = HostLayout::of(host);
-    // This file lists the folders. Like the backups, it must outlast the member, so it is not in the member's config folder.
+    // The functions learn of folders from three sources: the scheduled backup job, the deployed settings, and a list.
+    let backup_job_folder = layout.backup_folder();
+    let deployed_settings_file = layout.spec_record();
+    // Like the backups, the list must outlast the member, so it is not in the member's config folder.
     let folder_list_file = format!("/etc/etcd-ha.d/{}.backup-folders", layout.unit);
-    MemberFoldersScript {
+    let shell_functions = MemberFoldersScript {
         cluster: &cluster,
-        job: &layout.backup_folder(),
-        spec_file: &layout.spec_record(),
+        job: &backup_job_folder,
+        spec_file: &deployed_settings_file,
         folder_list: &folder_list_file,
-    }
-    .followed_by(section)
+    };
+    shell_functions.followed_by(main_code)
 }
 
 /// The script that notes the host's folders. It has to run before the backup job is replaced or removed.

@@ -161,11 +161,13 @@ impl BackupSeries {
         do_clusters_alternate.then_some(competitor)
     }
 
-    /// Finds the most recent break in the history that follows a usable, older backup.
+    /// Finds the most recent break that has a usable backup before it. A break is a point where the data stops continuing the
+    /// earlier data: most keys were lost, the revision went back, or the cluster ID changed.
     fn find_newest_break(&self) -> Option<BreakAfterBackup> {
-        let break_after = breaks(&self.entries);
+        let break_after_each_backup = breaks(&self.entries);
+        // The positions go back in time, and skip the newest backup. So the first match is the most recent break.
         for position in self.usable_older_positions() {
-            if let Some(kind) = break_after[position] {
+            if let Some(kind) = break_after_each_backup[position] {
                 return Some(BreakAfterBackup { kind, position });
             }
         }

@@ -67,8 +67,8 @@ impl LogComparison {
 
 /// What the member that stays has, and what it lacks of the suspect's keys.
 struct KeyComparison {
-    other_side: Side,
-    unshared: Unshared,
+    staying_summary: Side,
+    writes_only_on_suspect: Unshared,
 }
 
 impl OwnWritesCheck<'_> {
@@ -165,20 +165,20 @@ impl OwnWritesCheck<'_> {
     async fn judge_database(&self, database: Opened, logs: &LogComparison) -> Result<OwnWrites, TaskError> {
         let host = &self.suspect.host;
         let must_save = self.effort == Effort::CompareAndSave;
-        let KeyComparison { other_side, unshared } = match self.compare_keys(&database).await {
+        let KeyComparison { staying_summary, writes_only_on_suspect } = match self.compare_keys(&database).await {
             Ok(comparison) => comparison,
             // The data may have unique writes, so it is saved to be safe.
             Err(error) if must_save => return self.save_uncompared(database, &error).await,
             Err(error) => return Err(error),
         };
         // The number of keys whose last change only the suspect may have.
-        let unshared_keys = keys_at_risk(unshared, logs.relation);
+        let unshared_keys = keys_at_risk(writes_only_on_suspect, logs.relation);
         let has_own_writes = unshared_keys > 0 || logs.has_unshared_writes_beyond(&database);
         if !has_own_writes {
             return Ok(OwnWrites::None);
         }
         let mut sides =
-            Sides { own: summarize_data(host, &database), other: other_side, unshared_keys, ..Sides::default() };
+            Sides { own: summarize_data(host, &database), other: staying_summary, unshared_keys, ..Sides::default() };
         if must_save {
             self.save_with_log(database, logs, &mut sides).await;
         }
@@ -213,15 +213,17 @@ impl OwnWritesCheck<'_> {
         copy_member_data(self.suspect_fleet, self.workspace, host).await.unwrap_or(database)
     }
 
-    /// Downloads the database of the member that stays, and counts the writes in `suspect_database` that it lacks.
+    /// Compares the keys of two members: the suspect, whose data would be dropped, and the member that stays.
+    /// Downloads the database of the member that stays. Returns a summary of it, and counts of the writes that it lacks.
     async fn compare_keys(&self, suspect_database: &Opened) -> Result<KeyComparison, TaskError> {
-        let other_host = &self.suspect.other;
-        let other_database = fetch_database(self.fleet, self.workspace, other_host).await?;
-        let other_keys = other_database.keys.clone();
+        let staying_host = &self.suspect.other;
+        let staying_database = fetch_database(self.fleet, self.workspace, staying_host).await?;
+        let staying_keys = staying_database.keys.clone();
         let notifier = self.workspace.notifier;
-        let unshared =
-            suspect_database.read_keys(notifier, "comparing the keys", move |keys| keys.unshared(&other_keys)).await?;
-        Ok(KeyComparison { other_side: summarize_data(other_host, &other_database), unshared })
+        let writes_only_on_suspect = suspect_database
+            .read_keys(notifier, "comparing the keys", move |suspect_keys| suspect_keys.unshared(&staying_keys))
+            .await?;
+        Ok(KeyComparison { staying_summary: summarize_data(staying_host, &staying_database), writes_only_on_suspect })
     }
 
     /// Stores the suspect member's data on the controller, unless an earlier run has stored the same. Returns the backup's path.

@@ -66,7 +66,6 @@ impl<'a> Replay<'a> {
             index: base.index,
             keeps_history: false,
             compacted_revision: base.backup.as_ref().map_or(NEVER_COMPACTED, |backup| backup.keys.compacted),
-            // Counts the transactions that read a compacted revision.
             doubtful: 0,
             applied_bytes: Rc::default(),
             total_bytes: log_bytes,
@@ -200,7 +199,7 @@ impl<'a> Replay<'a> {
 async fn start_private_etcd(
     controller: &Controller,
     workspace: &Workspace<'_>,
-    cluster_version: &Version,
+    member_version: &Version,
     base: &Base,
     log_bytes: u64,
 ) -> Result<PrivateEtcd, TaskError> {
@@ -210,7 +209,7 @@ async fn start_private_etcd(
     let backup_bytes = base.backup.as_ref().map_or(0, |backup| backup.contents.size);
     folder.require_space("the replay", estimate_disk_space(backup_bytes, log_bytes))?;
 
-    let etcd_release = controller.archive_for_data_of(cluster_version, architecture).await?;
+    let etcd_release = controller.archive_for_data_of(member_version, architecture).await?;
     let work_folder = folder.scratch();
     let backup_path = base.backup.as_ref().map(|backup| backup.path.as_path());
     let revision = base.revision();

@@ -7,7 +7,8 @@ use crate::workspace::Workspace;
 use common::boxed;
 use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
 use hosts::fleet::{Fleet, TaskError, encrypt_backup_file, find_longest_revocation_list};
-use model::inventory::{Host, Place};
+use model::inventory::{BackupSettings, Host, Place};
+use std::path::Path;
 use time::OffsetDateTime;
 
 /// Makes the manifest of a snapshot that was just taken from `host`: the description that is stored beside the backup.
@@ -49,11 +50,24 @@ pub async fn store_backup(
     let encrypted = workspace.folder.create_temporary()?;
     let mut file = snapshot.path.as_path();
     if !fleet.inventory.backup.recipients.is_empty() {
-        let encrypting = encrypt_backup_file(&fleet.inventory.backup, file, encrypted.path());
-        (manifest.size, manifest.sha256) =
-            workspace.notifier.show_writing("encrypting", encrypted.path(), manifest.size, encrypting).await?;
-        manifest.file += ENCRYPTED;
+        encrypt_and_update_manifest(&fleet.inventory.backup, workspace, file, encrypted.path(), &mut manifest).await?;
         file = encrypted.path();
     }
     Ok(Catalog::new(fleet, workspace).add_backup(file, &manifest, places).await)
+}
+
+/// Encrypts `plain_file` into `encrypted_file`, and gives `manifest` the size, digest and name suffix of the encrypted backup.
+async fn encrypt_and_update_manifest(
+    settings: &BackupSettings,
+    workspace: &Workspace<'_>,
+    plain_file: &Path,
+    encrypted_file: &Path,
+    manifest: &mut Manifest,
+) -> Result<(), TaskError> {
+    let encryption = encrypt_backup_file(settings, plain_file, encrypted_file);
+    let encryption_with_progress_bar =
+        workspace.notifier.show_writing("encrypting", encrypted_file, manifest.size, encryption);
+    (manifest.size, manifest.sha256) = encryption_with_progress_bar.await?;
+    manifest.file += ENCRYPTED;
+    Ok(())
 }

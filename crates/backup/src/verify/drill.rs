@@ -172,30 +172,40 @@ async fn start_private_etcd(paths: &DrillPaths<'_>, pki: &Pki) -> std::io::Resul
     Ok(DrillEtcd { script, client_port: addresses.client.port() })
 }
 
-/// Builds the script that restores a snapshot as a cluster of one member, and runs that member.
+/// Builds the script for a drill (a trial restore): it restores a snapshot as a cluster of one member, and runs that member.
 /// `file_list` has the length and name of each file that the script reads from its input: `640:ca.pem 241:key.pem`.
 fn build_drill_script(paths: &DrillPaths<'_>, addresses: &ListenAddresses, file_list: &str) -> std::io::Result<String> {
     let ListenAddresses { client, peer } = addresses;
-    let memory_kib = choose_drill_memory(&std::fs::read_to_string("/proc/meminfo")?) / 1024;
+    let meminfo = std::fs::read_to_string("/proc/meminfo")?;
+    let memory_limit_bytes = choose_drill_memory(&meminfo);
+    let memory_limit_kib = memory_limit_bytes / 1024;
     let work_folder = absolute(paths.scratch)?.join(format!("drill-{:016x}", rand::random::<u64>()));
+    // The script prints the end of etcd's log. That is read only after the script has exited, so it must fit into the pipe.
+    let log_lines_to_print = 1;
+
+    // Both the restore and the server get these options.
+    let cluster_options = format!(
+        "--name drill --data-dir data --initial-cluster drill=https://{peer} \
+         --initial-advertise-peer-urls https://{peer}"
+    );
+    // A random token gives the restored cluster an ID of its own.
+    let restore_options = format!("--initial-cluster-token {}", rand::random::<u64>());
+    let server_options = format!(
+        "--listen-peer-urls https://{peer} --listen-client-urls https://{client} \
+         --advertise-client-urls https://{client} {TLS_OPTIONS}"
+    );
+
     let text = PrivateEtcdScript {
         work: &work_folder.display(),
         programs: &paths.programs.display(),
         archive: &absolute(paths.archive)?.display(),
         snapshot: &absolute(paths.snapshot)?.display(),
         files: &file_list,
-        memory: &memory_kib,
-        // The output is read only after the script has ended, so it must fit into the pipe.
-        log_lines: &1,
-        cluster_options: &format!(
-            "--name drill --data-dir data --initial-cluster drill=https://{peer} \
-             --initial-advertise-peer-urls https://{peer}"
-        ),
-        restore_options: &format!("--initial-cluster-token {}", rand::random::<u64>()),
-        server_options: &format!(
-            "--listen-peer-urls https://{peer} --listen-client-urls https://{client} \
-             --advertise-client-urls https://{client} {TLS_OPTIONS}"
-        ),
+        memory: &memory_limit_kib,
+        log_lines: &log_lines_to_print,
+        cluster_options: &cluster_options,
+        restore_options: &restore_options,
+        server_options: &server_options,
     }
     .text();
     Ok(text)

@@ -159,6 +159,7 @@ pub struct Evidence {
     pub takes_over: Option<bool>,
 }
 
+/// Returns the `known` answer. If there is none, halts the planning with `need`: the run then finds it out, and plans again.
 fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
     known.ok_or_else(|| Halt::Needs(need()))
 }
@@ -214,22 +215,38 @@ impl Evidence {
         or_ask(self.needs.pki.then_some(()), || Need::Observation(Needs { pki: true, ..self.needs }))
     }
 
-    /// Those of the hosts that can be reached.
+    /// Returns those of the hosts that can be reached, with their facts.
+    /// If a host has not been tried yet, this halts the planning, so that the run observes the hosts and plans again.
     pub(crate) fn ask_for_reachable_hosts<'h>(&self, hosts: &'h [Host]) -> Result<Vec<(&'h Host, &HostFacts)>, Halt> {
-        let facts = |host: &'h Host| Some(self.hosts.get(&OtherHost::of(host))?.as_deref().map(|facts| (host, facts)));
-        let known: Option<Vec<_>> = hosts.iter().map(facts).collect();
-        Ok(or_ask(known, || Need::Hosts(hosts.to_vec()))?.into_iter().flatten().collect())
+        let mut reachable_hosts = Vec::new();
+        for host in hosts {
+            let Some(facts_if_reached) = self.hosts.get(&OtherHost::of(host)) else {
+                return Err(Halt::Needs(Need::Hosts(hosts.to_vec())));
+            };
+            if let Some(facts) = facts_if_reached.as_deref() {
+                reachable_hosts.push((host, facts));
+            }
+        }
+        Ok(reachable_hosts)
     }
 
-    /// Those of the members that answer, with their reports unless they refuse this machine.
+    /// Returns the hosts whose members answer, each with its report. The report is `None` if the member refuses our credentials.
+    /// If a member has not been called yet, this halts the planning, so that the run calls the members and plans again.
     pub(crate) fn ask_for_answering_members<'h>(
         &self,
         hosts: &'h [OtherHost],
     ) -> Result<Vec<(&'h OtherHost, Option<&Report>)>, Halt> {
-        let known = hosts.iter().map(|host| Some((host, self.answers.get(host)?.as_ref()))).collect();
-        let mut known: Vec<_> = or_ask(known, || Need::Answers(hosts.to_vec()))?;
-        known.retain(|(host, report)| report.is_some() || self.refusing.contains(host));
-        Ok(known)
+        let mut answering_members = Vec::new();
+        for host in hosts {
+            let Some(report_if_sent) = self.answers.get(host) else {
+                return Err(Halt::Needs(Need::Answers(hosts.to_vec())));
+            };
+            let refuses_credentials = self.refusing.contains(host);
+            if report_if_sent.is_some() || refuses_credentials {
+                answering_members.push((host, report_if_sent.as_ref()));
+            }
+        }
+        Ok(answering_members)
     }
 
     /// The members' logs, to choose whose data stays. Fails if a host withholds its own, which may be the newest.
@@ -299,14 +316,20 @@ impl Evidence {
         Ok(None)
     }
 
+    /// Returns the state of etcd's authentication, or `None` if no member tells it.
+    /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_auth_state(&self) -> Result<Option<&Auth>, Halt> {
         or_ask(self.auth.as_ref().map(Option::as_ref), || Need::Auth)
     }
 
+    /// Returns the keys to write, or `None` if the backup has none of the `wanted` ones.
+    /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_keys_to_put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
         or_ask(self.put_back.clone(), || Need::PutBack { wanted: wanted.clone(), dry })
     }
 
+    /// Returns the keys in etcd's v2 store, or `None` if there are none.
+    /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
         or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
     }
@@ -342,6 +365,8 @@ impl Evidence {
         or_ask(self.has_backup, || Need::Backup)
     }
 
+    /// Returns a sentence on a backup with later writes than the member on `host` has, or `None` if no such backup was found.
+    /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
         let known = self.newer_backups.get(&revision).map(Option::as_deref);
         or_ask(known, || Need::NewerBackup(host.clone().into(), revision))

@@ -205,9 +205,10 @@ fn build_edit_without_hosts(inventory: &Inventory, gone_hosts: &[Host]) -> Optio
     for Host { name, .. } in gone_hosts {
         match without_host(&new_text, name) {
             Some(shorter_text) => new_text = shorter_text,
-            // This entry cannot be deleted automatically.
+            // The entry cannot be deleted automatically, for example because other entries refer to it.
             None => notes.push(describe_manual_deletion(name)),
         }
+        // After a failed deletion, this note follows the request to delete the entry, and holds once the user has done so.
         notes.push(format!(
             "{name} is no longer in the inventory; `etcd-ha status` looks for it until `etcd-ha remove {name}` retires it"
         ));

@@ -113,7 +113,7 @@ impl MembershipCache {
     }
 
     /// Decides to which cluster the hosts belong, although observing one of them has failed with `host_error`.
-    /// The observed hosts suffice only if each has data, and they prove that the cluster exists.
+    /// The observed hosts suffice only if each has data, and they prove that the cluster exists. That result is not cached.
     fn decide_despite_unobserved_host(
         &self,
         observed_data_dirs: &[Found],

@@ -13,8 +13,12 @@ use model::desired::next_record::{Occasion, next_spec, present_state};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory, Treatment};
 
-/// Adds what depends on the whole list of passes to those of a deploy, or of the user's own playbook. Does nothing for other
-/// requests.
+/// Completes the passes (playbook runs) of a deploy, or of the user's own playbook. Does nothing for other requests. It adds:
+///
+/// - the effects on clients, and the changed inventory keys, for the user to review;
+/// - the deploy that the tasks belong to, for a later rollback;
+/// - passes for checks and certificates, if members get new peer addresses;
+/// - flags that tell tasks whether this run may write the user's files, or removes surplus members ("pruning").
 pub(crate) fn complete_deploy_passes(
     request: &Request,
     cluster: &Cluster<'_>,

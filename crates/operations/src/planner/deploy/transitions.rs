@@ -178,13 +178,16 @@ fn find_missing_mixed_port_fix(version: &Version) -> Option<Version> {
     if *version < first_fixed { Some(first_fixed) } else { None }
 }
 
-/// Returns the releases that the members may run while they are prepared for an upgrade: a preferred one, and fallbacks in case
-/// the user's source lacks it. The inventory's own version has no fallbacks.
+/// Returns the etcd releases that may be installed during transitions: the steps that prepare members for a deploy, such as a
+/// takeover. These steps come before any upgrade, so the preferred release is normally the one that the members run.
+/// The fallbacks are earlier patch releases, in case the download source lacks the preferred one.
 fn list_releases_for_transitions(desired: &Inventory, cluster: &Cluster<'_>) -> Candidates {
     let preferred = choose_version_before_upgrade(&desired.version, cluster);
     if preferred == desired.version {
+        // The inventory asks for exactly this version, so no other may replace it.
         return Candidates { preferred, fallbacks: Vec::new() };
     }
+    // `Candidates::new` chooses the fallbacks so that no member goes back to an earlier patch release.
     let member_versions: Vec<_> = desired.hosts.iter().filter_map(|host| cluster.program_version(host)).collect();
     Candidates::new(preferred, &member_versions)
 }

@@ -137,9 +137,11 @@ fn check_takeover_by_intent(
         }
         // These are checked later, when their plan shows which hosts they change.
         Intent::Repair | Intent::Replace { .. } | Intent::Remove { .. } => Ok(()),
+        // A `certs` command can do a first takeover, but not repeat one after another tool has rewritten the unit.
         Intent::Certificates { .. } if is_first_takeover => {
             check_takeover_by_certs(request.take_over, cluster, evidence)
         }
+        // A deploy never asks for consent: it needs `--take-over`, except in a dry run.
         Intent::Deploy { upgrade, .. } if has_take_over_flag || request.dry_run => {
             check_takeover_by_deploy(request, cluster, upgrade, remarks)
         }

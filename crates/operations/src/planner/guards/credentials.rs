@@ -11,7 +11,7 @@ use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::{CertificateFile, have_expired};
-use model::host::{HostFacts, Installation};
+use model::host::Installation;
 use model::inventory::{Host, Inventory};
 use std::sync::Arc;
 

@@ -81,7 +81,7 @@ fn require_own_writes_given_up(
     host: &Host,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let Some(PossibleOwnWrites { finding, comparison }) = find_possible_own_writes(cluster, evidence, host)? else {
+    let Some(PossibleOwnWrites { finding, comparison }) = compare_data_and_explain(cluster, evidence, host)? else {
         return Ok(());
     };
     if !has_user_given_up_own_writes(request, cluster, host, &comparison) {
@@ -112,14 +112,15 @@ struct PossibleOwnWrites {
     comparison: OwnWrites,
 }
 
-/// Returns the comparison of the host's data with that of the other members, and its explanation for the user, if the comparison
-/// has failed or has found writes that only this host has.
-fn find_possible_own_writes(
+/// Compares the host's data with that of the other members, and explains the result for the user.
+/// Returns `Some` in two cases: the host has "own writes", which the others lack, or the comparison has failed.
+fn compare_data_and_explain(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     host: &Host,
 ) -> Result<Option<PossibleOwnWrites>, Halt> {
     let Some(finding) = diagnose_own_writes(cluster, evidence, host)? else { return Ok(None) };
+    // The finding is only the explanation. This looks up the result behind it in `evidence`; nothing is compared twice.
     let comparison = find_own_writes(cluster, evidence, host)?;
     Ok(Some(PossibleOwnWrites { finding, comparison }))
 }
@@ -166,14 +167,22 @@ fn is_data_at_risk(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass, host
 /// Builds the refusal to drop writes that only `host` has. It shows the finding's evidence, how to give the writes up if the
 /// intent has a way to, and that `repair` lists all choices.
 fn refuse_to_drop_own_writes(request: &Request, host: &Host, finding: Finding) -> Halt {
-    let name = &host.name;
-    let mut refusal = Refusal::of(finding.cause).text(Joint::Line, finding.evidence.join("\n"));
-    refusal.subject = Some(name.clone());
-    refusal.file = Some(request.inventory.shell_path());
-    refusal = append_advice_to_discard_writes(refusal, &request.intent, host);
-    let text_before_command = format!("with `{name}` in the inventory, ");
-    let refusal_with_advice = refusal.run(Joint::Line, &text_before_command, Command::Repair, " lists all choices");
-    refusal_with_advice.into()
+    let refusal = Refusal {
+        subject: Some(host.name.clone()),
+        file: Some(request.inventory.shell_path()),
+        ..Refusal::of(finding.cause)
+    };
+    let refusal = refusal.text(Joint::Line, finding.evidence.join("\n"));
+    let refusal = append_advice_to_discard_writes(refusal, &request.intent, host);
+    let refusal = append_advice_to_run_repair(refusal, host);
+    refusal.into()
+}
+
+/// Adds a line to the refusal's message, which says that `etcd-ha repair` lists all choices for `host`.
+fn append_advice_to_run_repair(refusal: Refusal, host: &Host) -> Refusal {
+    let text_before_command = format!("with `{}` in the inventory, ", host.name);
+    let text_after_command = " lists all choices";
+    refusal.run(Joint::Line, &text_before_command, Command::Repair, text_after_command)
 }
 
 /// Adds a line to the refusal's message on how to give up the writes that only `host` has. Only intents that remove or replace a
@@ -251,7 +260,7 @@ fn require_own_writes_saved_before_destroy(
 ) -> Result<(), Halt> {
     evidence.require_hashes()?;
     for host in &cluster.inventory.hosts {
-        let Some(PossibleOwnWrites { finding, comparison }) = find_possible_own_writes(cluster, evidence, host)? else {
+        let Some(PossibleOwnWrites { finding, comparison }) = compare_data_and_explain(cluster, evidence, host)? else {
             continue;
         };
         let headline = finding.headline();

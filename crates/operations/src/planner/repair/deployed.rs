@@ -21,7 +21,7 @@ pub(super) fn build_deployed_inventory_for_host(cluster: &Cluster<'_>, host_name
 ///
 /// `target_host` is the host to be repaired, if any. It is always kept, and its version is preferred.
 fn reconstruct_inventory(cluster: &Cluster<'_>, target_host: Option<&str>) -> Inventory {
-    let version = choose_version_for_repair(cluster, target_host);
+    let version = choose_version_to_install(cluster, target_host);
     let mut inventory = cluster.inventory.at(version);
     inventory.hosts.retain(|host| {
         let has_joined = !cluster.is_pending(host);
@@ -31,8 +31,9 @@ fn reconstruct_inventory(cluster: &Cluster<'_>, target_host: Option<&str>) -> In
     with_deployed_hosts(cluster, inventory, no_host_to_set_up_anew)
 }
 
-/// Returns the version of etcd that a repair installs: the deployed one, with the inventory's as the fallback.
-fn choose_version_for_repair(cluster: &Cluster<'_>, target_host: Option<&str>) -> Version {
+/// Returns the version of etcd that a repair, a rollout or a takeover installs.
+/// That is the deployed one, with the inventory's as the fallback.
+fn choose_version_to_install(cluster: &Cluster<'_>, target_host: Option<&str>) -> Version {
     let inventory_version = &cluster.inventory.version;
     let Some(deployed_version) = find_deployed_version(cluster, target_host) else { return inventory_version.clone() };
     // Members that another tool has set up may run a version that etcd-ha cannot install.

@@ -33,14 +33,17 @@ pub(crate) fn find_reason_to_compare_data(cluster: &Cluster<'_>, host: &Host) ->
     if cluster.inventory.host(&host.name).is_none() {
         return Some(choose_suspicion_outside_inventory(cluster, host));
     }
+    // A host without facts could not be observed, so its data cannot be read for a comparison.
     let facts = cluster.node(host).facts().required().ok()?;
     if !facts.may_have_database() {
         return None;
     }
     let node = HostNode { cluster, host, facts, turn: None, probe: None };
+    // A member that serves clients has the cluster's data, unless the members disagree on whose data is right.
     if serves_undisputed_data(&node) {
         return None;
     }
+    // The host was set up for this cluster, but now has data of another one, or a restore has left it out.
     if has_parted_from_cluster(cluster, host) {
         return Some(Suspicion::Differs);
     }
@@ -238,11 +241,13 @@ pub(crate) fn diagnose_own_writes(
     host: &Host,
 ) -> Result<Option<Finding>, Halt> {
     match find_own_writes(cluster, evidence, host)? {
+        // `NotCompared` is no failure: a quick check has skipped a comparison that would take too long.
         OwnWrites::None | OwnWrites::NotCompared => Ok(None),
-        OwnWrites::Unknown(why) => {
-            let finding = Finding::of(host, Cause::OwnWrites)
-                .because([format!("the comparison failed: {why}")])
-                .outside("remove that obstacle, and run the command again");
+        // The comparison was tried and has failed, so such writes cannot be ruled out.
+        OwnWrites::Unknown(failure) => {
+            let reason = format!("the comparison failed: {failure}");
+            let manual_step_outside_tool = "remove that obstacle, and run the command again";
+            let finding = Finding::of(host, Cause::OwnWrites).because([reason]).outside(manual_step_outside_tool);
             Ok(Some(offer_to_discard_data_of_host(cluster, host, finding)))
         }
         OwnWrites::Found(histories) => Ok(Some(build_choice_between_histories(cluster, evidence, host, &histories)?)),

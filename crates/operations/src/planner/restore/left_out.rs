@@ -28,17 +28,23 @@ pub(super) fn require_no_running_member(evidence: &Evidence, left_out_hosts: &[H
     Ok(())
 }
 
-/// Refuses a restore if a member still answers on a host that the user has declared gone. Warns of the hosts that cannot be
-/// reached; this comes early, since a recovery asks the user before it has a plan.
+/// Checks the hosts that the user has declared gone with `--without`, so that a restore leaves them out.
+///
+/// - Refuses the restore if a member still answers on one of them.
+/// - Warns of those that cannot be reached. This cannot wait for the plan, since a recovery asks the user before it has one.
 pub(super) fn check_hosts_declared_gone(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     gone_hosts: &[Host],
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    // An `OtherHost` identifies a host without an entry in the inventory.
     let gone_hosts: Vec<OtherHost> = gone_hosts.iter().map(OtherHost::of).collect();
     if let Some(host) = find_answering_member(cluster.members.as_deref(), evidence, &gone_hosts)? {
-        return Err(refused(RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named: true }));
+        // This selects the hint for a host that was declared gone, rather than deleted from the inventory.
+        let is_named_on_command_line = true;
+        let obstacle = RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named: is_named_on_command_line };
+        return Err(refused(obstacle));
     }
     warn_of_unreachable_hosts(evidence, &gone_hosts, remarks);
     Ok(())
@@ -165,7 +171,8 @@ fn find_unreachable_outsiders(
 ) -> Result<Vec<OtherHost>, Halt> {
     let mut outsiders = hosts.to_vec();
     outsiders.retain(|host| inventory.hosts.iter().all(|entry| entry.address != host.address));
-    // `reached` has the run try to connect to each host. The outcomes land in `evidence`, where `was_host_reached` reads them.
+    // `ask_for_reachable_hosts` has the run try to connect to each host.
+    // The outcomes land in `evidence`, where `was_host_reached` reads them.
     let entries: Vec<Host> = outsiders.iter().filter_map(|host| entry_for(inventory, host)).collect();
     evidence.ask_for_reachable_hosts(&entries)?;
     outsiders.retain(|host| !was_host_reached(evidence, host));
