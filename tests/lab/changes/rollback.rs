@@ -228,4 +228,8 @@ pub fn a_rollback_after_a_failed_deploy_keeps_the_good_one() {
     site.run("plan").exits(4);
     site.run("rollback").exits(0).never_says(&["--last-applied"]);
     members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+
+    // Even root gets an I/O error from the beginning of this file.
+    site.lab.read("node01", "ln -sf /proc/self/mem /var/log/etcd-ha/*.log");
+    site.run("rollback --dry-run").exits(0).says(&["its history cannot be read"]);
 }
