@@ -1,4 +1,4 @@
-# Runs the parts of `.ci/run` in parallel, with etcd's newest official releases beside Debian's.
+# Runs the parts of `.ci/run` in parallel, with etcd's newest official releases beside Debian's. A further job builds the packages.
 name: ci
 on:
   push:
