@@ -24,6 +24,19 @@ const PACKET: usize = 32 << 10;
 /// 4 MiB made uploads no faster, with round trips of 0 and of 50 ms, but took more memory (`cargo bench --bench ssh`).
 const BACKLOG: u64 = 256 << 10;
 
+/// How data is handed to the SSH library.
+#[derive(Clone, Copy)]
+struct Pace {
+    packet_size: usize,
+    /// How many bytes may wait for TCP when the next packet is handed over.
+    backlog: u64,
+}
+
+const FILE_PACE: Pace = Pace { packet_size: PACKET, backlog: BACKLOG };
+/// A connection's two buffers never shrink. With one small packet at a time, a long script costs no more memory than a short one.
+/// The wait counts bytes on the wire, so it relies on russh being built without compression.
+const SCRIPT_PACE: Pace = Pace { packet_size: 8 << 10, backlog: 0 };
+
 /// Gets the number of bytes of a file that were sent so far.
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
 
@@ -88,7 +101,7 @@ impl Source {
         bandwidth: Option<&Bandwidth>,
         has_end: bool,
     ) -> Result<(), ErrorKind> {
-        if writer.send(self.head, None, |_| {}).await.is_none() {
+        if writer.send(self.head, SCRIPT_PACE, None, |_| {}).await.is_none() {
             return Ok(());
         }
         if let Some((mut file, path, progress)) = self.file {
@@ -104,7 +117,7 @@ impl Source {
                     sent += length;
                     progress(sent);
                 };
-                if writer.send(chunk.freeze(), bandwidth, report).await.is_none() {
+                if writer.send(chunk.freeze(), FILE_PACE, bandwidth, report).await.is_none() {
                     return Ok(());
                 }
             }
@@ -134,16 +147,17 @@ impl<'a> PacedWriter<'a> {
     async fn send(
         &mut self,
         mut bytes: Bytes,
+        pace: Pace,
         bandwidth: Option<&Bandwidth>,
         mut report: impl FnMut(u64),
     ) -> Option<()> {
         while !bytes.is_empty() {
             let limit = match bandwidth {
                 Some(bandwidth) => bandwidth.acquire(bytes.len()).await,
-                None => PACKET,
+                None => pace.packet_size,
             };
-            self.monitor.until_written(self.expected.saturating_sub(BACKLOG)).await;
-            let packet = bytes.split_to(bytes.len().min(limit).min(PACKET));
+            self.monitor.until_written(self.expected.saturating_sub(pace.backlog)).await;
+            let packet = bytes.split_to(bytes.len().min(limit).min(pace.packet_size));
             let length = packet.len() as u64;
             self.channel.data_bytes(packet).await.ok()?;
             self.expected += length;

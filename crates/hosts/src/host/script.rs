@@ -36,8 +36,7 @@ pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// The functions of each script that works on a member.
 pub(super) static MEMBER_FUNCTIONS: LazyLock<String> = LazyLock::new(|| MemberScript::DEFINITION.code());
 
-/// The script that observes a host, without its inputs. Comment lines are left out, because every SSH connection keeps
-/// a buffer for the largest script that it has sent.
+/// The script that observes a host, without its inputs. Comment lines are left out, since each run sends it to each host.
 pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
     let code = ObserveScript::DEFINITION.code();
     code.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
