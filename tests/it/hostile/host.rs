@@ -341,6 +341,15 @@ impl server::Handler for Handler {
     }
 }
 
+/// So many bytes of a command's input are kept.
+const MAX_HEARD: usize = 1 << 20;
+
+/// The number of bytes that a script announces as its own input. A real shell reads those before it answers.
+fn find_input_length(script: &str) -> usize {
+    let value = script.lines().find_map(|line| line.strip_prefix("INPUT=")).unwrap_or_default();
+    value.trim_matches('\'').parse().unwrap_or_default()
+}
+
 /// Reads the input of a command, and responds as the attack defines.
 async fn run(
     mut reader: ChannelReadHalf,
@@ -365,7 +374,7 @@ async fn run(
         match reader.wait().await {
             Some(ChannelMsg::Data { data }) => {
                 received.note(&data);
-                if heard.len() < 1 << 20 {
+                if heard.len() < MAX_HEARD {
                     heard.extend_from_slice(&data);
                 }
                 if whole {
@@ -373,8 +382,9 @@ async fn run(
                 }
                 // A password may precede the script.
                 let begin = heard.windows(7).position(|window| window == b"MARKER=").unwrap_or(heard.len());
-                whole = heard.len() >= begin + length && length > 0;
                 asked.script = String::from_utf8_lossy(&heard).into_owned();
+                let request_end = begin + length + find_input_length(&asked.script);
+                whole = heard.len() >= request_end.min(MAX_HEARD) && length > 0;
                 if whole {
                     say(&attack.at_script, &asked);
                 } else {
