@@ -53,7 +53,7 @@ impl<'a> BackupCommands<'a> {
         snapshot: &Opened,
         places: &[Place],
     ) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
-        take::store_backup(self.fleet, self.workspace, snapshot, places).await
+        take::store_backup(&self.catalog, snapshot, places).await
     }
 
     pub async fn verify_copy(&self, copy: &mut Stored) -> Result<Verification, TaskError> {
@@ -69,7 +69,7 @@ impl<'a> BackupCommands<'a> {
     }
 
     pub async fn delete_expired(&self, expired: ExpiredBackups) -> Result<Vec<Stored>, TaskError> {
-        retention::delete_expired(self.fleet, &self.catalog, expired).await
+        retention::delete_expired(&self.fleet.recorder, &self.catalog, expired).await
     }
 
     pub async fn find_copies_to_delete(&self, name: &str) -> Result<Listing, TaskError> {
@@ -77,7 +77,7 @@ impl<'a> BackupCommands<'a> {
     }
 
     pub async fn delete_copies(&self, copies: Vec<Stored>) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
-        retention::delete_copies(self.fleet, &self.catalog, copies).await
+        retention::delete_copies(&self.fleet.recorder, &self.catalog, copies).await
     }
 
     pub async fn rewind_to(&self, moment: Moment, search: &Search) -> Result<Opened, TaskError> {

@@ -102,7 +102,7 @@ impl Hosts {
         // The inventory may lack the leader's host. With two clusters, the known leader may be that of the other one.
         if needs_leader(arguments)
             && others.is_empty()
-            && let Some(url) = Box::pin(leader_url(fleet)).await
+            && let Some(url) = Box::pin(leader_url(&fleet.clients, &fleet.health_cache)).await
         {
             setup.endpoints = vec![url];
         }

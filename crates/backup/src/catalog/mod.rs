@@ -22,7 +22,7 @@ use store::Store;
 /// Reaches the places with a cluster's backups. It neither observes hosts nor calls members.
 #[derive(Clone, Copy)]
 pub struct Catalog<'a> {
-    inventory: &'a Inventory,
+    pub(crate) inventory: &'a Inventory,
     connections: &'a Connections,
     /// Connects to backup servers, which are not among the inventory's hosts.
     connector: &'a ssh::Connector,

@@ -95,7 +95,8 @@ async fn check_newest_against_hosts(
     purpose: Purpose,
 ) -> Result<(), TaskError> {
     let Some(split) = fleet.health_cache.find_split().await else {
-        return check_newest(notifier, backups, identify_live_cluster(fleet).await, purpose);
+        let live_cluster = identify_live_cluster(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache).await;
+        return check_newest(notifier, backups, live_cluster, purpose);
     };
     let candidates = describe_newest_of_each_side(&split, backups);
     if purpose == Purpose::Restore {

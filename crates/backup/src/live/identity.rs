@@ -2,12 +2,13 @@
 
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, find_cluster_with_most_answers};
+use hosts::fleet::{FactsCache, HealthCache, find_cluster_with_most_answers};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::health::ClusterHealth;
 use model::cluster::restore::LastRestore;
 use model::host::Stage;
+use model::inventory::Inventory;
 use std::sync::Arc;
 use time::OffsetDateTime;
 
@@ -21,9 +22,13 @@ pub(crate) struct Live {
 
 /// Finds the ID of the cluster that the hosts are meant to run. Each restore creates a new ID, so the last restore decides if it
 /// is still in effect. `None` if only the user can tell.
-pub(crate) async fn identify_live_cluster(fleet: &Fleet) -> Option<Live> {
-    let observing = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host)));
-    let (facts, members) = tokio::join!(observing, fleet.health_cache.get());
+pub(crate) async fn identify_live_cluster(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+    health_cache: &HealthCache,
+) -> Option<Live> {
+    let observing = join_all(inventory.hosts.iter().map(|host| facts_cache.get_or_observe(host)));
+    let (facts, members) = tokio::join!(observing, health_cache.get());
     // The members may be down. The files on their hosts can still tell the cluster.
     let members = members.ok();
     if let Some(restore) = LastRestore::on(facts.iter().flatten().map(Arc::as_ref))
@@ -31,7 +36,7 @@ pub(crate) async fn identify_live_cluster(fleet: &Fleet) -> Option<Live> {
     {
         return Some(Live { cluster: restore.record.cluster_id, restored: Some(restore.record.begun) });
     }
-    let ClusterId(cluster) = find_prevailing_cluster(fleet, members.as_deref()).await?;
+    let ClusterId(cluster) = find_prevailing_cluster(health_cache, members.as_deref()).await?;
     Some(Live { cluster, restored: None })
 }
 
@@ -47,8 +52,8 @@ fn is_in_effect(restore: &LastRestore<'_>, members: Option<&ClusterHealth>) -> b
 
 /// Returns the cluster that most `members` report. If the hosts have data of several clusters, the members that answer may be the
 /// wrong ones, so the data directories decide instead. `None` if no cluster prevails.
-async fn find_prevailing_cluster(fleet: &Fleet, members: Option<&ClusterHealth>) -> Option<ClusterId> {
-    let data_dirs = fleet.health_cache.look_for_second_cluster().await;
+async fn find_prevailing_cluster(health_cache: &HealthCache, members: Option<&ClusterHealth>) -> Option<ClusterId> {
+    let data_dirs = health_cache.look_for_second_cluster().await;
     // A split is two clusters with an equal claim. A stray is a host that has the data of another cluster than it should.
     let has_several_clusters = Split::among(&data_dirs).is_some() || !strays(&data_dirs).is_empty();
     if has_several_clusters { live_cluster(&data_dirs) } else { find_cluster_with_most_answers(members?) }

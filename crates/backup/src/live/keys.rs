@@ -6,8 +6,8 @@ use common::error::ExitStatus;
 use etcd::api::CallError;
 use etcd::snapshot::KeyValue;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hosts::fleet::{Fleet, TaskError};
-use model::inventory::Host;
+use hosts::fleet::{HealthCache, MemberClients, TaskError};
+use model::inventory::{Host, Inventory};
 use rpc::MemberClient;
 use std::collections::BTreeSet;
 use storage::StorageError;
@@ -38,22 +38,26 @@ pub(crate) fn after_folder(folder: &[u8]) -> Vec<u8> {
 
 impl<'a> LiveKeys<'a> {
     /// Connects to a member that is up to date, and notes its revision, at which ranges of keys are read.
-    pub async fn connect(fleet: &'a Fleet) -> Result<Self, TaskError> {
-        let members = fleet.health_cache.get_health_unless_split().await?;
+    pub async fn connect(
+        inventory: &'a Inventory,
+        clients: &MemberClients,
+        health_cache: &HealthCache,
+    ) -> Result<Self, TaskError> {
+        let members = health_cache.get_health_unless_split().await?;
         require_access(&members)?;
         let named_host = None;
         let excluded_hosts: &[String] = &[];
         // The error of `choose_source` is about taking a backup, so it is replaced below.
         let member = choose_source(&members, named_host, excluded_hosts).ok();
-        let Some(host) = member.and_then(|member| fleet.inventory.host(&member.probe.host)) else {
+        let Some(host) = member.and_then(|member| inventory.host(&member.probe.host)) else {
             let hint = "`etcd-ha explain` says what to repair";
             return Err(TaskError::problem(ExitStatus::Unhealthy, "no member is known to be up to date", hint));
         };
-        let client = fleet.member(host).await?;
+        let client = clients.get(host).await?;
         let revision = client.acknowledged_revision().await;
         let revision = revision.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
         // The number of keys that the members accept in one transaction.
-        let max_operations = limits(&fleet.inventory).keys.max(1);
+        let max_operations = limits(inventory).keys.max(1);
         Ok(Self { host, client, revision, max_operations })
     }
 

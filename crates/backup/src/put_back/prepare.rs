@@ -52,7 +52,7 @@ pub async fn plan_put_back(
     if source.selected.keys.count() == 0 {
         return Ok(None);
     }
-    let live = LiveKeys::connect(fleet).await?;
+    let live = LiveKeys::connect(&fleet.inventory, &fleet.clients, &fleet.health_cache).await?;
     // In another cluster, the same lease ID means something else.
     if !wanted.other_cluster {
         note_living_leases(&mut source, &live).await?;
@@ -93,7 +93,7 @@ async fn read_keys_of_backup(
     wanted: &Wanted,
 ) -> Result<OldKeys, TaskError> {
     let backup = open_to_restore(fleet, &Catalog::new(fleet, workspace), name).await?;
-    if let Some(why) = explain_foreign_backup(fleet, &backup).await?
+    if let Some(why) = explain_foreign_backup(&fleet.inventory, &fleet.credentials, &backup).await?
         && !wanted.other_cluster
     {
         return Err(TaskError::refused(BackupObstacle::KeysOfOtherCluster { backup: backup.name.clone(), why }));

@@ -11,7 +11,9 @@ use common::boxed;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::snapshot::manifest::{Manifest, Proof};
-use hosts::fleet::{Fleet, TaskError, has_certificates_on_hosts};
+use hosts::fleet::{
+    Connections, FactsCache, Fleet, MemberClients, MemberCredentials, TaskError, has_certificates_on_hosts,
+};
 use model::cluster::bootstrap::Found;
 use model::cluster::health::MemberHealth;
 use model::desired::config::{has_place_of, peer_url};
@@ -34,16 +36,25 @@ fn foreign(
 }
 
 /// Says why a backup is not one of the inventory's cluster. `None` if it is.
-pub async fn explain_foreign_backup(fleet: &Fleet, backup: &Opened) -> Result<Option<String>, TaskError> {
-    let own_cas = fleet.credentials.all_ca_digests().await?;
-    Ok(foreign(backup.manifest.as_ref(), backup.peer_urls(), &fleet.inventory, &own_cas))
+pub async fn explain_foreign_backup(
+    inventory: &Inventory,
+    credentials: &MemberCredentials,
+    backup: &Opened,
+) -> Result<Option<String>, TaskError> {
+    let own_cas = credentials.all_ca_digests().await?;
+    Ok(foreign(backup.manifest.as_ref(), backup.peer_urls(), inventory, &own_cas))
 }
 
 /// Returns the manifest of the `restored` backup. If the hosts have lost their certificates, adds manifests of the cluster's
 /// later backups: these are then the only record of certificates that were revoked since, and of a new CA.
-pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, restored: &Manifest) -> Vec<Manifest> {
+pub async fn collect_manifests_since(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+    catalog: &Catalog<'_>,
+    restored: &Manifest,
+) -> Vec<Manifest> {
     let mut manifests = vec![restored.clone()];
-    if !are_certificates_lost(fleet).await {
+    if !are_certificates_lost(inventory, facts_cache).await {
         return manifests;
     }
     let places = catalog.discover_places().await;
@@ -57,8 +68,8 @@ pub async fn collect_manifests_since(fleet: &Fleet, catalog: &Catalog<'_>, resto
 }
 
 /// Whether the cluster uses TLS, but no certificates are found on its hosts.
-async fn are_certificates_lost(fleet: &Fleet) -> bool {
-    fleet.inventory.serves_https() && !has_certificates_on_hosts(&fleet.inventory, &fleet.facts_cache).await
+async fn are_certificates_lost(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
+    inventory.serves_https() && !has_certificates_on_hosts(inventory, facts_cache).await
 }
 
 /// Whether two backups are of the same cluster. Besides the name, either the ID or the CA has to match: a restore changes the ID,
@@ -112,32 +123,44 @@ pub async fn refuse_damaged_backup<'a>(
 /// `None` if no backup has, or that cannot be told.
 /// `revision_with_log` is the revision that the member reaches with its write-ahead log applied, if that is known.
 pub async fn describe_newer_backup(
-    fleet: &Fleet,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    clients: &MemberClients,
     catalog: &Catalog<'_>,
     host: &Host,
     revision_with_log: Option<i64>,
 ) -> Option<String> {
-    let backups = list_undamaged_backups_of_cluster(fleet, catalog, host).await?;
+    let backups = list_undamaged_backups_of_cluster(facts_cache, catalog, host).await?;
     match revision_with_log {
         Some(member_revision) => find_highest_revision(backups)?.describe_if_ahead_of(host, member_revision),
-        None => describe_backup_newer_than_database(fleet, host, backups).await,
+        None => describe_backup_newer_than_database(connections, facts_cache, clients, host, backups).await,
     }
 }
 
 /// Returns a warning if one of `backups` has a higher revision than the database file on `host`, without its write-ahead log.
 /// `None` if no backup has, or the database cannot be read.
-async fn describe_backup_newer_than_database(fleet: &Fleet, host: &Host, mut backups: Vec<Stored>) -> Option<String> {
+async fn describe_backup_newer_than_database(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    clients: &MemberClients,
+    host: &Host,
+    mut backups: Vec<Stored>,
+) -> Option<String> {
     // A backup that includes this member's own log would look newer, although the member has all of its writes.
     backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| !may_include_log_of(manifest, host)));
     let newest = find_highest_revision(backups)?;
-    let database_revision = read_member_revision(fleet, host).await?;
+    let database_revision = read_member_revision(connections, facts_cache, clients, host).await?;
     newest.describe_if_ahead_of(host, database_revision)
 }
 
 /// Lists the backups of the cluster whose data is on `host`, except those that are marked as damaged or lack a manifest.
 /// `None` if the host does not tell which cluster that is.
-async fn list_undamaged_backups_of_cluster(fleet: &Fleet, catalog: &Catalog<'_>, host: &Host) -> Option<Vec<Stored>> {
-    let facts = fleet.facts(host).await.ok()?;
+async fn list_undamaged_backups_of_cluster(
+    facts_cache: &FactsCache,
+    catalog: &Catalog<'_>,
+    host: &Host,
+) -> Option<Vec<Stored>> {
+    let facts = facts_cache.get_or_observe(host).await.ok()?;
     let data_dir = Found::on(host, &facts);
     let cluster_id = data_dir.cluster()?.to_string();
     let places = catalog.discover_places().await;

@@ -13,7 +13,7 @@ use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
 use etcd::snapshot::manifest::Proof;
 use etcd::wal::{LogRelation, Wal};
-use hosts::fleet::{Fleet, TaskError, read_member_wal};
+use hosts::fleet::{Connections, FactsCache, Fleet, TaskError, read_member_wal};
 use model::cluster::bootstrap::wal_head;
 use model::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
 use model::inventory::{Host, Place};
@@ -28,8 +28,8 @@ fn summarize_data(host: &Host, data: &Opened) -> Side {
 }
 
 /// Reads the newest file of the write-ahead log on `host`. `None` if there is none, or it cannot be read.
-async fn try_read_log(fleet: &Fleet, host: &Host) -> Option<Wal> {
-    read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten()
+async fn try_read_log(connections: &Connections, facts_cache: &FactsCache, host: &Host) -> Option<Wal> {
+    read_member_wal(connections, facts_cache, host).await.ok().flatten()
 }
 
 /// The comparison of a suspect, which is a member whose data a command would drop, with a member that stays.
@@ -108,13 +108,14 @@ impl OwnWritesCheck<'_> {
     /// lacks. A quick check gives up if either database is large.
     async fn compare_databases(&self, logs: &LogComparison) -> Result<OwnWrites, TaskError> {
         let Suspect { host, other, .. } = self.suspect;
-        let suspect_size = read_database_size(self.suspect_fleet, host).await?;
+        let suspect_size =
+            read_database_size(&self.suspect_fleet.connections, &self.suspect_fleet.facts_cache, host).await?;
         // The suspect has no database file.
         if suspect_size == 0 {
             return Ok(OwnWrites::None);
         }
         if self.effort == Effort::Quick {
-            let other_size = read_database_size(self.fleet, other).await?;
+            let other_size = read_database_size(&self.fleet.connections, &self.fleet.facts_cache, other).await?;
             if suspect_size.max(other_size) > QUICK_SIZE {
                 return Ok(OwnWrites::NotCompared);
             }
@@ -146,7 +147,7 @@ impl OwnWritesCheck<'_> {
         if is_other_cluster && !has_evidence_against_suspect {
             return Ok(None);
         }
-        let suspect_log = try_read_log(self.suspect_fleet, host).await;
+        let suspect_log = try_read_log(&self.suspect_fleet.connections, &self.suspect_fleet.facts_cache, host).await;
         let relation =
             if is_other_cluster { LogRelation::Conflict } else { self.relate_to_other_log(suspect_log.as_ref()).await };
         Ok(Some(LogComparison { relation, suspect_log, is_suspect_serving: facts.unit.ready() }))
@@ -156,7 +157,10 @@ impl OwnWritesCheck<'_> {
     /// The member that stays is read second, so that it has the writes that arrive meanwhile.
     async fn relate_to_other_log(&self, suspect_log: Option<&Wal>) -> LogRelation {
         let Some(suspect_log) = suspect_log else { return LogRelation::Unknown };
-        let Some(other_log) = try_read_log(self.fleet, &self.suspect.other).await else { return LogRelation::Unknown };
+        let Some(other_log) = try_read_log(&self.fleet.connections, &self.fleet.facts_cache, &self.suspect.other).await
+        else {
+            return LogRelation::Unknown;
+        };
         suspect_log.relation_to(&other_log)
     }
 
@@ -237,7 +241,7 @@ impl OwnWritesCheck<'_> {
         // This data differs from the cluster's. With the cluster's ID, a verification would compare the two, and report damage.
         let no_cluster_id = String::new();
         data.manifest = Some(make_manifest(self.fleet, &data, host, no_cluster_id, proof).await?);
-        let mut results = store_backup(self.fleet, self.workspace, &data, &places).await?;
+        let mut results = store_backup(&Catalog::new(self.fleet, self.workspace), &data, &places).await?;
         // There is one result for the one place, so this error does not occur.
         let stored = results.pop().ok_or_else(|| TaskError::unobserved(host))?;
         Ok(stored?.to_string())

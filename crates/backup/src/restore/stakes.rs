@@ -2,8 +2,8 @@
 
 use crate::catalog::Catalog;
 use crate::snapshot::Opened;
-use hosts::fleet::Fleet;
-use model::inventory::Place;
+use hosts::fleet::{HealthCache, MemberClients};
+use model::inventory::{Inventory, Place};
 use report::{count, one_line, whole_seconds};
 use std::fmt;
 use time::{Duration, OffsetDateTime};
@@ -30,8 +30,13 @@ pub struct Stakes {
 
 impl Stakes {
     /// Collects the size and the age of a backup, and the size of the running cluster, for the question before a restore.
-    pub async fn assess(fleet: &Fleet, backup: &Opened) -> Self {
-        let live = read_live_content(fleet).await;
+    pub async fn assess(
+        inventory: &Inventory,
+        clients: &MemberClients,
+        health_cache: &HealthCache,
+        backup: &Opened,
+    ) -> Self {
+        let live = read_live_content(inventory, clients, health_cache).await;
         let mut age = None;
         let mut has_same_id = false;
         if let Some(manifest) = &backup.manifest {
@@ -65,12 +70,16 @@ struct LiveContent {
 }
 
 /// Asks a serving member for the cluster's ID, revision and number of keys. `None` if no member serves, or a call fails.
-async fn read_live_content(fleet: &Fleet) -> Option<LiveContent> {
-    let members = fleet.health_cache.get().await.ok()?;
+async fn read_live_content(
+    inventory: &Inventory,
+    clients: &MemberClients,
+    health_cache: &HealthCache,
+) -> Option<LiveContent> {
+    let members = health_cache.get().await.ok()?;
     let serving = members.members.iter().find(|member| member.serves())?;
     let report = serving.probe.report.as_ref().ok()?;
-    let host = fleet.inventory.host(&serving.probe.host)?;
-    let client = fleet.member(host).await.ok()?;
+    let host = inventory.host(&serving.probe.host)?;
+    let client = clients.get(host).await.ok()?;
     let revision = client.revision().await.ok()?;
     let keys = client.count_keys(revision).await.ok()?;
     let content = Content { keys: keys.try_into().ok()?, revision };

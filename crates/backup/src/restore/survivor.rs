@@ -1,5 +1,6 @@
 //! The data for a restore without a backup: that of a surviving member, or that which an earlier restore has put aside.
 
+use crate::catalog::Catalog;
 use crate::snapshot::Opened;
 use crate::take::salvage::{
     MemberFiles, apply_current_log, apply_log_to_copy, delete_working_copy, download_database_file, fetch_database,
@@ -10,9 +11,11 @@ use crate::workspace::{Notifier, Workspace};
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::wal::Wal;
-use hosts::fleet::{Fleet, TaskError, check_backup_identity, read_member_wal, read_wal_in_folder};
+use hosts::fleet::{
+    Connections, FactsCache, Fleet, TaskError, check_backup_identity, read_member_wal, read_wal_in_folder,
+};
 use model::host::{HostFacts, RestoreRecord, USER};
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 use std::collections::BTreeMap;
 
 /// A file that begins with zeros has no damaged record, but no intact one either.
@@ -31,7 +34,7 @@ fn has_writes_beyond(log: &Wal, database: &Opened) -> bool {
 /// The member's data is damaged, or cannot be copied.
 pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Opened, TaskError> {
     let facts = fleet.facts(host).await?;
-    let mut snapshot = match apply_current_log(fleet, workspace, host, &facts).await {
+    let mut snapshot = match apply_current_log(&fleet.connections, workspace, host, &facts).await {
         Ok(snapshot) => snapshot,
         Err(log_error) => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
     };
@@ -41,7 +44,7 @@ pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &H
         workspace.notifier.warn(line(&error));
     }
     let recovery_folder = workspace.folder.spare_place();
-    let results_per_place = store_backup(fleet, workspace, &snapshot, &[recovery_folder]).await?;
+    let results_per_place = store_backup(&Catalog::new(fleet, workspace), &snapshot, &[recovery_folder]).await?;
     for stored in results_per_place {
         // Later messages call the snapshot by its stored path.
         snapshot.name = stored?.to_string();
@@ -110,38 +113,39 @@ fn note_unapplied_log(
 /// # Errors
 /// The data is damaged, or cannot be copied.
 pub async fn salvage_data_before_restore(
-    fleet: &Fleet,
+    inventory: &Inventory,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     restore: &RestoreRecord,
     releases_by_host: &BTreeMap<String, String>,
 ) -> Result<Opened, TaskError> {
     let mut candidates = Vec::new();
-    for host in &fleet.inventory.hosts {
+    for host in &inventory.hosts {
         let Some(release) = releases_by_host.get(&host.name) else { continue };
         let files = MemberFiles::before(restore, host, release);
-        if let Some(log) = read_wal_in_folder(&fleet.connections, host, &files.wal).await? {
+        if let Some(log) = read_wal_in_folder(connections, host, &files.wal).await? {
             candidates.push((log, files));
         }
     }
     let Some((log, files)) = candidates.iter().max_by_key(|(log, _)| log.end.last()) else {
         return Err(TaskError::refused(RestoreObstacle::NoEarlierLog));
     };
-    salvage_member_files(fleet, workspace, files, log).await
+    salvage_member_files(connections, workspace, files, log).await
 }
 
 /// Makes a snapshot from a member's database and write-ahead log. `log` describes the log in `files`.
 async fn salvage_member_files(
-    fleet: &Fleet,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
     log: &Wal,
 ) -> Result<Opened, TaskError> {
-    let log_error = match apply_log_to_copy(fleet, workspace, files).await {
+    let log_error = match apply_log_to_copy(connections, workspace, files).await {
         Ok(snapshot) => return Ok(snapshot),
         Err(error) => error,
     };
     // The log could not be applied. The database alone will do, unless it is unreadable or known to lack writes.
-    let Ok(mut database) = download_database_file(&fleet.connections, workspace, files).await else {
+    let Ok(mut database) = download_database_file(connections, workspace, files).await else {
         return Err(log_error);
     };
     if has_writes_beyond(log, &database) {
@@ -155,13 +159,17 @@ async fn salvage_member_files(
 ///
 /// # Errors
 /// A host cannot be reached.
-pub async fn delete_working_copies(fleet: &Fleet) -> Result<(), TaskError> {
-    for host in &fleet.inventory.hosts {
-        let facts = fleet.facts(host).await?;
+pub async fn delete_working_copies(
+    inventory: &Inventory,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+) -> Result<(), TaskError> {
+    for host in &inventory.hosts {
+        let facts = facts_cache.get_or_observe(host).await?;
         // The deletion runs as the owner of the data. A host that was never set up lacks the etcd user, and has no copy.
         let owner_exists = if facts.data_user(host) == USER { facts.system.has_etcd_user } else { true };
         if owner_exists {
-            delete_working_copy(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
+            delete_working_copy(connections, &MemberFiles::current(host, &facts)).await?;
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use crate::choose::{LATEST, find_copies};
 use crate::workspace::{Notifier, during};
 use common::boxed;
 use common::error::{ExitStatus, line};
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, RunRecorder, TaskError};
 
 /// Deletes the expired backups of a place under the hosts' lock. Returns those that are gone.
 ///
@@ -16,7 +16,7 @@ use hosts::fleet::{Fleet, TaskError};
 /// `expired` holds the error of the search for them, or another run holds the lock.
 #[boxed(?Send)]
 pub async fn delete_expired(
-    fleet: &Fleet,
+    recorder: &RunRecorder,
     catalog: &Catalog<'_>,
     expired: ExpiredBackups,
 ) -> Result<Vec<Stored>, TaskError> {
@@ -25,7 +25,7 @@ pub async fn delete_expired(
     if backups.is_empty() {
         return Ok(Vec::new());
     }
-    if let Err(error) = lock_hosts(fleet, notifier).await {
+    if let Err(error) = lock_hosts(recorder, notifier).await {
         return Err(during(format_args!("old backups stay in `{}`", expired.place), &error));
     }
     let store = catalog.store_at(&expired.place);
@@ -45,12 +45,12 @@ pub async fn delete_expired(
 /// # Errors
 /// Another run holds the lock.
 pub async fn delete_copies(
-    fleet: &Fleet,
+    recorder: &RunRecorder,
     catalog: &Catalog<'_>,
     copies: Vec<Stored>,
 ) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
     if !copies.is_empty() {
-        lock_hosts(fleet, catalog.workspace.notifier).await?;
+        lock_hosts(recorder, catalog.workspace.notifier).await?;
     }
     let mut results = Vec::new();
     for copy in copies {
@@ -61,8 +61,8 @@ pub async fn delete_copies(
 }
 
 /// Locks the hosts, and records the run on them.
-async fn lock_hosts(fleet: &Fleet, notifier: Notifier<'_>) -> Result<(), TaskError> {
-    if let Some(warning) = fleet.recorder.begin_standalone_change().await? {
+async fn lock_hosts(recorder: &RunRecorder, notifier: Notifier<'_>) -> Result<(), TaskError> {
+    if let Some(warning) = recorder.begin_standalone_change().await? {
         notifier.warn(warning);
     }
     Ok(())

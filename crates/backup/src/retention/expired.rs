@@ -84,7 +84,9 @@ impl PlaceReview<'_> {
         // If the backups are of several cluster IDs, the rules need that of the running cluster, so that its backups stay.
         let mut live_cluster_id = None;
         if keep_rules.is_some() && has_several_clusters(backups) {
-            live_cluster_id = identify_live_cluster(self.fleet).await.map(|live| live.cluster);
+            let Fleet { inventory, facts_cache, health_cache, .. } = self.fleet;
+            let live_cluster = identify_live_cluster(inventory, facts_cache, health_cache).await;
+            live_cluster_id = live_cluster.map(|live| live.cluster);
         }
         let mut states: Vec<Entry> = backups.iter().map(Stored::entry).collect();
         loop {

@@ -6,11 +6,11 @@ use common::shell::quote;
 use data_encoding::BASE64;
 use etcd::identity::{ClusterId, read_wal_head};
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{Connections, FactsCache, TaskError};
 use hosts::host::Script;
 use model::cluster::restore::LastRestore;
 use model::host::RESTORE_DATA;
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 use std::sync::Arc;
 
 /// The logs of so many earlier clusters are searched, unless the user names one.
@@ -23,14 +23,23 @@ pub(super) struct EarlierLog<'a> {
 }
 
 /// Finds the write-ahead logs that restores have put aside, on the hosts that answer. Each host's newest comes first.
-pub(super) async fn find_earlier_logs(fleet: &Fleet) -> Vec<EarlierLog<'_>> {
-    let answers = join_all(fleet.inventory.hosts.iter().map(|host| find_earlier_logs_on(fleet, host))).await;
+pub(super) async fn find_earlier_logs<'a>(
+    inventory: &'a Inventory,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+) -> Vec<EarlierLog<'a>> {
+    let answers =
+        join_all(inventory.hosts.iter().map(|host| find_earlier_logs_on(connections, facts_cache, host))).await;
     answers.into_iter().filter_map(Result::ok).flatten().collect()
 }
 
 /// Finds the write-ahead logs that restores have put aside on one host, the newest first.
-async fn find_earlier_logs_on<'a>(fleet: &Fleet, host: &'a Host) -> Result<Vec<EarlierLog<'a>>, TaskError> {
-    if !fleet.facts(host).await?.has_restore_files() {
+async fn find_earlier_logs_on<'a>(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    host: &'a Host,
+) -> Result<Vec<EarlierLog<'a>>, TaskError> {
+    if !facts_cache.get_or_observe(host).await?.has_restore_files() {
         return Ok(Vec::new());
     }
     let (searched_folder, log_subfolder) = match &host.paths.wal {
@@ -39,10 +48,10 @@ async fn find_earlier_logs_on<'a>(fleet: &Fleet, host: &'a Host) -> Result<Vec<E
     };
     // The shell function `put_aside` lists the logs in the folders whose names begin with `RESTORE_DATA`.
     let call = format!("put_aside {searched_folder} {RESTORE_DATA} {log_subfolder}");
-    let text = LogPlace::of(host).build_script(fleet, &call).await?;
+    let text = LogPlace::of(host).build_script(facts_cache, &call).await?;
     // The output has the first bytes of each log, which may contain values.
     let script = Script::read_only("find the logs from before restores", &text).printing_secrets();
-    let answer = fleet.connection(host).await?.run(script).await?;
+    let answer = connections.get(host).await?.run(script).await?;
     Ok(String::from_utf8_lossy(&answer).lines().filter_map(|line| parse_earlier_log(host, line)).collect())
 }
 
@@ -56,9 +65,13 @@ fn parse_earlier_log<'a>(host: &'a Host, line: &str) -> Option<EarlierLog<'a>> {
 }
 
 /// Finds the last few IDs that the cluster had before restores, the newest first.
-pub(super) async fn find_earlier_clusters(fleet: &Fleet) -> Vec<ClusterId> {
+pub(super) async fn find_earlier_clusters(
+    inventory: &Inventory,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+) -> Vec<ClusterId> {
     let mut ids = Vec::new();
-    for log in find_earlier_logs(fleet).await {
+    for log in find_earlier_logs(inventory, connections, facts_cache).await {
         if !ids.contains(&log.cluster) {
             ids.push(log.cluster);
         }
@@ -69,8 +82,12 @@ pub(super) async fn find_earlier_clusters(fleet: &Fleet) -> Vec<ClusterId> {
 
 /// Returns the revision at which the last restore started the cluster `cluster_id`; a restore gives the cluster a new ID.
 /// `None` if no host that answers has a record of a restore, or if the last restore created another cluster.
-pub(super) async fn find_restored_revision(fleet: &Fleet, cluster_id: &str) -> Option<i64> {
-    let facts = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
+pub(super) async fn find_restored_revision(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+    cluster_id: &str,
+) -> Option<i64> {
+    let facts = join_all(inventory.hosts.iter().map(|host| facts_cache.get_or_observe(host))).await;
     let restore = LastRestore::on(facts.iter().flatten().map(Arc::as_ref))?;
     if ClusterId(restore.record.cluster_id).to_string() != cluster_id {
         return None;

@@ -6,6 +6,7 @@ use super::history::{cache_live_history, take_live_history};
 use super::logs::{Logs, Search};
 use super::out_of_reach::quote_searched_places;
 use super::periods::{Period, read_history_in_snapshot, replay_longest_period};
+use crate::catalog::Catalog;
 use crate::keys::Selection;
 use crate::snapshot::Opened;
 use crate::take::store_backup;
@@ -78,7 +79,7 @@ pub async fn read_past(
     if search.cluster_id.is_some() {
         return Ok(past);
     }
-    for earlier_id in find_earlier_clusters(fleet).await {
+    for earlier_id in find_earlier_clusters(&fleet.inventory, &fleet.connections, &fleet.facts_cache).await {
         let earlier_search = Search { cluster_id: Some(earlier_id), ..search.clone() };
         let earlier_past = read_past_of_one_cluster(fleet, workspace, selection, &earlier_search).await;
         match earlier_past {
@@ -185,7 +186,7 @@ async fn read_saved_logs_back_to_first_write(logs: &mut Logs<'_>) {
 async fn fetch_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -> Result<Option<Opened>, TaskError> {
     if let Some(mut snapshot) = take_live_history(logs).await {
         if !logs.search.is_dry {
-            keep_on_controller(logs.fleet, logs.workspace, &mut snapshot).await?;
+            keep_on_controller(&Catalog::new(logs.fleet, logs.workspace), &mut snapshot).await?;
         }
         return Ok(Some(snapshot));
     }
@@ -199,14 +200,14 @@ async fn fetch_newest_snapshot(backups: &mut [Candidate], logs: &mut Logs<'_>) -
 
 /// Stores a snapshot on this machine, since the members drop its old revisions at the next compaction.
 /// The snapshot is then named after its stored path.
-async fn keep_on_controller(fleet: &Fleet, workspace: &Workspace<'_>, snapshot: &mut Opened) -> Result<(), TaskError> {
-    let recovery_folder = workspace.folder.spare_place();
-    let results_per_place = store_backup(fleet, workspace, snapshot, &[recovery_folder]).await?;
+async fn keep_on_controller(catalog: &Catalog<'_>, snapshot: &mut Opened) -> Result<(), TaskError> {
+    let recovery_folder = catalog.workspace.folder.spare_place();
+    let results_per_place = store_backup(catalog, snapshot, &[recovery_folder]).await?;
     for result in results_per_place {
         match result {
             Ok(stored) => snapshot.name = stored.to_string(),
             // This run can use the snapshot without the stored copy.
-            Err(error) => workspace.notifier.warn(line(&error)),
+            Err(error) => catalog.workspace.notifier.warn(line(&error)),
         }
     }
     Ok(())
@@ -226,14 +227,15 @@ fn find_start_after_last_gap(periods: &[Period]) -> Option<i64> {
 /// Says why the history before `first_revision` could not be read. `None` if nothing is missing: the cluster began there, or was
 /// restored there, and the hosts have the log from before.
 async fn explain_missing_history(first_revision: i64, logs: Logs<'_>) -> Option<Unseen> {
-    let restored_revision = find_restored_revision(logs.fleet, &logs.present.cluster_id).await;
+    let Fleet { inventory, connections, facts_cache, .. } = logs.fleet;
+    let restored_revision = find_restored_revision(inventory, facts_cache, &logs.present.cluster_id).await;
     let begins_with_restore = restored_revision.is_some_and(|restored| first_revision <= restored);
     let begins_with_creation = first_revision <= 1;
     if begins_with_creation {
         return None;
     }
     // The time before a restore is read separately, from the logs of the earlier clusters.
-    if begins_with_restore && !find_earlier_clusters(logs.fleet).await.is_empty() {
+    if begins_with_restore && !find_earlier_clusters(inventory, connections, facts_cache).await.is_empty() {
         return None;
     }
     // These are failures on this machine, such as a missing key or a full disk.

@@ -7,10 +7,10 @@ use common::error::line;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{FactsCache, HealthCache, MemberClients, TaskError};
 use model::cluster::bootstrap::Found;
 use model::cluster::health::{ClusterHealth, MemberHealth};
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 use rpc::MemberClient;
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -41,17 +41,29 @@ pub(super) struct Present {
 
 impl Present {
     /// Notes the time, and the version that these hosts run. The revision and the hashes are still unknown.
-    pub async fn begin(fleet: &Fleet, cluster_id: String, hosts: &[&Host]) -> Self {
+    pub async fn begin(
+        inventory: &Inventory,
+        facts_cache: &FactsCache,
+        health_cache: &HealthCache,
+        cluster_id: String,
+        hosts: &[&Host],
+    ) -> Self {
         let time = OffsetDateTime::now_utc();
-        let version = find_oldest_running_version(fleet, hosts).await;
+        let version = find_oldest_running_version(inventory, facts_cache, health_cache, hosts).await;
         Self { time, cluster_id, version, index: 0, revision: None, has_quorum: false, witnesses: Vec::new() }
     }
 
     /// Records in `self` the revision and the log index of the first of `hosts` whose member answers.
     /// Returns the members that have reached this revision, and so can be asked for their hashes at it.
     /// If the cluster's health cannot be read, it only warns: the revision stays unknown, and the result is empty.
-    pub async fn read_revision(&mut self, fleet: &Fleet, notifier: Notifier<'_>, hosts: &[&Host]) -> Vec<NamedClient> {
-        let members = match fleet.health_cache.get().await {
+    pub async fn read_revision(
+        &mut self,
+        clients: &MemberClients,
+        health_cache: &HealthCache,
+        notifier: Notifier<'_>,
+        hosts: &[&Host],
+    ) -> Vec<NamedClient> {
+        let members = match health_cache.get().await {
             Ok(members) => members,
             Err(error) => {
                 notifier.warn(line(&error));
@@ -63,7 +75,7 @@ impl Present {
         }
         let mut up_to_date = Vec::new();
         for host in hosts {
-            let Some(answer) = ask_for_revision(fleet, &members, host).await else { continue };
+            let Some(answer) = ask_for_revision(clients, &members, host).await else { continue };
             let is_first_answer = self.revision.is_none();
             if is_first_answer {
                 self.revision = Some(answer.revision);
@@ -93,10 +105,10 @@ struct RevisionAnswer {
 }
 
 /// Asks the member on `host` for its revision. `None` if the member did not answer the health check, or does not answer now.
-async fn ask_for_revision(fleet: &Fleet, members: &ClusterHealth, host: &Host) -> Option<RevisionAnswer> {
+async fn ask_for_revision(clients: &MemberClients, members: &ClusterHealth, host: &Host) -> Option<RevisionAnswer> {
     let health = members.member(&host.name)?;
     let report = health.probe.report.as_ref().ok()?;
-    let client = fleet.member(host).await.ok()?;
+    let client = clients.get(host).await.ok()?;
     let has_quorum = health.serves();
     // The acknowledged revision is never stale, but reading it needs a quorum.
     let revision =
@@ -138,12 +150,17 @@ pub(super) struct LogHolders<'a> {
 
 /// Returns the ID of the live cluster: the one that the hosts are meant to run. `None` if that is unknown.
 /// If the hosts are split into rival clusters (sides), this chooses one and warns. It prefers a side that serves clients.
-async fn choose_live_cluster(fleet: &Fleet, notifier: Notifier<'_>) -> Option<ClusterId> {
-    if let Some(live) = identify_live_cluster(fleet).await {
+async fn choose_live_cluster(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+    health_cache: &HealthCache,
+    notifier: Notifier<'_>,
+) -> Option<ClusterId> {
+    if let Some(live) = identify_live_cluster(inventory, facts_cache, health_cache).await {
         return Some(ClusterId(live.cluster));
     }
-    let split = fleet.health_cache.find_split().await?;
-    let members = fleet.health_cache.get().await.ok();
+    let split = health_cache.find_split().await?;
+    let members = health_cache.get().await.ok();
     let serving_side = members.and_then(|members| split.default_side(&members));
     let side = serving_side.or(split.sides.first())?;
     notifier.warn(format!("{split}\n    only the log of {side} is read"));
@@ -158,10 +175,14 @@ struct HostWithLog<'a> {
 }
 
 /// Lists the hosts that have a write-ahead log, of any cluster. A host that does not answer is skipped with a warning.
-async fn list_hosts_with_log<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> Vec<HostWithLog<'a>> {
+async fn list_hosts_with_log<'a>(
+    inventory: &'a Inventory,
+    facts_cache: &FactsCache,
+    notifier: Notifier<'_>,
+) -> Vec<HostWithLog<'a>> {
     let mut hosts = Vec::new();
-    for host in &fleet.inventory.hosts {
-        match fleet.facts(host).await {
+    for host in &inventory.hosts {
+        match facts_cache.get_or_observe(host).await {
             Ok(facts) if facts.has_wal() => {
                 let data_on_host = Found::on(host, &facts);
                 hosts.push(HostWithLog { host, cluster: data_on_host.cluster() });
@@ -186,14 +207,19 @@ fn choose_cluster_to_read(live_cluster: Option<ClusterId>, hosts: &[HostWithLog<
 }
 
 /// Chooses a cluster, usually the live one, and finds the hosts that have its write-ahead log. The best host to read comes first.
-pub(super) async fn find_log_holders<'a>(fleet: &'a Fleet, notifier: Notifier<'_>) -> LogHolders<'a> {
-    let live_cluster = choose_live_cluster(fleet, notifier).await;
-    let mut candidates = list_hosts_with_log(fleet, notifier).await;
+pub(super) async fn find_log_holders<'a>(
+    inventory: &'a Inventory,
+    facts_cache: &FactsCache,
+    health_cache: &HealthCache,
+    notifier: Notifier<'_>,
+) -> LogHolders<'a> {
+    let live_cluster = choose_live_cluster(inventory, facts_cache, health_cache, notifier).await;
+    let mut candidates = list_hosts_with_log(inventory, facts_cache, notifier).await;
     let cluster = choose_cluster_to_read(live_cluster, &candidates);
     // A damaged log may not tell its cluster. It can still be the right one, so its host is kept.
     candidates.retain(|candidate| candidate.cluster.is_none() || candidate.cluster == cluster);
     let mut hosts: Vec<&Host> = candidates.into_iter().map(|candidate| candidate.host).collect();
-    if let Ok(members) = fleet.health_cache.get().await {
+    if let Ok(members) = health_cache.get().await {
         sort_for_reading(&mut hosts, &members);
     }
     LogHolders { cluster_id: cluster.map(|id| id.to_string()).unwrap_or_default(), hosts }
@@ -221,9 +247,14 @@ fn sort_for_reading(hosts: &mut [&Host], members: &ClusterHealth) {
 }
 
 /// Finds the oldest etcd release that one of these hosts runs. If none tells, it is the inventory's.
-pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) -> Version {
-    let members = fleet.health_cache.get().await.ok();
-    let all_facts = join_all(hosts.iter().map(|host| fleet.facts(host))).await;
+pub(super) async fn find_oldest_running_version(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+    health_cache: &HealthCache,
+    hosts: &[&Host],
+) -> Version {
+    let members = health_cache.get().await.ok();
+    let all_facts = join_all(hosts.iter().map(|host| facts_cache.get_or_observe(host))).await;
     let mut versions: Vec<Version> = Vec::new();
     for (host, facts) in hosts.iter().zip(all_facts) {
         let Ok(facts) = facts else { continue };
@@ -234,7 +265,7 @@ pub(super) async fn find_oldest_running_version(fleet: &Fleet, hosts: &[&Host]) 
         let installed = facts.active_version();
         versions.extend(reported.or(started).or(installed));
     }
-    versions.into_iter().min().unwrap_or_else(|| fleet.inventory.version.clone())
+    versions.into_iter().min().unwrap_or_else(|| inventory.version.clone())
 }
 
 /// Whether all these members have reported the same hash of their keys.

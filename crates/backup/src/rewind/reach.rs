@@ -11,7 +11,7 @@ use common::boxed;
 use etcd::snapshot::manifest::Manifest;
 use etcd::wal::Log;
 use futures::future::join_all;
-use hosts::fleet::Fleet;
+use hosts::fleet::{Connections, FactsCache, Fleet};
 use model::cluster::Reach;
 use model::inventory::{Host, Place};
 use semver::Version;
@@ -110,28 +110,40 @@ async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Pl
 /// Finds out where each member's write-ahead log begins, and skips unreadable logs.
 /// `None` if the members' etcd is too old for a rewind.
 async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<LogStarts> {
-    let LogHolders { cluster_id, hosts } = find_log_holders(fleet, workspace.notifier).await;
-    let version = find_oldest_running_version(fleet, &hosts).await;
+    let LogHolders { cluster_id, hosts } =
+        find_log_holders(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, workspace.notifier).await;
+    let version = find_oldest_running_version(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, &hosts).await;
     if version < MIN_REWIND_VERSION {
         return None;
     }
     let answers =
-        join_all(hosts.into_iter().map(|host| find_log_start(fleet, &workspace.folder, host, version.minor))).await;
+        join_all(hosts.into_iter().map(|host| {
+            find_log_start(&fleet.connections, &fleet.facts_cache, &workspace.folder, host, version.minor)
+        }))
+        .await;
     Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().collect() })
 }
 
 /// Finds where the write-ahead log on `host` begins: returns the last entry that a backup must contain for the log to continue
 /// it, and a time after which the log has all writes. `None` if the log cannot be read, or is empty.
-async fn find_log_start(fleet: &Fleet, folder: &StateFolder, host: &Host, running_minor: u64) -> Option<Start> {
+async fn find_log_start(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    folder: &StateFolder,
+    host: &Host,
+    running_minor: u64,
+) -> Option<Start> {
     let place = LogPlace::of(host);
-    let files = place.list_files(fleet).await.ok()?;
+    let files = place.list_files(connections, facts_cache).await.ok()?;
     let oldest_file = files.first()?;
     // A file's name has the index of its first entry. Older files were purged, so a backup must have all entries before that.
     if oldest_file.first > 0 {
         return Some(Start { required_index: oldest_file.first - 1, time: oldest_file.modified });
     }
     // Each member's first file is named with index 0, so only its content shows whether it has all writes.
-    let Ok(Some(first_entries)) = place.read_first_entries(fleet, folder, oldest_file).await else { return None };
+    let Ok(Some(first_entries)) = place.read_first_entries(connections, facts_cache, folder, oldest_file).await else {
+        return None;
+    };
     Some(Start { required_index: find_required_index(&first_entries, running_minor), time: oldest_file.modified })
 }
 

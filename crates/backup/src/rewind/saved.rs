@@ -8,7 +8,8 @@ use common::error::ExitStatus;
 use etcd::snapshot::manifest::ENCRYPTED;
 use etcd::snapshot::{SnapshotStore, timestamp};
 use etcd::wal::{FileEnd, Log, Scanner};
-use hosts::fleet::{Fleet, TaskError, encrypt_backup_file};
+use hosts::fleet::{TaskError, encrypt_backup_file};
+use model::inventory::BackupSettings;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::fs::File;
@@ -170,7 +171,7 @@ pub(super) fn list_saved_logs(state: &StateFolder) -> Vec<Saved> {
 /// Keeps the downloaded write-ahead log of a member on the controller, encrypted like a backup, since the member soon purges it.
 /// Earlier copies that the new one contains are deleted.
 pub(super) async fn save_log(
-    fleet: &Fleet,
+    backup_settings: &BackupSettings,
     workspace: &Workspace<'_>,
     member: &str,
     download: &Download,
@@ -183,7 +184,6 @@ pub(super) async fn save_log(
 
     let encrypted = workspace.folder.create_temporary()?;
     let mut log_path = download.file.path().to_owned();
-    let backup_settings = &fleet.inventory.backup;
     let are_backups_encrypted = !backup_settings.recipients.is_empty();
     if are_backups_encrypted {
         let encrypting = encrypt_backup_file(backup_settings, &log_path, encrypted.path());

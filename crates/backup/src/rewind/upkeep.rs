@@ -44,29 +44,30 @@ pub async fn save_log_before_upgrade(
 /// Does nothing if etcd is too old for a rewind.
 #[boxed(?Send)]
 pub async fn take_new_base(fleet: &Fleet, workspace: &Workspace<'_>) -> Result<(), TaskError> {
-    let hosts = find_log_holders(fleet, workspace.notifier).await.hosts;
-    let running = find_oldest_running_version(fleet, &hosts).await;
+    let hosts =
+        find_log_holders(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, workspace.notifier).await.hosts;
+    let running = find_oldest_running_version(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, &hosts).await;
     if running < MIN_REWIND_VERSION {
         return Ok(());
     }
-    let member = LiveKeys::connect(fleet).await?.client;
+    let member = LiveKeys::connect(&fleet.inventory, &fleet.clients, &fleet.health_cache).await?.client;
     // An upgrade ends with the change of the cluster version, so the backup has to come after that.
     wait_for_cluster_version(&member, running.minor).await;
     // The backup needs room once as a download, and once when it is stored.
     workspace.folder.require_space("the backup", 2 * member.size().await)?;
     let from_any_member = None;
     let mut backup = take_backup(fleet, workspace, from_any_member).await?;
-    store_as_base(fleet, workspace, &mut backup).await?;
+    store_as_base(&Catalog::new(fleet, workspace), &mut backup).await?;
     delete_unneeded_bases(&Catalog::new(fleet, workspace)).await;
     Ok(())
 }
 
 /// Stores a new backup under the name and in the folder of a base: a backup on which the write-ahead log can be replayed.
-async fn store_as_base(fleet: &Fleet, workspace: &Workspace<'_>, backup: &mut Opened) -> Result<(), TaskError> {
+async fn store_as_base(catalog: &Catalog<'_>, backup: &mut Opened) -> Result<(), TaskError> {
     if let Some(manifest) = &mut backup.manifest {
         manifest.file = name_as_base(&manifest.file);
     }
-    for result in store_backup(fleet, workspace, backup, &[workspace.folder.base_place()]).await? {
+    for result in store_backup(catalog, backup, &[catalog.workspace.folder.base_place()]).await? {
         result?;
     }
     Ok(())

@@ -41,19 +41,20 @@ pub(crate) async fn make_manifest(
 /// The snapshot cannot be encrypted.
 #[boxed(?Send)]
 pub async fn store_backup(
-    fleet: &Fleet,
-    workspace: &Workspace<'_>,
+    catalog: &Catalog<'_>,
     snapshot: &Opened,
     places: &[Place],
 ) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
     let Some(mut manifest) = snapshot.manifest.clone() else { return Ok(Vec::new()) };
+    let workspace = catalog.workspace;
+    let backup_settings = &catalog.inventory.backup;
     let encrypted = workspace.folder.create_temporary()?;
     let mut file = snapshot.path.as_path();
-    if !fleet.inventory.backup.recipients.is_empty() {
-        encrypt_and_update_manifest(&fleet.inventory.backup, workspace, file, encrypted.path(), &mut manifest).await?;
+    if !backup_settings.recipients.is_empty() {
+        encrypt_and_update_manifest(backup_settings, workspace, file, encrypted.path(), &mut manifest).await?;
         file = encrypted.path();
     }
-    Ok(Catalog::new(fleet, workspace).add_backup(file, &manifest, places).await)
+    Ok(catalog.add_backup(file, &manifest, places).await)
 }
 
 /// Encrypts `plain_file` into `encrypted_file`, and gives `manifest` the size, digest and name suffix of the encrypted backup.

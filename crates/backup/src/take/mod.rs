@@ -17,7 +17,7 @@ use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
 use etcd::snapshot::manifest::Proof;
 use futures::future::{Either, select};
-use hosts::fleet::{Fleet, Taken, TaskError, find_v2_keys};
+use hosts::fleet::{Connections, FactsCache, Fleet, Taken, TaskError, find_v2_keys};
 use keep::make_manifest;
 use model::cluster::health::MemberHealth;
 use model::inventory::Host;
@@ -65,7 +65,7 @@ async fn take_from_member(
     let Ok(report) = &member.probe.report else { return Err(unobserved_error()) };
     let cluster_id = report.status.cluster;
     sources.warn_of_other_clusters(notifier, &host.name, cluster_id);
-    warn_unless_adopted_cluster(fleet, notifier, host, cluster_id).await;
+    warn_unless_adopted_cluster(&fleet.facts_cache, notifier, host, cluster_id).await;
     take_snapshot_with_manifest(fleet, workspace, host, cluster_id.to_string()).await
 }
 
@@ -86,7 +86,7 @@ async fn take_snapshot_with_manifest(
     if !proof.is_confirmed() {
         notifier.warn(format!("no member has confirmed the data of {}", host.name));
     }
-    warn_of_v2_keys(fleet, notifier, host).await;
+    warn_of_v2_keys(&fleet.connections, notifier, host).await;
 
     let mut manifest = make_manifest(fleet, &snapshot, host, cluster_id, proof).await?;
     manifest.taken = download_start;
@@ -161,13 +161,13 @@ async fn download_and_signal(
 
 /// Warns if `host` serves another cluster than the one that `etcd-ha adopt` has recorded in the inventory: the backup may then
 /// have the wrong data. This applies only while other tools still manage the member.
-async fn warn_unless_adopted_cluster(fleet: &Fleet, notifier: Notifier<'_>, host: &Host, served: ClusterId) {
+async fn warn_unless_adopted_cluster(facts_cache: &FactsCache, notifier: Notifier<'_>, host: &Host, served: ClusterId) {
     let Some(adopted) = host.adopted else { return };
     if adopted.cluster_id == served {
         return;
     }
     // Once etcd-ha has its own configuration on the host, a restore may have changed the ID, so a difference means nothing.
-    let is_managed = fleet.facts(host).await.is_ok_and(|facts| facts.config.active.is_some());
+    let is_managed = facts_cache.get_or_observe(host).await.is_ok_and(|facts| facts.config.active.is_some());
     if !is_managed {
         notifier
             .warn(format!("{} serves cluster {served}, but `adopted.cluster_id` is {}", host.name, adopted.cluster_id));
@@ -175,12 +175,12 @@ async fn warn_unless_adopted_cluster(fleet: &Fleet, notifier: Notifier<'_>, host
 }
 
 /// Warns if the member has keys of etcd's old v2 API, which no snapshot contains.
-async fn warn_of_v2_keys(fleet: &Fleet, notifier: Notifier<'_>, host: &Host) {
+async fn warn_of_v2_keys(connections: &Connections, notifier: Notifier<'_>, host: &Host) {
     // Only a cluster that other tools have set up, or that serves the v2 API, can have such keys.
     if host.adopted.is_none() && !host.settings.contains_key("enable-v2") {
         return;
     }
-    match find_v2_keys(&fleet.connections, host).await {
+    match find_v2_keys(connections, host).await {
         Ok(None) => {}
         Ok(Some(keys)) => notifier.warn(format!("the backup lacks {keys}: no snapshot of etcd has its v2 store")),
         Err(error) => notifier.warn(format!("the backup may lack v2 keys: {}", line(&error))),

@@ -7,12 +7,12 @@ use crate::snapshot::Opened;
 use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
-use hosts::fleet::{Fleet, MemberWals, TaskError, read_all_wals, survivors};
+use hosts::fleet::{Connections, FactsCache, Fleet, MemberWals, TaskError, read_all_wals, survivors};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::strays;
 use model::cluster::{Cluster, Needs};
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 
 /// What the user says about the source of a backup.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +47,7 @@ pub async fn take_backup_or_copy(
         Err(error) => error,
     };
     let Some(cluster) = observe_if_copy_is_allowed(fleet, &last_error, options).await? else { return Err(last_error) };
-    for host in rank_hosts_to_copy(fleet, notifier, &cluster, options.from).await {
+    for host in rank_hosts_to_copy(&fleet.connections, &fleet.facts_cache, notifier, &cluster, options.from).await {
         match copy_member_data(fleet, workspace, &host).await {
             Ok(snapshot) => {
                 warn_of_unconfirmed_copy(notifier, &cluster, &host.name);
@@ -81,13 +81,13 @@ pub async fn preview_source(
 }
 
 /// Whether a copy of a data folder might replace the backup that has failed with `error`, judged without asking the hosts.
-fn is_copy_worth_considering(fleet: &Fleet, error: &TaskError, options: &SourceOptions<'_>) -> bool {
+fn is_copy_worth_considering(inventory: &Inventory, error: &TaskError, options: &SourceOptions<'_>) -> bool {
     if options.allows_unconfirmed {
         // A copy is no remedy for other errors, such as wrong usage.
         return matches!(error.exit(), ExitStatus::Unhealthy | ExitStatus::Failed);
     }
     // Without `--unconfirmed`, only an unhealthy cluster that other tools have installed can qualify.
-    let may_be_installed_by_others = fleet.inventory.adopted().is_some();
+    let may_be_installed_by_others = inventory.adopted().is_some();
     may_be_installed_by_others && matches!(error.exit(), ExitStatus::Unhealthy)
 }
 
@@ -102,7 +102,7 @@ async fn observe_if_copy_is_allowed<'a>(
     options: &SourceOptions<'_>,
 ) -> Result<Option<Cluster<'a>>, TaskError> {
     // Observing the hosts is slow, so the cheap check comes first.
-    if !is_copy_worth_considering(fleet, error, options) {
+    if !is_copy_worth_considering(&fleet.inventory, error, options) {
         return Ok(None);
     }
     let on_all_hosts = None;
@@ -124,14 +124,15 @@ fn is_unmanaged_without_quorum(cluster: &Cluster<'_>) -> bool {
 /// Returns the hosts whose data folder may be copied, the one with the newest data first.
 /// If the user names a host, only that one qualifies. Otherwise all do, except those with data of another cluster.
 async fn rank_hosts_to_copy(
-    fleet: &Fleet,
+    connections: &Connections,
+    facts_cache: &FactsCache,
     notifier: Notifier<'_>,
     cluster: &Cluster<'_>,
     named_host: Option<&str>,
 ) -> Vec<Host> {
     let data_on_hosts: Vec<_> = cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect();
     let hosts_of_other_clusters = strays(&data_on_hosts);
-    let mut newest_first = rank_hosts_by_newest_log(fleet, notifier, cluster).await;
+    let mut newest_first = rank_hosts_by_newest_log(connections, facts_cache, notifier, cluster).await;
     match named_host {
         Some(name) => newest_first.retain(|host| host.name == name),
         None => newest_first.retain(|host| !hosts_of_other_clusters.contains_key(&host.name)),
@@ -140,8 +141,13 @@ async fn rank_hosts_to_copy(
 }
 
 /// Returns the hosts whose data has survived, the one with the newest write-ahead log first. Warns if a host withholds its log.
-async fn rank_hosts_by_newest_log(fleet: &Fleet, notifier: Notifier<'_>, cluster: &Cluster<'_>) -> Vec<Host> {
-    let MemberWals { by_host: wals, refusal: read_error } = read_all_wals(&fleet.connections, &fleet.facts_cache).await;
+async fn rank_hosts_by_newest_log(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    notifier: Notifier<'_>,
+    cluster: &Cluster<'_>,
+) -> Vec<Host> {
+    let MemberWals { by_host: wals, refusal: read_error } = read_all_wals(connections, facts_cache).await;
     // Without the logs the order is a guess, but any copy is better than none.
     if let Some(error) = read_error {
         notifier.warn(format!("the member with the newest data is unknown: {}", line(&error)));

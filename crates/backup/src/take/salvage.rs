@@ -13,7 +13,9 @@ use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::add_checksum;
 use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{Connections, Fleet, TaskError, read_cluster_from_database, read_wal_in_folder};
+use hosts::fleet::{
+    Connections, FactsCache, Fleet, MemberClients, TaskError, read_cluster_from_database, read_wal_in_folder,
+};
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
@@ -98,7 +100,7 @@ pub(crate) async fn copy_member_data(
 ) -> Result<Opened, TaskError> {
     let notifier = workspace.notifier;
     let facts = fleet.facts(host).await?;
-    let mut snapshot = match try_snapshot_with_log(fleet, workspace, host, &facts).await? {
+    let mut snapshot = match try_snapshot_with_log(&fleet.connections, workspace, host, &facts).await? {
         Some(snapshot) => snapshot,
         None => {
             let database = fetch_database(fleet, workspace, host).await?;
@@ -114,7 +116,7 @@ pub(crate) async fn copy_member_data(
 /// Makes a snapshot by applying the write-ahead log to a working copy of the data on `host`, and then deletes that copy.
 /// `None` if the host is read-only or, with a warning, if the attempt fails. Only a failed deletion is an error.
 async fn try_snapshot_with_log(
-    fleet: &Fleet,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     host: &Host,
     facts: &HostFacts,
@@ -122,9 +124,9 @@ async fn try_snapshot_with_log(
     if host.is_read_only() {
         return Ok(None);
     }
-    let attempt = apply_current_log(fleet, workspace, host, facts).await;
+    let attempt = apply_current_log(connections, workspace, host, facts).await;
     let snapshot = attempt.inspect_err(|error| workspace.notifier.warn(line(error))).ok();
-    delete_working_copy(&fleet.connections, &MemberFiles::current(host, facts)).await?;
+    delete_working_copy(connections, &MemberFiles::current(host, facts)).await?;
     Ok(snapshot)
 }
 
@@ -153,9 +155,13 @@ pub(crate) async fn fetch_database(fleet: &Fleet, workspace: &Workspace<'_>, hos
 }
 
 /// Returns the size of the member's database file in bytes, or 0 if there is none.
-pub(crate) async fn read_database_size(fleet: &Fleet, host: &Host) -> Result<u64, TaskError> {
-    let facts = fleet.facts(host).await?;
-    let size = measure_database(&fleet.connections, &MemberFiles::current(host, &facts)).await?;
+pub(crate) async fn read_database_size(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    host: &Host,
+) -> Result<u64, TaskError> {
+    let facts = facts_cache.get_or_observe(host).await?;
+    let size = measure_database(connections, &MemberFiles::current(host, &facts)).await?;
     size.ok_or_else(|| TaskError::unobserved(host))
 }
 
@@ -203,14 +209,19 @@ async fn receive_database(
 
 /// Reads the revision of a member: from the member if it runs, and else from its database file, whose log may have later ones.
 /// `None` after any failure.
-pub(crate) async fn read_member_revision(fleet: &Fleet, host: &Host) -> Option<i64> {
-    let facts = fleet.facts(host).await.ok()?;
+pub(crate) async fn read_member_revision(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    clients: &MemberClients,
+    host: &Host,
+) -> Option<i64> {
+    let facts = facts_cache.get_or_observe(host).await.ok()?;
     if facts.unit.runs() {
-        let member = fleet.member(host).await.ok()?;
+        let member = clients.get(host).await.ok()?;
         return member.revision().await.ok();
     }
     let text = script(&MemberFiles::current(host, &facts), "revision");
-    let connection = fleet.connection(host).await.ok()?;
+    let connection = connections.get(host).await.ok()?;
     let answer = connection
         .run(Script::read_only("read the revision", &text).extend_limit(salvage_time_limit(host)))
         .await
@@ -228,13 +239,13 @@ pub(crate) async fn delete_working_copy(connections: &Connections, files: &Membe
 /// Makes a snapshot with all writes in the log of the member on `host`, by running the host's etcd on a copy of the data.
 /// Refuses if that etcd is newer than the data, and would upgrade it.
 pub(crate) async fn apply_current_log(
-    fleet: &Fleet,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     host: &Host,
     facts: &HostFacts,
 ) -> Result<Opened, TaskError> {
-    refuse_upgrade_of_data(&fleet.connections, host, facts).await?;
-    apply_log_to_copy(fleet, workspace, &MemberFiles::current(host, facts)).await
+    refuse_upgrade_of_data(connections, host, facts).await?;
+    apply_log_to_copy(connections, workspace, &MemberFiles::current(host, facts)).await
 }
 
 /// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
@@ -273,22 +284,22 @@ fn would_upgrade_data(program_minor: u64, data_minor: u64) -> bool {
 /// Copies a member's data on its host, has etcd apply the whole write-ahead log to the copy, and downloads the result.
 /// The member's own files stay as they are. The caller deletes the copy.
 pub(crate) async fn apply_log_to_copy(
-    fleet: &Fleet,
+    connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
 ) -> Result<Opened, TaskError> {
     let host = files.host;
     let time_limit = salvage_time_limit(host);
     workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
-    let connection = fleet.connection(host).await?;
+    let connection = connections.get(host).await?;
     connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(time_limit)).await?;
 
-    let replay = build_replay_script(&fleet.connections, files).await?;
+    let replay = build_replay_script(connections, files).await?;
     let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
     // The script prints the size of the resulting database. Without that number, the download fails as too large.
     let database_size = parse_number(&answer).unwrap_or_default();
     let shell_function = "send";
-    receive_database(&fleet.connections, workspace, files, shell_function, database_size).await
+    receive_database(connections, workspace, files, shell_function, database_size).await
 }
 
 /// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.

@@ -5,10 +5,11 @@ use crate::workspace::Notifier;
 use common::error::{ExitStatus, line};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
-use hosts::fleet::{Fleet, TaskError};
+use hosts::fleet::{FactsCache, Fleet, TaskError};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::host::HostFacts;
+use model::inventory::Inventory;
 use std::sync::Arc;
 
 /// The members from which a backup's source is chosen.
@@ -29,7 +30,9 @@ impl<'a> BackupSources<'a> {
     ) -> Result<Self, TaskError> {
         let mut members = match fleet.health_cache.get().await {
             Err(TaskError::Pki(cause)) if matches!(*cause, pki::PkiError::NoCertificates(_)) => {
-                return Err(explain_missing_certificates(fleet, &TaskError::Pki(cause)).await);
+                return Err(
+                    explain_missing_certificates(&fleet.inventory, &fleet.facts_cache, &TaskError::Pki(cause)).await
+                );
             }
             result => result?,
         };
@@ -81,17 +84,17 @@ pub(super) async fn find_first_source(
 }
 
 /// Improves the `error` that this machine has no certificates for the members, with advice that fits the state of the hosts.
-async fn explain_missing_certificates(fleet: &Fleet, error: &TaskError) -> TaskError {
-    let hosts = &fleet.inventory.hosts;
-    let facts = join_all(hosts.iter().map(async |host| fleet.facts(host).await.ok())).await;
+async fn explain_missing_certificates(inventory: &Inventory, facts_cache: &FactsCache, error: &TaskError) -> TaskError {
+    let hosts = &inventory.hosts;
+    let facts = join_all(hosts.iter().map(async |host| facts_cache.get_or_observe(host).await.ok())).await;
     // No certificate helps while no host can be reached. The first host's facts are requested again only to get that error.
     if facts.iter().all(Option::is_none)
         && let Some(first_host) = hosts.first()
-        && let Err(host_error) = fleet.facts(first_host).await
+        && let Err(host_error) = facts_cache.get_or_observe(first_host).await
     {
         return host_error;
     }
-    advise_on_missing_certificates(error, &fleet.inventory.cluster, &facts)
+    advise_on_missing_certificates(error, &inventory.cluster, &facts)
 }
 
 /// The host to take a backup from if the hosts are split, and the user names none.

@@ -36,7 +36,8 @@ pub async fn drop_ended_leases(
         Ok(())
     });
     read.map_err(failed)?;
-    let living = LiveKeys::connect(fleet).await?.find_living_leases(leases).await?;
+    let live_keys = LiveKeys::connect(&fleet.inventory, &fleet.clients, &fleet.health_cache).await?;
+    let living = live_keys.find_living_leases(leases).await?;
     let mut copy = folder.create_key_file()?;
     let copied = values.key_values(|mut one, _| {
         if !living.contains(&one.lease) && may_outlive_lease(registry, &one.key) {

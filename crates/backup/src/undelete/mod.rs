@@ -117,7 +117,10 @@ impl Finder<'_> {
             if matches!(self.pick, Pick::Since(_)) { recent.extend().await } else { recent.extend_while_cheap().await }
         };
         let log = LogPlace::of(self.live.host);
-        let (mut extended, marks) = tokio::join!(first_read, log.read_marks(self.fleet, self.workspace.notifier));
+        let (mut extended, marks) = tokio::join!(
+            first_read,
+            log.read_marks(&self.fleet.connections, &self.fleet.facts_cache, self.workspace.notifier)
+        );
         // A host that does not give its time marks has none.
         let marks = marks.unwrap_or_default();
         if matches!(self.pick, Pick::Since(_)) && marks.is_empty() {
@@ -130,7 +133,7 @@ impl Finder<'_> {
         let found = loop {
             let is_last = !extended.inspect_err(|error| self.workspace.notifier.warn(line(error))).unwrap_or(false)
                 || !recent.is_cut_short();
-            let window = recent.window(self.fleet, &marks, self.search).await?;
+            let window = recent.window(&self.fleet.connections, &self.fleet.facts_cache, &marks, self.search).await?;
             let (mut found, deleted) = self.judge(&window);
             if let Some(deleted) = deleted
                 && (is_last || found.doubt.is_none())
@@ -333,7 +336,7 @@ pub async fn find_deleted(
     pick: Pick,
     search: &Search,
 ) -> Result<Found, TaskError> {
-    let live = LiveKeys::connect(fleet).await?;
+    let live = LiveKeys::connect(&fleet.inventory, &fleet.clients, &fleet.health_cache).await?;
     // By default a search drops small and old deletions, but here any of them may be the wanted one.
     let search = Search { keeps_all_events: true, ..search.clone() };
     let finder = Finder { fleet, workspace, live: &live, selection, search: &search, pick };

@@ -28,7 +28,7 @@ impl Finder<'_> {
         all.retain(|backup| backup.entry().is_usable() && names.insert(backup.file.clone()));
         for backup in all.iter_mut().take(TRIED) {
             let opened = catalog.open_copy(backup).await?;
-            if explain_foreign_backup(fleet, &opened).await?.is_some() {
+            if explain_foreign_backup(&fleet.inventory, &fleet.credentials, &opened).await?.is_some() {
                 continue;
             }
             let doubt = Some(Doubt::Older { backup: opened.name.clone(), taken: backup.taken() });

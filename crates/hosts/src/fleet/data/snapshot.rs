@@ -1,7 +1,8 @@
 //! Downloads a member's snapshot.
 
 use super::compressed_snapshot::CompressedSnapshot;
-use crate::fleet::{FactsCache, Fleet, MemberCredentials, TaskError, blocking};
+use crate::fleet::events::warn_about_host;
+use crate::fleet::{Connections, FactsCache, Fleet, FleetOptions, MemberCredentials, TaskError, blocking};
 use crate::host::Connection;
 use common::boxed;
 use common::error::line;
@@ -10,6 +11,7 @@ use etcd::identity::ClusterId;
 use etcd::snapshot::{Contents, NewSnapshot, SnapshotError, SnapshotStore};
 use model::cluster::health::ClusterHealth;
 use model::inventory::Host;
+use report::Reporter;
 use rpc::MemberClient;
 use std::path::Path;
 use std::time::Duration;
@@ -51,10 +53,12 @@ pub async fn download_snapshot(
     let are_backups_encrypted = !fleet.inventory.backup.recipients.is_empty();
     let download = SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, progress };
 
-    if let Some(ssh) = find_connection_worth_compressing(fleet, host, expected.database_size) {
+    if let Some(ssh) =
+        find_connection_worth_compressing(&fleet.options, &fleet.connections, host, expected.database_size)
+    {
         match Box::pin(download.receive_compressed(&ssh, &fleet.credentials, &fleet.facts_cache)).await {
             Ok(snapshot) => return Ok(snapshot),
-            Err(error) => warn_of_failed_compression(fleet, host, &error),
+            Err(error) => warn_of_failed_compression(&fleet.reporter, host, &error),
         }
     }
     download.receive_plain().await
@@ -62,21 +66,27 @@ pub async fn download_snapshot(
 
 /// Warns that the compressed download of a snapshot has failed, and that a plain one follows.
 /// That can still work: the host may only lack etcdctl, or its certificate the right to take snapshots.
-fn warn_of_failed_compression(fleet: &Fleet, host: &Host, error: &TaskError) {
+fn warn_of_failed_compression(reporter: &Reporter, host: &Host, error: &TaskError) {
     if error.is_output_logged() {
         // The host has withheld the data because sudo would log it. sudo sees nothing of a plain download, so all is well.
         return;
     }
-    fleet.warn(&host.name, format!("a compressed snapshot failed, and a plain one follows: {}", line(error)));
+    let warning = format!("a compressed snapshot failed, and a plain one follows: {}", line(error));
+    warn_about_host(reporter, &host.name, warning);
 }
 
 /// Returns the SSH connection to `host` if compressing a snapshot pays off: it is large, and comes over SSH from a distant host.
-fn find_connection_worth_compressing(fleet: &Fleet, host: &Host, database_size: u64) -> Option<Connection> {
-    let calls_members_without_ssh = fleet.options.direct;
+fn find_connection_worth_compressing(
+    options: &FleetOptions,
+    connections: &Connections,
+    host: &Host,
+    database_size: u64,
+) -> Option<Connection> {
+    let calls_members_without_ssh = options.direct;
     if calls_members_without_ssh || database_size < MIN_SIZE_TO_COMPRESS {
         return None;
     }
-    fleet.connections.find_open_connection(host).filter(|ssh| ssh.session().is_far())
+    connections.find_open_connection(host).filter(|ssh| ssh.session().is_far())
 }
 
 /// The state of a member just before its snapshot.

@@ -4,7 +4,7 @@
 //! client's certificate. All other changes go through raft, so any voter takes them.
 
 use super::clients::connect;
-use crate::fleet::{Fleet, MemberClients, TaskError, change_member_list};
+use crate::fleet::{Fleet, HealthCache, MemberClients, TaskError, change_member_list};
 use common::error::{ExitStatus, line};
 use etcd::api::{CallError, Listed, MemberAddress, MemberUrl};
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -81,9 +81,9 @@ async fn call_follower_instead(
 }
 
 /// The URL at which the other hosts reach the leader. `None` if that is unknown.
-pub async fn leader_url(fleet: &Fleet) -> Option<String> {
-    let members = fleet.get_health_not_older_than(None).await.ok()?;
-    let tunnel = open_tunnel(&fleet.clients, &members, listed_leader(&members)?).await.ok()?;
+pub async fn leader_url(clients: &MemberClients, health_cache: &HealthCache) -> Option<String> {
+    let members = health_cache.get_health_not_older_than(None).await.ok()?;
+    let tunnel = open_tunnel(clients, &members, listed_leader(&members)?).await.ok()?;
     Some(tunnel.address.url())
 }
 

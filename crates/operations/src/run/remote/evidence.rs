@@ -68,7 +68,7 @@ impl Remote<'_> {
                 let workspace = self.workspace(self.tell)?;
                 self.unless_stopped(refuse_damaged_backup(fleet, workspace.notifier, opened()?)).await?;
                 let is_latest = matches!(&evidence.snapshot, Some((Origin::Backup(name), _)) if name == backup::LATEST);
-                let mut stakes = Stakes::assess(fleet, opened()?).await;
+                let mut stakes = Stakes::assess(&fleet.inventory, &fleet.clients, &fleet.health_cache, opened()?).await;
                 if is_latest {
                     stakes.add_searched_places(&Catalog::new(fleet, &workspace)).await;
                 }
@@ -136,9 +136,15 @@ impl Remote<'_> {
             Need::NewerBackup(host, revision) => {
                 let workspace = self.workspace(self.tell)?;
                 let catalog = Catalog::new(fleet, &workspace);
-                let newer = self
-                    .unless_stopped(async { Ok(describe_newer_backup(fleet, &catalog, &host, revision).await) })
-                    .await?;
+                let describing = describe_newer_backup(
+                    &fleet.connections,
+                    &fleet.facts_cache,
+                    &fleet.clients,
+                    &catalog,
+                    &host,
+                    revision,
+                );
+                let newer = self.unless_stopped(async { Ok(describing.await) }).await?;
                 evidence.newer_backups.insert(revision, newer);
             }
         }
@@ -177,21 +183,26 @@ impl Remote<'_> {
             Origin::Before(record, holders) => {
                 let hint = "`etcd-ha restore FILE` restores the snapshot from before instead, which `etcd-ha backup list` shows";
                 let with_other_way = |error: TaskError| TaskError::problem(error.exit(), line(&error), hint);
+                let inventory = &self.fleet.inventory;
+                let connections = &self.fleet.connections;
                 self.unless_stopped(async {
-                    salvage_data_before_restore(&self.fleet, &workspace, record, holders).await.map_err(with_other_way)
+                    salvage_data_before_restore(inventory, connections, &workspace, record, holders)
+                        .await
+                        .map_err(with_other_way)
                 })
                 .await
             }
         };
         if !matches!(opened, Err(TaskError::Interrupted)) {
-            let discarded = delete_working_copies(&self.fleet).await;
+            let discarded =
+                delete_working_copies(&self.fleet.inventory, &self.fleet.connections, &self.fleet.facts_cache).await;
             return opened.and_then(|opened| discarded.map(|()| opened));
         }
         // Taking the lock again ends the steps that still run. If that fails, the next run deletes the copy.
         self.fleet.close().await;
         let again = self.apart(self.fleet.inventory.hosts.clone());
         if again.connections.lock().await.is_ok() {
-            let _ = delete_working_copies(&again).await;
+            let _ = delete_working_copies(&again.inventory, &again.connections, &again.facts_cache).await;
         }
         again.close().await;
         opened
@@ -201,13 +212,16 @@ impl Remote<'_> {
         let (contents, keys) = (&opened.contents, &opened.keys);
         let workspace = self.workspace(self.tell)?;
         let manifest = opened.manifest.as_ref();
-        let foreign = explain_foreign_backup(&self.fleet, opened).await?;
+        let foreign = explain_foreign_backup(&self.fleet.inventory, &self.fleet.credentials, opened).await?;
         // The hosts that knew of its revocations may be gone.
         let mut has_later_ca = false;
         if foreign.is_none()
             && let Some(manifest) = manifest
         {
-            for later in collect_manifests_since(&self.fleet, &Catalog::new(&self.fleet, &workspace), manifest).await {
+            let catalog = Catalog::new(&self.fleet, &workspace);
+            let later_manifests =
+                collect_manifests_since(&self.fleet.inventory, &self.fleet.facts_cache, &catalog, manifest).await;
+            for later in later_manifests {
                 self.fleet.controller.remember_revocation_list(None, &later.revocation_list()).await;
                 has_later_ca |= is_pki_older_than_backup(
                     &self.fleet.inventory,
