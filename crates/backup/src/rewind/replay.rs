@@ -74,7 +74,9 @@ impl<'a> Replay<'a> {
 
     /// Shows a progress bar during `work`.
     pub async fn with_bar<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
-        let (workspace, done, total) = (self.workspace, self.applied_bytes.clone(), self.total_bytes);
+        let workspace = self.workspace;
+        let done = self.applied_bytes.clone();
+        let total = self.total_bytes;
         workspace
             .notifier
             .show_progress("replaying the log", || ByteProgress { done: done.get(), total }, work(self))
@@ -83,7 +85,8 @@ impl<'a> Replay<'a> {
 
     /// Applies a batch of the next entries, for as long as `takes` accepts them. Returns false if there was none.
     pub async fn step(&mut self, takes: &mut dyn FnMut(&LogEntry) -> bool) -> Result<bool, TaskError> {
-        let (mut batch, mut size) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut size = 0;
         while size < BATCH && self.index < self.chain.log.last().index {
             if self.next_entries.is_empty() {
                 self.next_entries = self.chain.log.entries_from(self.index + 1).map_err(StorageError::Io)?;
@@ -134,8 +137,9 @@ impl<'a> Replay<'a> {
 
     /// A snapshot of the data as it is now.
     pub async fn snapshot(&mut self) -> Result<Opened, TaskError> {
-        let (database, mut file, revision) =
-            (self.etcd.database().await?, self.workspace.folder.create_temporary()?, self.revision);
+        let database = self.etcd.database().await?;
+        let mut file = self.workspace.folder.create_temporary()?;
+        let revision = self.revision;
         let source = database.clone();
         let write = move || Ok((file.write_database(source).and_then(|()| file.verify(revision))?, file));
         let written =
@@ -158,20 +162,25 @@ impl<'a> Replay<'a> {
     /// Continues to the present, and compares the data with the members' hashes. Returns the data, and the members that confirm it
     /// or how they contradict it.
     pub async fn prove(mut self) -> Result<(Keyspace, Result<Vec<String>, String>), TaskError> {
-        let (notifier, present) = (self.workspace.notifier, &self.chain.present);
+        let notifier = self.workspace.notifier;
+        let present = &self.chain.present;
         let is_provable =
             |revision: &i64| !present.witnesses.is_empty() && (present.has_quorum || self.revision <= *revision);
         let Some(revision) = present.revision.filter(is_provable) else {
             return Ok((self.into_keys().await?, Ok(Vec::new())));
         };
         self.advance(revision, u64::MAX).await?;
-        let (reached, keys) = (self.revision, self.into_keys().await?);
+        let reached = self.revision;
+        let keys = self.into_keys().await?;
         if reached != revision {
             return Ok((keys, Err(format!("it ends at revision {reached}, and the members have {revision}"))));
         }
-        let (witnesses, file) = (present.witnesses.clone(), keys.file().clone());
+        let witnesses = present.witnesses.clone();
+        let file = keys.file().clone();
         let compare = move || {
-            let (mut hashes, mut agreeing, mut differing) = (BTreeMap::new(), Vec::new(), Vec::new());
+            let mut hashes = BTreeMap::new();
+            let mut agreeing = Vec::new();
+            let mut differing = Vec::new();
             for witness in witnesses.into_iter().filter(|witness| witness.compacted >= keys.compacted) {
                 let known = hashes.get(&witness.compacted).copied();
                 let hash = known.map_or_else(|| keys.hash(witness.compacted), Ok)?;

@@ -33,7 +33,8 @@ impl Finder<'_> {
             }
             let doubt = Some(Doubt::Older { backup: opened.name.clone(), taken: backup.taken() });
             if self.pick == Pick::Newest {
-                let (own, mut file) = (selection.clone(), workspace.folder.create_key_file()?);
+                let own = selection.clone();
+                let mut file = workspace.folder.create_key_file()?;
                 let mut keys = select_keys(workspace.notifier, &opened, Box::new(move |key| own.has(key))).await?;
                 // A key with a lease may just have expired.
                 let mut has_loss = false;

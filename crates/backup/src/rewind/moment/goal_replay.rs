@@ -128,7 +128,8 @@ fn warn_of_compacted_reads(notifier: Notifier<'_>, transactions: usize) {
 /// Goes on to the next revision. Only applying a write shows whether it fails, so leases or users may have changed since the last
 /// snapshot. Returns the last entry that did that.
 async fn last_change_before_next(replay: &mut Replay<'_>) -> Result<Option<u64>, TaskError> {
-    let (revision, mut changes) = (replay.revision, [None; 2]);
+    let revision = replay.revision;
+    let mut changes = [None; 2];
     let mut note = |entry: &LogEntry| {
         if matches!(entry.request.effect, Effect::State | Effect::Revoke | Effect::Compaction(_)) {
             changes = [Some(entry.index), changes[0]];
