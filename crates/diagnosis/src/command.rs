@@ -18,6 +18,7 @@ pub enum Command {
     /// The members on these hosts or, without any, all.
     Start(Vec<String>),
     Stop(Vec<String>),
+    Restart(Vec<String>),
     RebootAll,
     Destroy,
     /// Deletes the data that restores have put aside.
@@ -36,6 +37,8 @@ pub enum Command {
     /// Removes a member although it may have writes that the others lack.
     RemoveDiscarding(String),
     Replace(String),
+    /// Moves this host's member to a new host, whose name and address the user fills in.
+    ReplaceWithNew(String),
     /// Replaces a member although it may have writes that the others lack.
     ReplaceDiscarding(String),
     /// Without the hosts that are gone.
@@ -94,6 +97,7 @@ impl Command {
             | Self::UpgradeAtOnce(_)
             | Self::Start(_)
             | Self::Stop(_)
+            | Self::Restart(_)
             | Self::RebootAll
             | Self::Destroy
             | Self::DiscardOld => None,
@@ -107,6 +111,15 @@ impl Command {
         match self {
             Self::TakingOver(command) => command.is_repair(),
             command => *command == Self::Repair,
+        }
+    }
+
+    /// Whether the user has to complete the command line.
+    #[must_use]
+    pub fn has_placeholder(&self) -> bool {
+        match self {
+            Self::TakingOver(command) => command.has_placeholder(),
+            command => matches!(command, Self::ReplaceWithNew(_)),
         }
     }
 
@@ -126,6 +139,7 @@ impl Command {
             Self::Downgrade(version) => ("upgrade", format!("{version} --allow-downgrade")),
             Self::Start(limit) => ("start", list("--limit", limit)),
             Self::Stop(limit) => ("stop", list("--limit", limit)),
+            Self::Restart(limit) => ("restart", list("--limit", limit)),
             Self::RebootAll => ("reboot", "--all".to_owned()),
             Self::Destroy => ("destroy", String::new()),
             Self::DiscardOld => ("restore", "--discard-old".to_owned()),
@@ -142,6 +156,7 @@ impl Command {
             Self::Remove(host) => ("remove", host.clone()),
             Self::RemoveDiscarding(host) => ("remove", format!("{host} --discard-writes")),
             Self::Replace(host) => ("replace", host.clone()),
+            Self::ReplaceWithNew(host) => ("replace", format!("{host} --with NAME=ADDRESS")),
             Self::ReplaceDiscarding(host) => ("replace", format!("{host} --discard-writes")),
             Self::Restore(source, without) => {
                 let (name, arguments) = match source {

@@ -2,6 +2,7 @@
 
 use super::cause::Cause;
 use super::finding::{Finding, Severity};
+use super::manual_step::ManualStep;
 use super::observation::{Observation, Quorum};
 use super::remedy::Remedy;
 use crate::slow;
@@ -16,6 +17,7 @@ const FULL_NOTICES: usize = 4;
 /// A line of a finding's remedies.
 enum Step {
     Text(String),
+    Manual(ManualStep, String),
     Command(String),
     /// A command line that the user has to complete.
     Template(String),
@@ -144,6 +146,7 @@ impl Explanation {
         self.findings.iter().map(|finding| {
             let next = self.steps(finding).into_iter().map(|step| match step {
                 Step::Command(line) => json!({ "type": line }),
+                Step::Manual(step, text) => json!({ "do": text, "manual": step.name() }),
                 Step::Text(text) | Step::Template(text) => json!({ "do": text }),
             });
             json!({
@@ -179,10 +182,14 @@ impl Explanation {
                 Remedy::Run(_, text) | Remedy::Outside(text) | Remedy::IfFixFails(text) => {
                     steps.push(Step::Text(text.clone()))
                 }
+                Remedy::Manual(step, text) => steps.push(Step::Manual(*step, text.clone())),
                 Remedy::Shell(line) => steps.push(Step::Command(line.clone())),
                 Remedy::Template(lead, line) => steps.extend([Step::Text(lead.clone()), Step::Template(line.clone())]),
             }
-            steps.extend(remedy.command().map(|command| Step::Command(command.line(&self.file))));
+            if let Some(command) = remedy.command() {
+                let line = command.line(&self.file);
+                steps.push(if command.has_placeholder() { Step::Template(line) } else { Step::Command(line) });
+            }
         }
         steps
     }
@@ -198,7 +205,7 @@ impl Explanation {
                 Step::Command(line) | Step::Template(line) => {
                     lines.push(format!("{lead}{}", style.bold(common::text::visible(&line))))
                 }
-                Step::Text(text) => lines.extend(indented(lead, &one_line(&text), columns)),
+                Step::Text(text) | Step::Manual(_, text) => lines.extend(indented(lead, &one_line(&text), columns)),
             }
             lead = "       ";
         }

@@ -2,6 +2,7 @@
 
 use super::cause::Cause;
 use super::command::Command;
+use super::manual_step::ManualStep;
 use super::remedy::{Fix, Remedy};
 use model::inventory::Host;
 
@@ -84,6 +85,11 @@ impl Finding {
         self.next([Remedy::Choose(command, loss.into())])
     }
 
+    /// Adds a step that only a person can take.
+    pub fn by_hand(self, step: ManualStep, words: impl Into<String>) -> Self {
+        self.next([Remedy::Manual(step, words.into())])
+    }
+
     pub fn outside(self, step: impl Into<String>) -> Self {
         self.next([Remedy::text(step)])
     }
@@ -99,7 +105,7 @@ impl Finding {
 
     /// Drops the fixes and the commands, since another finding has to be dealt with first.
     pub fn postpone(&mut self) {
-        self.remedies.retain(|remedy| matches!(remedy, Remedy::Outside(_) | Remedy::Shell(_)));
+        self.remedies.retain(|remedy| matches!(remedy, Remedy::Manual(..) | Remedy::Outside(_) | Remedy::Shell(_)));
     }
 
     /// Marks the finding as the effect of another one, which has the remedy.

@@ -17,6 +17,7 @@ pub mod finding;
 pub mod fitness;
 pub mod kubeadm;
 pub mod logs;
+pub mod manual_step;
 pub mod observation;
 pub mod probes;
 pub mod refusal;

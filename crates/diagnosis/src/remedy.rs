@@ -1,6 +1,7 @@
 //! What helps against a cause.
 
 use super::command::Command;
+use super::manual_step::ManualStep;
 
 /// The loss of the choice `deploy`.
 pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
@@ -82,7 +83,9 @@ pub enum Remedy {
     Run(Command, String),
     /// A command that may lose data or service, and what it loses.
     Choose(Command, String),
-    /// What a person has to do.
+    /// A step that only a person can take, and its words.
+    Manual(ManualStep, String),
+    /// Any other advice in words.
     Outside(String),
     /// A command line with which a person looks at the cluster, or works on a host.
     Shell(String),
@@ -122,7 +125,7 @@ impl Remedy {
         match self {
             Self::Repair(_) => Some(&Command::Repair),
             Self::Run(command, _) | Self::Choose(command, _) => Some(command),
-            Self::Outside(_) | Self::Shell(_) | Self::Template(..) | Self::IfFixFails(_) => None,
+            Self::Manual(..) | Self::Outside(_) | Self::Shell(_) | Self::Template(..) | Self::IfFixFails(_) => None,
         }
     }
 
@@ -134,7 +137,7 @@ impl Remedy {
             Self::Run(command, lead) if lead.is_empty() => format!("next is `{}`", command.line(file)),
             Self::Run(command, lead) => format!("{lead} `{}`", command.line(file)),
             Self::Choose(command, loss) => format!("choice: `{}` {loss}", command.line(file)),
-            Self::Outside(step) | Self::IfFixFails(step) => format!("by hand: {step}"),
+            Self::Manual(_, step) | Self::Outside(step) | Self::IfFixFails(step) => format!("by hand: {step}"),
             Self::Shell(line) => format!("by hand: `{line}`"),
             Self::Template(lead, line) => format!("{lead} `{line}`"),
         }

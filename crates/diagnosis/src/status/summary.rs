@@ -78,7 +78,9 @@ fn line(finding: &Finding, file: &str) -> String {
     for step in finding.steps() {
         match (step, step.command()) {
             (_, Some(command)) if shows_commands(finding) => parts.push(format!("next is `{}`", command.line(file))),
-            (Remedy::Outside(text), _) if !finding.is_fault() => parts.push(text.trim_end_matches(':').to_owned()),
+            (Remedy::Manual(_, text) | Remedy::Outside(text), _) if !finding.is_fault() => {
+                parts.push(text.trim_end_matches(':').to_owned())
+            }
             (Remedy::Shell(line), _) if !finding.is_fault() => parts.push(format!("`{line}`")),
             _ => {}
         }

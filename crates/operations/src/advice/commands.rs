@@ -71,6 +71,15 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
             limit = hosts;
             Intent::Stop
         }
+        Command::Restart(hosts) => {
+            limit = hosts;
+            Intent::Playbook(Playbook::built_in("restart")?)
+        }
+        Command::ReplaceWithNew(host) => {
+            let new_host = "NAME=192.0.2.1".parse();
+            let new_host = new_host.map_err(|problem: String| TaskError::problem(ExitStatus::Usage, problem, ""))?;
+            Intent::Replace { host, with: Some(new_host) }
+        }
         Command::RebootAll => Intent::Playbook(Playbook::built_in("reboot-all")?),
         Command::Destroy => Intent::Destroy { data: false },
         Command::DiscardOld => Intent::Restore { data: Data::Current, without: Vec::new() },
