@@ -4,13 +4,18 @@ use crate::edits::Extra;
 use crate::found::check_takeover;
 use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
+use crate::outvoted::has_unrelated_data;
+use crate::quota::defragment;
 use crate::restoring::{self, RestoreStep};
 use crate::site::{Event, Site};
 use etcd_ha::cluster::HostNode;
+use etcd_ha::cluster::bootstrap::has_member;
 use etcd_ha::cluster::left_out::host_of;
 use etcd_ha::desired::next_record::Occasion;
 use etcd_ha::host::{FOUND, OtherHost, SpecRecord, digest_of};
 use etcd_ha::tasks::{GRACE, HostTaskKind};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +82,9 @@ pub enum Step {
     DeleteFiles,
     /// Replaces the list of the hosts that restores have left out.
     NoteLeftOut(Vec<OtherHost>),
+    Defragment,
+    /// Replaces the routes to former addresses.
+    SetRoutes(BTreeMap<IpAddr, Option<IpAddr>>),
     Restore(RestoreStep),
     Extra(Extra),
 }
@@ -126,6 +134,14 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
         }
         HostTaskKind::DeleteStaged(_) => vec![Step::Prune],
         HostTaskKind::Stop(_) => vec![Step::StopTimer, Step::Stop],
+        HostTaskKind::Defragment(_) => vec![Step::Defragment],
+        HostTaskKind::StopFound(_) => vec![Step::Disable, Step::Stop],
+        HostTaskKind::FormerAddresses(task) => {
+            let routes = task.list_routes(node);
+            let starts =
+                node.turn.is_none() && !routes.is_empty() && has_member(node.facts) && !node.facts.unit.ready();
+            [vec![Step::SetRoutes(routes)], if starts { start(node) } else { Vec::new() }].concat()
+        }
         HostTaskKind::Crash(_) => vec![Step::Kill],
         HostTaskKind::Reboot(_) => vec![Step::Stop, Step::Reboot],
         HostTaskKind::RemoveMemberFiles(task) => {
@@ -310,6 +326,10 @@ impl Site {
                 machine.served &= disk.data.is_some();
             }
             Step::NoteLeftOut(hosts) => disk.left_out.clone_from(hosts),
+            Step::Defragment => defragment(self, place)?,
+            Step::SetRoutes(routes) => {
+                machine.interface.as_mut().ok_or("ip: not found")?.former_routes.clone_from(routes)
+            }
             Step::Extra(change) => disk.extras.change(change),
             Step::Restore(step) => self.run_restore_step(place, step)?,
             Step::RollBack => {
@@ -340,11 +360,16 @@ impl Site {
 
     /// Starts the unit on request of the controller or of a rollback.
     pub fn start_member(&mut self, place: usize) {
+        let is_unrelated = has_unrelated_data(self, place);
         let machine = &mut self.machines[place];
         machine.unit.failed = None;
         machine.unit.restarts = 0;
         if machine.process.is_none() {
-            self.invariants.check_start(place, machine.disk.data.as_ref().is_some_and(|data| data.foreign));
+            if self.plays_state && machine.has_old_unit() && machine.disk.data.is_none() {
+                self.invariants.report(3, format!("the adopted unit of node{:02} was started without data", place + 1));
+            }
+            self.invariants
+                .check_start(place, is_unrelated || machine.disk.data.as_ref().is_some_and(|data| data.foreign));
             machine.started_by_us = true;
             self.launch(place);
         }

@@ -1,5 +1,6 @@
 //! The clients: which writes were acknowledged to them, and which revisions they have seen.
 
+use crate::addresses::listens_at_own_address;
 use crate::machine::Data;
 use crate::network::Url;
 use crate::site::Site;
@@ -68,7 +69,11 @@ impl Site {
     pub fn endpoints(&self, cluster: usize) -> impl Iterator<Item = usize> {
         let is_open = |place: usize| self.machines[place].process.as_ref().is_some_and(|process| !process.fenced);
         (0..self.machines.len()).filter(move |place| {
-            is_open(*place) && self.cluster_of(*place) == Some(cluster) && self.leader_of(*place).is_some()
+            !self.clusters[cluster].is_unrelated
+                && is_open(*place)
+                && listens_at_own_address(&self.machines[*place])
+                && self.cluster_of(*place) == Some(cluster)
+                && self.leader_of(*place).is_some()
         })
     }
 

@@ -128,10 +128,11 @@ impl Sequence<'_> {
 
     /// Leaves the hosts as another tool does, and the inventory as `adopt` does.
     pub fn adopt(&self) {
+        let hosts = self.hosts();
         let mut site = self.site.borrow_mut();
         let adopted = format!("adopted: {{ cluster_id: \"{}\" }}\nhosts:", site.clusters[0].id);
         site.inventory = site.inventory.replace("hosts:", &adopted);
-        (0..HOSTS).for_each(|host| give_old_installation(&mut site, host));
+        hosts.into_iter().for_each(|host| give_old_installation(&mut site, host));
     }
 
     /// Kills a command at any step.

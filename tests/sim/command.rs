@@ -37,6 +37,9 @@ pub enum Command {
     DeployOn(Vec<usize>),
     Upgrade(String),
     Playbook(&'static str),
+    /// A playbook on these hosts only.
+    PlaybookOn(&'static str, Vec<usize>),
+    Maintain,
     Rollback,
     RollbackLastApplied,
     Repair,
@@ -68,18 +71,21 @@ pub enum Command {
     },
 }
 
-pub fn places(inventory: &Inventory) -> Vec<usize> {
-    inventory.hosts.iter().map(|host| place(&host.address)).collect()
+pub fn places(site: &Site, inventory: &Inventory) -> Vec<usize> {
+    inventory.hosts.iter().map(|host| site.addresses.place_of(&host.address)).collect()
 }
 
 impl Command {
     /// The request that the command line makes of it.
     pub fn request(&self, mut inventory: Arc<Inventory>, nonce: u64) -> Request {
         let playbook = |name| Playbook::built_in(name).unwrap();
-        let named = |place: usize| NamedHost { name: name(place), address: Some(address(place)) };
+        let named = |place: usize| {
+            let address = inventory.host(&name(place)).map_or_else(|| address(place), |host| host.address.clone());
+            NamedHost { name: name(place), address: Some(address) }
+        };
         let limit = match self {
             Self::Stop(Some(host)) | Self::Replace { host, with: None } => vec![name(*host)],
-            Self::DeployOn(hosts) => hosts.iter().copied().map(name).collect(),
+            Self::DeployOn(hosts) | Self::PlaybookOn(_, hosts) => hosts.iter().copied().map(name).collect(),
             _ => Vec::new(),
         };
         let intent = match self.clone() {
@@ -92,7 +98,8 @@ impl Command {
                 return Request { take_over: TakeOver::Rolling, ..command.request(inventory, nonce) };
             }
             Self::Discarding(command) => return Request { discards_writes: true, ..command.request(inventory, nonce) },
-            Self::Playbook(name) => Intent::Playbook(playbook(name)),
+            Self::Maintain => Intent::Maintain,
+            Self::Playbook(name) | Self::PlaybookOn(name, _) => Intent::Playbook(playbook(name)),
             Self::Rollback => Intent::Rollback { last_applied: false },
             Self::RollbackLastApplied => Intent::Rollback { last_applied: true },
             Self::Repair => Intent::Repair,
@@ -111,7 +118,8 @@ impl Command {
             Self::Replace { host, with } => Intent::Replace { host: name(host), with: with.map(named) },
             Self::Restore { data, without } => {
                 let hosts = &mut Arc::make_mut(&mut inventory).hosts;
-                let without = hosts.extract_if(.., |host| without.contains(&place(&host.address))).collect();
+                let without =
+                    hosts.extract_if(.., |host| without.iter().any(|place| name(*place) == host.name)).collect();
                 Intent::Restore { data, without }
             }
         };
@@ -162,6 +170,12 @@ impl Command {
             ["upgrade", version] => return Self::Upgrade(version.to_owned()),
             ["stop"] => return Self::Stop(None),
             ["stop", "--limit", word] => return Self::Stop(Some(host(word))),
+            ["start"] => return Self::Playbook("start"),
+            ["start", "--limit", hosts] => return Self::PlaybookOn("start", hosts.split(',').map(host).collect()),
+            ["restart"] => return Self::Playbook("restart"),
+            ["restart", "--limit", hosts] => return Self::PlaybookOn("restart", hosts.split(',').map(host).collect()),
+            ["maintain"] => return Self::Maintain,
+            ["replace", old, "--with", new] => return Self::Replace { host: host(old), with: Some(host(new)) },
             ["destroy"] => return Self::Destroy { data: false },
             ["repair"] => return Self::Repair,
             ["rollback"] => return Self::Rollback,
@@ -181,7 +195,7 @@ impl Command {
 
     /// Mostly a command that suits the state of the site, and sometimes any. The user may edit the inventory for it.
     pub fn choose(site: &mut Site, inventory: &Inventory, random: &mut Random) -> Self {
-        let hosts = places(inventory);
+        let hosts = places(site, inventory);
         let others: Vec<usize> = (0..MAX_HOSTS).filter(|place| !hosts.contains(place)).collect();
         let (host, other) = (random.pick(&hosts), others.get(random.below(others.len())).copied());
         let is_gone = |place: &usize| !site.is_reached(*place);

@@ -1,9 +1,10 @@
 //! The controller of one run: its connections, its scripts, and the answers that it caches, like the real `Fleet`.
 
 use crate::act::{REBOOT_TIME, Step};
+use crate::addresses::AddressBook;
 use crate::facts::boot_id;
 use crate::fault::{LoginFault, Trigger};
-use crate::host_files::{Cache, MAX_HOSTS, Variant, address, name, place};
+use crate::host_files::{Cache, MAX_HOSTS, Variant, address, name};
 use crate::machine::{Phase, Stage, Time};
 use crate::restoring::RestoreStep;
 use crate::shared::{Decided, Shared};
@@ -33,6 +34,7 @@ type Observations = Vec<Arc<HostFacts>>;
 pub struct Sim<'a> {
     pub site: &'a RefCell<Site>,
     pub cache: &'a Cache,
+    addresses: AddressBook,
     pub shared: &'a Shared,
     /// The cluster of the current pass.
     pub scope: Scope,
@@ -82,6 +84,7 @@ impl<'a> Sim<'a> {
         Self {
             site,
             cache,
+            addresses: site.borrow().addresses.clone(),
             shared,
             scope: Scope::of(inventory),
             variant,
@@ -108,9 +111,14 @@ impl<'a> Sim<'a> {
         (self.decided, self.cluster, self.reach) = Default::default();
     }
 
+    /// The place of the host that has this address.
+    pub fn place(&self, address: &str) -> usize {
+        self.addresses.place_of(address)
+    }
+
     /// The hosts of the current pass, with their places.
     pub fn places(&self) -> impl Iterator<Item = (usize, &Host)> + Clone {
-        self.scope.inventory.hosts.iter().map(|host| (place(&host.address), host))
+        self.scope.inventory.hosts.iter().map(|host| (self.place(&host.address), host))
     }
 
     /// The cluster that these hosts would found.

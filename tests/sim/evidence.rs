@@ -4,7 +4,6 @@ use crate::clients::Content;
 use crate::controller::Sim;
 use crate::copies::rotation_in_folder;
 use crate::edits::connections_to;
-use crate::host_files::place;
 use crate::machine::Data;
 use crate::member_list::Member;
 use crate::outvoted::compare_data;
@@ -75,7 +74,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
                 }
             }
             Need::Answers(hosts) => {
-                let answer = |host: OtherHost| (host.clone(), self.report_through_others(place(&host.address)));
+                let answer = |host: OtherHost| (host.clone(), self.report_through_others(self.place(&host.address)));
                 evidence.answers.extend(hosts.into_iter().map(answer));
             }
             Need::Logs => {
@@ -87,8 +86,10 @@ impl etcd_ha::operations::Site for Sim<'_> {
             }
             Need::Revision => {
                 let answering = self.places().filter(|(place, _)| self.report(*place).is_ok());
-                let revisions =
-                    answering.filter_map(|(place, _)| Some(self.site.borrow().revision(self.content(place)?)));
+                let revisions = answering.filter_map(|(place, _)| {
+                    let site = self.site.borrow();
+                    Some(site.revision(site.content_of(site.machines[place].disk.data.as_ref()?)?))
+                });
                 evidence.revision = Some(revisions.max().unwrap_or_default());
             }
             Need::Snapshot(origin) => {
@@ -113,7 +114,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
             }
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
-                let (site, own) = (self.site.borrow(), self.content(place(&host.address)));
+                let (site, own) = (self.site.borrow(), self.content(self.place(&host.address)));
                 let is_newer = |backup: &&Snapshot| {
                     own.is_some_and(|own| {
                         own.cluster == Content::named(&backup.name).cluster && site.revision(own) < backup.newest
@@ -132,7 +133,7 @@ impl Sim<'_> {
     /// The data of the member at this place, if its host can be reached.
     fn content(&self, place: usize) -> Option<Content> {
         let site = self.site.borrow();
-        site.content_of(site.machines[place].disk.data.as_ref().filter(|_| self.reached(place))?)
+        site.content_of(site.machines[place].disk.visible_data().filter(|_| self.reached(place))?)
     }
 
     /// The plan that writes one key. The simulation has no values.
@@ -154,7 +155,7 @@ impl Sim<'_> {
                     .expect("a backup")
                     .clone());
             }
-            Origin::Survivor(host) => (place(&host.address), self.content(place(&host.address))),
+            Origin::Survivor(host) => (self.place(&host.address), self.content(self.place(&host.address))),
             Origin::Before(record, holders) => {
                 let site = self.site.borrow();
                 let old = |place: usize| -> Option<&Data> {

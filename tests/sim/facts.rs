@@ -21,7 +21,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     let disk = &machine.disk;
     let mut facts = HostFacts {
         unit: unit(machine, host),
-        data: disk.data.as_ref().map(|data| DataDir { wal: wal(data), raft_snapshot: data.raft_snapshot }),
+        data: disk.visible_data().map(|data| DataDir { wal: wal(data), raft_snapshot: data.raft_snapshot }),
         releases: disk
             .releases
             .iter()
@@ -87,7 +87,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     if !facts.tls.revoked.is_empty() {
         facts.tls.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);
     }
-    if machine.unit.phase == Phase::Waiting || machine.unit.restarts > 0 {
+    if matches!(machine.unit.phase, Phase::Waiting | Phase::Failed) || machine.unit.restarts > 0 {
         facts.service.journal = machine.unit.journal.to_owned();
     }
     if let Some(process) = &machine.process {
@@ -101,6 +101,12 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         if process.stage >= Stage::Serves {
             facts.network.listening.insert(host.client_port);
         }
+    }
+    if let Some(interface) = &machine.interface {
+        interface.add_to(&mut facts);
+    }
+    if machine.has_port_taken {
+        facts.network.listening.insert(host.peer_port);
     }
     files(&mut facts, disk, host);
     machine.dependent.add_to(&mut facts);
@@ -142,6 +148,7 @@ fn unit(machine: &Machine, host: &Host) -> UnitState {
     let unit = &machine.unit;
     let ready = machine.stage() == Some(Stage::Ready);
     let (active, sub) = match unit.phase {
+        Phase::Failed => ("failed", "failed"),
         Phase::Dead => ("inactive", "dead"),
         Phase::Waiting => ("activating", "auto-restart"),
         Phase::Running if ready => ("active", "running"),

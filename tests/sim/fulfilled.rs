@@ -28,7 +28,7 @@ impl Runner {
     /// Whether the site is as the command asks for. The error says what is missing.
     pub fn fulfils(&self, command: &Command, before: &Site, after: &Site) -> Fulfilled {
         let inventory = self.cache.parsed(&after.inventory);
-        let change = Change { before, after, hosts: places(&inventory) };
+        let change = Change { before, after, hosts: places(after, &inventory) };
         let (was, is) = (|host: usize| &before.machines[host], |host: usize| &after.machines[host]);
         // Two members need `--allow-outage`.
         if after.may_take_over && change.members().len() > 2 && !matches!(command, Command::DeployOn(_)) {
@@ -38,7 +38,8 @@ impl Runner {
             Command::Deploy { .. } | Command::DeployOn(_) | Command::Upgrade(_) => {
                 let is_left_out = |host| matches!(command, Command::DeployOn(hosts) if !hosts.contains(&host));
                 let prune = matches!(command, Command::Deploy { prune: true });
-                for host in inventory.hosts.iter().filter(|host| !is_left_out(place(&host.address))) {
+                for host in inventory.hosts.iter().filter(|host| !is_left_out(after.addresses.place_of(&host.address)))
+                {
                     let why = self.why_not_deployed(after, &inventory, host, Variant::Base);
                     why.map_or(Ok(()), |why| Err(format!("{} {why}", host.name)))?;
                 }
@@ -59,6 +60,12 @@ impl Runner {
                     _ => change.all("was not rebooted", |host| is(host).boot > was(host).boot),
                 }
             }
+            Command::PlaybookOn(_, hosts) => {
+                change.all("does not run", |host| !hosts.contains(&host) || is(host).process.is_some())
+            }
+            Command::Maintain => change.all("refuses writes", |host| {
+                after.cluster_of(host).is_none_or(|cluster| after.clusters[cluster].no_space_alarm.is_none())
+            }),
             Command::Rollback | Command::RollbackLastApplied => {
                 // A host that only the inventory has does not join.
                 let mut hosts = change.hosts.clone();

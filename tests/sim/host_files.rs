@@ -147,8 +147,9 @@ impl Text {
 /// All that the desired files of a host depend on.
 #[derive(PartialEq, Eq, Hash)]
 struct Key {
-    places: Vec<usize>,
-    place: usize,
+    addresses: Vec<String>,
+    name: String,
+    address: String,
     version: Version,
     settings: BTreeMap<String, String>,
     /// The protocols, and whether the cluster is adopted.
@@ -199,8 +200,9 @@ impl Cache {
         members: &[Listed],
     ) -> Arc<Desired> {
         let key = Key {
-            places: inventory.hosts.iter().map(|host| place(&host.address)).collect(),
-            place: place(&host.address),
+            addresses: inventory.hosts.iter().map(|host| host.address.clone()).collect(),
+            name: host.name.clone(),
+            address: host.address.clone(),
             version: inventory.version.clone(),
             settings: host.settings.clone(),
             kind: format!("{:?} {:?}", host.tls, host.adopted),

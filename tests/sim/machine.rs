@@ -1,5 +1,6 @@
 //! A simulated host: its disk, systemd, and the process of its member.
 
+use crate::addresses::Interface;
 use crate::dependent::Dependent;
 use crate::edits::Extras;
 use crate::host_files::{HostFiles, Release, Text};
@@ -46,6 +47,10 @@ pub struct Machine {
     pub last_pid: u32,
     /// Whether only the ports on its disk are open.
     pub has_firewall: bool,
+    /// Only in a state of the table, in which addresses can change.
+    pub interface: Option<Interface>,
+    /// Whether another program listens on etcd's peer port.
+    pub has_port_taken: bool,
 }
 
 /// The state that survives a power failure.
@@ -72,6 +77,8 @@ pub struct Disk {
     /// The file that allows a first start.
     pub join: Option<String>,
     pub data: Option<Data>,
+    /// Whether the data's files were deleted, and last only as long as the process that has them open.
+    pub is_data_unlinked: bool,
     /// Whether the data of a removed member lies beside it.
     pub retired: bool,
     /// The members that stayed when this one was removed.
@@ -100,6 +107,25 @@ pub struct Data {
     pub damaged: bool,
     /// Whether it has writes from before the other members founded the cluster again, with the same IDs.
     pub has_own_writes: bool,
+    /// Whether its database file has grown to the default quota.
+    pub has_large_file: bool,
+}
+
+impl Data {
+    /// The data of a member that has no entries yet.
+    pub fn empty(member: MemberId, cluster: ClusterId) -> Self {
+        Self {
+            member,
+            cluster,
+            had_leader: false,
+            log: 0,
+            raft_snapshot: 0,
+            foreign: false,
+            damaged: false,
+            has_own_writes: false,
+            has_large_file: false,
+        }
+    }
 }
 
 /// etcd's unit.
@@ -125,6 +151,8 @@ pub enum Phase {
     Running,
     /// The process ended, and systemd starts it again soon.
     Waiting,
+    /// The process ended, and systemd does not start it again.
+    Failed,
 }
 
 #[derive(Debug, Clone)]
@@ -139,8 +167,10 @@ pub struct Process {
     pub stage: Stage,
     /// Whether it listens for clients only on an address that they do not know.
     pub fenced: bool,
-    /// Whether it was stopped by a signal.
+    /// Whether it neither answers nor makes progress.
     pub frozen: bool,
+    /// Whether SIGSTOP is the reason for that.
+    pub is_stopped_by_signal: bool,
     /// Whether the process stays at its stage forever.
     pub hangs: bool,
     /// Whether the process is about to serve.
@@ -180,6 +210,14 @@ impl Machine {
         self.process.as_ref().filter(|_| self.up).map(|process| process.stage)
     }
 
+    /// Ends the process. The kernel then frees the deleted files that it had open.
+    pub fn end_process(&mut self) {
+        self.process = None;
+        if std::mem::take(&mut self.disk.is_data_unlinked) {
+            self.disk.data = None;
+        }
+    }
+
     pub fn is_frozen(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.frozen)
     }
@@ -216,6 +254,11 @@ impl Machine {
 }
 
 impl Disk {
+    /// The data that a look at the data directory finds.
+    pub fn visible_data(&self) -> Option<&Data> {
+        if self.is_data_unlinked { None } else { self.data.as_ref() }
+    }
+
     /// The active files.
     pub fn files(&self) -> Option<&HostFiles> {
         self.generations.get(self.active.as_ref()?)

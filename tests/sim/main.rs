@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs)]
 
 mod act;
+mod addresses;
 mod breakage;
 mod clients;
 mod combination;
@@ -16,6 +17,7 @@ mod copies;
 mod dependent;
 mod diagnoses;
 mod edits;
+mod enumeration;
 mod evidence;
 mod facts;
 mod fault;
@@ -28,11 +30,13 @@ mod invariants;
 mod ledger;
 mod machine;
 mod member_list;
+mod misplaced;
 mod mutants;
 mod network;
 mod observe;
 mod outvoted;
 mod promises;
+mod quota;
 mod raft;
 mod random;
 mod refusals;
@@ -46,6 +50,8 @@ mod screens;
 mod sequence;
 mod shared;
 mod site;
+#[path = "../states/mod.rs"]
+mod states;
 mod style;
 mod trust;
 mod user;
@@ -188,6 +194,13 @@ fn no_history_of_any_cluster_and_user_is_beyond_the_advice() {
     check("no_history_of_any", combinations::run_combination, |histories| {
         covering(combinations(histories), combination::histories_for_all_pairs)
     });
+}
+
+#[test]
+fn every_state_has_a_way_out() {
+    if let Ok(selection) = std::env::var("ETCD_HA_SIM_STATES") {
+        enumeration::check_states(&selection);
+    }
 }
 
 // The 20,000 histories of the full tier include all pairs.

@@ -1,8 +1,10 @@
 //! The member lists of clusters, and their changes by etcd's rules.
 
+use crate::addresses::{AddressBook, exchange_messages};
 use crate::clients::Content;
 use crate::host_files::address;
-use crate::machine::{Data, Stage};
+use crate::machine::{Data, Machine, Stage};
+use crate::misplaced::find_cluster_of_duplicate;
 use crate::network::Url;
 use crate::site::Site;
 use etcd::api::Listed;
@@ -36,12 +38,19 @@ pub struct Cluster {
     pub first_revision: i64,
     /// The ID of the next member that is added.
     pub next: u64,
+    /// Whether it has nothing to do with the user's cluster and clients.
+    pub is_unrelated: bool,
+    /// The log entry at which old revisions filled the database, until they are compacted.
+    pub filled_at: Option<u64>,
+    /// The member that has raised NOSPACE, until that is disarmed.
+    pub no_space_alarm: Option<MemberId>,
 }
 
 /// An entry of the member list.
 #[derive(Debug, Clone)]
 pub struct Member {
     pub id: MemberId,
+    /// The host on which it runs, or is expected to. No two members have the same.
     pub place: usize,
     /// The founders of a cluster know each other's names. Others publish theirs with their client URLs.
     name: String,
@@ -90,12 +99,24 @@ impl Cluster {
             origin,
             first_revision,
             next: 1000,
+            is_unrelated: false,
+            filled_at: None,
+            no_space_alarm: None,
         }
     }
 
     /// The member that the cluster has for this host.
     pub fn at(&self, place: usize) -> Option<&Member> {
         self.members.iter().find(|member| member.place == place)
+    }
+
+    pub fn with_id(&self, id: MemberId) -> Option<&Member> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    /// The member whose peer URL has the address and the port of this one.
+    pub fn registered_at(&self, url: &Url) -> Option<&Member> {
+        self.members.iter().find(|member| member.url.socket() == url.socket())
     }
 
     pub fn at_mut(&mut self, place: usize) -> Option<&mut Member> {
@@ -135,9 +156,10 @@ impl Site {
         let Some(data) = self.machines[place].disk.data.as_ref().filter(|data| !data.foreign) else { return false };
         let runs = self.machines[place].stage().is_some_and(|stage| stage >= Stage::Peers);
         let of_same = |other: usize| self.cluster_of(other).is_some_and(|own| self.clusters[own].id == data.cluster);
-        let tells = |other: usize| other != place && self.reaches(place, other) && of_same(other);
+        let tells = |other: usize| other != place && exchange_messages(self, place, other) && of_same(other);
         runs && !self.machines[place].is_frozen()
             && self.cluster_of(place).is_none()
+            && find_cluster_of_duplicate(self, place).is_none()
             && (0..self.machines.len()).any(tells)
     }
 
@@ -170,9 +192,13 @@ impl Site {
         let (voters, learners) = (cluster.voters(), cluster.members.iter().filter(|member| member.learner).count());
         let connected = voters.iter().filter(|place| active(place)).count();
         match change {
-            ListChange::Move(..) => {}
-            ListChange::Add(place, _) => {
-                if cluster.at(place).is_some() {
+            ListChange::Move(id, ref url) => {
+                if cluster.registered_at(url).is_some_and(|holder| holder.id != id) {
+                    return Err("etcdserver: Peer URLs already exists");
+                }
+            }
+            ListChange::Add(place, peers) => {
+                if cluster.registered_at(&make_peer_url(&self.machines[place], place, peers)).is_some() {
                     return Err("etcdserver: Peer URLs already exists");
                 }
                 if learners > 0 {
@@ -218,13 +244,12 @@ impl Site {
                 self.machines[place].served = false;
                 self.clients.abandoned.remove(&place);
                 cluster.next += 1;
-                let scheme = if peers == PeerScheme::Http { "http" } else { "https" };
-                cluster.members.push(Member::new(
-                    MemberId(cluster.next),
-                    Url::parse(&format!("{scheme}://{}:2380", address(place))),
-                    !self.votes_at_once,
-                    String::new(),
-                ));
+                let url = make_peer_url(&self.machines[place], place, peers);
+                let member = Member::new(MemberId(cluster.next), url, !self.votes_at_once, String::new());
+                // A member whose data was moved here may have this place. The new one gets it when it starts.
+                let mut places = [place].into_iter().chain(0..self.machines.len());
+                let place = places.find(|place| cluster.at(*place).is_none()).expect("a host has no member");
+                cluster.members.push(Member { place, ..member });
             }
             ListChange::Promote(id) => {
                 cluster.members.iter_mut().filter(|member| member.id == id).for_each(|member| member.learner = false);
@@ -242,10 +267,19 @@ impl Site {
     }
 }
 
+/// The peer URL of a new member on this host.
+fn make_peer_url(machine: &Machine, place: usize, peers: PeerScheme) -> Url {
+    let scheme = if peers == PeerScheme::Http { "http" } else { "https" };
+    let address = machine.interface.as_ref().map_or_else(|| address(place), |interface| interface.address.to_string());
+    Url::parse(&format!("{scheme}://{address}:2380"))
+}
+
 /// The members of a new cluster.
-pub fn founders(founding: &Founding) -> Vec<Member> {
+pub fn founders(founding: &Founding, addresses: &AddressBook) -> Vec<Member> {
     let member = |(name, url): &(String, String)| {
-        Some(Member::new(founding.member_id(name)?, Url::parse(url), false, name.clone()))
+        let url = Url::parse(url);
+        let place = addresses.place_of(&url.name);
+        Some(Member { place, ..Member::new(founding.member_id(name)?, url, false, name.clone()) })
     };
     founding.peers.iter().filter_map(member).collect()
 }

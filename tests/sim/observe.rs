@@ -1,10 +1,10 @@
 //! What the controller observes of the simulated hosts and members.
 
+use crate::addresses::listens_at_own_address;
 use crate::controller::Sim;
 use crate::copies::{as_logged_in, kept_folder, local_pki, merged_folder, refused_admin};
 use crate::facts::{installed, observed_facts};
 use crate::fault::LoginFault;
-use crate::host_files::place;
 use crate::machine::{Phase, Stage};
 use crate::outvoted::with_hashes;
 use crate::shared::Decided;
@@ -12,7 +12,7 @@ use etcd::api::{CallError, Listed, MemberUrl, Report};
 use etcd::identity::ClusterId;
 use etcd_ha::cluster::bootstrap::strays::{set_apart, strays};
 use etcd_ha::cluster::bootstrap::{Found, membership_of_some};
-use etcd_ha::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
+use etcd_ha::cluster::health::{ClusterHealth, Findings, HealthIssue, MemberProbe};
 use etcd_ha::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
 use etcd_ha::desired::{Desired, Membership};
 use etcd_ha::fleet::TaskError;
@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 impl Sim<'_> {
     pub async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
-        let place = place(&host.address);
+        let place = self.place(&host.address);
         let state = &self.hosts[place];
         if let Some(facts) = &*state.facts.borrow() {
             return Ok(facts.clone());
@@ -107,6 +107,9 @@ impl Sim<'_> {
     /// The same through another host.
     pub fn report_through_others(&self, place: usize) -> Option<Report> {
         let site = self.site.borrow();
+        if !listens_at_own_address(&site.machines[place]) {
+            return None;
+        }
         let reaches = |(from, _): (usize, _)| from != place && self.reached(from) && site.reaches(from, place);
         self.places().any(reaches).then(|| site.report(place, false).ok())?
     }
@@ -114,7 +117,7 @@ impl Sim<'_> {
     /// Why a member that the inventory lacks does not count for the quorum.
     fn failure_of(&self, member: &Listed) -> Option<String> {
         let url = member.client_urls.first().and_then(|url| url.parse::<MemberUrl>().ok());
-        match url.and_then(|url| self.report_through_others(place(url.host()))) {
+        match url.and_then(|url| self.report_through_others(self.place(url.host()))) {
             Some(report) if report.status.member == member.id => {
                 HealthIssue::of(&report).map(|issue| issue.to_string())
             }
@@ -142,7 +145,7 @@ impl Sim<'_> {
         if let Some(host) = &self.scope.leaving {
             health = health.after_leaving(host);
         }
-        health = with_hashes(&self.site.borrow(), health);
+        health = with_hashes(&self.site.borrow(), health, self.find_deleted_files());
         let failures = health.unknown_members().map(|member| (member.id, self.failure_of(member))).collect();
         let health = Arc::new(ClusterHealth {
             refused_admin: refused_admin(&self.site.borrow()),
@@ -150,6 +153,17 @@ impl Sim<'_> {
         });
         *self.cluster.borrow_mut() = Some((asked, health.clone()));
         health
+    }
+
+    /// The hosts whose members ran without their files when the hosts were last observed.
+    fn find_deleted_files(&self) -> Findings {
+        let mut findings = Findings::default();
+        for (place, host) in self.places() {
+            if self.hosts[place].last.borrow().as_ref().is_some_and(|facts| Found::runs_without_files(host, facts)) {
+                findings.files_gone.push(host.name.clone());
+            }
+        }
+        findings
     }
 
     fn version(&self) -> Option<semver::Version> {

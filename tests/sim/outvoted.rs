@@ -1,7 +1,7 @@
 //! Most members have started with empty disks, and have founded the cluster again. Only one still has the earlier writes.
 
 use crate::command::Command;
-use crate::host_files::{MAX_HOSTS, name, place};
+use crate::host_files::{MAX_HOSTS, name};
 use crate::invariants::Violation;
 use crate::random::Random;
 use crate::runner::Runner;
@@ -18,19 +18,29 @@ pub fn has_own_writes(site: &Site, place: usize) -> bool {
     site.machines[place].disk.data.as_ref().is_some_and(|data| data.has_own_writes)
 }
 
-/// The health after the members were compared by hash.
-pub fn with_hashes(site: &Site, health: ClusterHealth) -> ClusterHealth {
-    let Some(outvoted) = (0..site.machines.len()).find(|place| has_own_writes(site, *place)) else { return health };
+/// Whether the host has the data of a cluster that is not the user's.
+pub fn has_unrelated_data(site: &Site, place: usize) -> bool {
+    site.cluster_of_data(place).is_some_and(|cluster| site.clusters[cluster].is_unrelated)
+}
+
+/// The health with these findings, and with those of a comparison of the members by hash.
+pub fn with_hashes(site: &Site, health: ClusterHealth, mut findings: Findings) -> ClusterHealth {
+    let Some(outvoted) = (0..site.machines.len()).find(|place| has_own_writes(site, *place)) else {
+        return if findings.files_gone.is_empty() { health } else { health.with_findings(&findings) };
+    };
     let hash = |host: &String| Answer::Hash(KeyHash { hash: u32::from(*host == name(outvoted)), compacted: -1 });
     let readable = health.reports().filter(|(_, report)| report.read.is_ok());
     let answers: Vec<_> = readable.map(|(probe, _)| (probe.host.clone(), hash(&probe.host))).collect();
-    let mut findings = Findings::default();
     findings.record(&Comparison::of(1, &answers), &health);
     health.with_findings(&findings)
 }
 
 pub fn compare_data(site: &mut Site, suspect: &Suspect, effort: Effort) -> OwnWrites {
-    if !has_own_writes(site, place(&suspect.host.address)) {
+    let place = site.addresses.place_of(&suspect.host.address);
+    let other_place = site.addresses.place_of(&suspect.other.address);
+    let is_readable = site.machines[place].disk.visible_data().is_some_and(|data| !data.damaged);
+    let are_unrelated = is_readable && (has_unrelated_data(site, place) || has_unrelated_data(site, other_place));
+    if !has_own_writes(site, place) && !are_unrelated {
         return OwnWrites::None;
     }
     site.clients.has_saved_own_writes |= effort == Effort::CompareAndSave;

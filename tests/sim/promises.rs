@@ -1,7 +1,7 @@
 //! What the end of a run promises about the cluster, if nothing else has changed it.
 
 use crate::command::{Command, is_restoring, serves_on};
-use crate::outvoted::has_own_writes;
+use crate::outvoted::{has_own_writes, has_unrelated_data};
 use crate::site::Site;
 use common::error::ExitStatus;
 use etcd_ha::cluster::Cluster;
@@ -36,7 +36,7 @@ pub fn check_exit(site: &mut Site, command: &Command, exit: ExitStatus, is_in_or
 /// Checks the advice of the last run.
 pub fn check_choices(site: &mut Site, hosts: &[usize]) {
     let has_alarm = site.machines.iter().any(|machine| machine.alarm);
-    let is_split = hosts.iter().any(|host| has_own_writes(site, *host));
+    let is_split = hosts.iter().any(|host| has_own_writes(site, *host) || has_unrelated_data(site, *host));
     let can_write = serves_on(site, hosts) && !is_split && !has_alarm && !is_restoring(site, hosts);
     if let Some(choice) = LOSSY.iter().find(|choice| can_write && site.controller.advice.contains(*choice)) {
         site.invariants.report(17, format!("a client can write, and the advice has the {choice}…`"));

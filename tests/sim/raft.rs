@@ -1,11 +1,16 @@
 //! A model of raft: leaders, logs, and members that serve.
 
+use crate::addresses::exchange_messages;
 use crate::edits::has_peer_connection;
 use crate::host_files::address;
 use crate::machine::{Data, Stage, Time};
 use crate::member_list::{Cluster, Member, founders, listed};
+use crate::misplaced::{
+    count_member_where_it_runs, find_cluster_of_duplicate, find_leader_of_duplicate, is_duplicate_behind,
+};
+use crate::quota::{measure_file, measure_pages_in_use, raise_alarm_if_full};
 use crate::site::{Event, Site};
-use etcd::api::{Alarm, CallError, Report, Status};
+use etcd::api::{Alarm, CallError, NOSPACE, Report, Status};
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::gate::MAX_LAG;
 use etcd_ha::desired::Founding;
@@ -49,14 +54,25 @@ impl Site {
 
     /// The number of voters that can reach this member, including itself.
     fn reachable_voters(&self, cluster: usize, place: usize) -> usize {
-        let reaches = |other: &usize| self.cluster_of(*other) == Some(cluster) && self.reaches(place, *other);
+        let reaches =
+            |other: &usize| self.cluster_of(*other) == Some(cluster) && exchange_messages(self, place, *other);
         self.clusters[cluster].voters().into_iter().filter(reaches).count()
     }
 
     /// The leader that the member follows.
     pub fn leader_of(&self, place: usize) -> Option<usize> {
         let leader = self.clusters[self.cluster_of(place)?].leader?;
-        self.reaches(place, leader).then_some(leader)
+        exchange_messages(self, place, leader).then_some(leader)
+    }
+
+    /// The cluster of the process on this host, even if that process is a duplicate of a member.
+    fn cluster_known_to(&self, place: usize) -> Option<usize> {
+        self.cluster_of(place).or_else(|| find_cluster_of_duplicate(self, place))
+    }
+
+    /// The leader of the process on this host, even if that process is a duplicate of a member.
+    fn leader_known_to(&self, place: usize) -> Option<usize> {
+        self.leader_of(place).or_else(|| find_leader_of_duplicate(self, place))
     }
 
     /// Whether the member has less of the log than it confirmed to the leader. After an election, the leader asks for
@@ -72,7 +88,8 @@ impl Site {
         self.leader_of(place).is_some() && self.has_forgotten(place)
     }
 
-    fn log(&self, place: usize) -> u64 {
+    /// The end of the log on this host.
+    pub fn log(&self, place: usize) -> u64 {
         self.machines[place].disk.data.as_ref().map_or(0, |data| data.log)
     }
 
@@ -96,7 +113,11 @@ impl Site {
         }
         for cluster in 0..self.clusters.len() {
             let is_open = self.clusters[cluster].leader.is_some() && self.endpoints(cluster).next().is_some();
-            if self.replicate(cluster, if is_open { passed * self.writes } else { 0 }) && is_open {
+            if is_open && self.plays_state {
+                raise_alarm_if_full(self, cluster);
+            }
+            let accepts_writes = is_open && self.clusters[cluster].no_space_alarm.is_none();
+            if self.replicate(cluster, if accepts_writes { passed * self.writes } else { 0 }) && is_open {
                 self.acknowledge(cluster);
             }
         }
@@ -126,6 +147,7 @@ impl Site {
             }
             if let Some(data) = &mut self.machines[place].disk.data {
                 data.log = committed;
+                data.has_large_file |= self.clusters[cluster].filled_at.is_some();
                 let snapshot = committed - data.raft_snapshot > SNAPSHOT_COUNT;
                 if snapshot {
                     data.raft_snapshot = committed;
@@ -155,6 +177,7 @@ impl Site {
     pub fn settle(&mut self) {
         self.check_trust();
         let all = self.machines.len();
+        (0..all).for_each(|place| count_member_where_it_runs(self, place));
         for cluster in 0..self.clusters.len() {
             if let Some(leader) = self.clusters[cluster].leader
                 && (self.cluster_of(leader) != Some(cluster)
@@ -172,9 +195,9 @@ impl Site {
             }
         }
         for place in 0..all {
-            let panics = self.would_panic(place);
-            let follows = self.leader_of(place).is_some() && !panics;
-            let (near, far) = (self.random.between(30, 200), self.cluster_of(place));
+            let panics = self.would_panic(place) || is_duplicate_behind(self, place);
+            let follows = self.leader_known_to(place).is_some() && !panics;
+            let (near, far) = (self.random.between(30, 200), self.cluster_known_to(place));
             if let Some(process) = &mut self.machines[place].process
                 && process.stage == Stage::Peers
                 && !process.coming
@@ -203,7 +226,7 @@ impl Site {
         let (voters, quorum) = (self.clusters[cluster].voters(), self.clusters[cluster].quorum());
         let runs = |place: &usize| self.cluster_of(*place) == Some(cluster);
         let votes_for = |place: usize, other: usize| {
-            runs(&other) && self.reaches(place, other) && self.log(other) <= self.log(place)
+            runs(&other) && exchange_messages(self, place, other) && self.log(other) <= self.log(place)
         };
         let can = |place: &usize| voters.iter().filter(|other| votes_for(*place, **other)).count() >= quorum;
         let running = voters.iter().copied().filter(runs);
@@ -253,7 +276,7 @@ impl Site {
         let to = self.clusters[cluster].members.iter().find(|member| member.id == to && !member.learner);
         let Some(to) = to.map(|member| member.place) else { return false };
         if self.cluster_of(to) != Some(cluster)
-            || !self.reaches(from, to)
+            || !exchange_messages(self, from, to)
             || self.log(to) < self.clusters[cluster].committed
         {
             return false;
@@ -286,7 +309,7 @@ impl Site {
         if self.machines[place].disk.data.is_none() {
             let Some(id) = founding.as_ref().map(Founding::cluster_id).or(recorded) else { return };
             let members: Vec<Member> = match &founding {
-                Some(founding) => founders(founding),
+                Some(founding) => founders(founding, &self.addresses),
                 // The others tell the member its ID.
                 None => {
                     let cluster = self.clusters.iter().find(|cluster| cluster.id == id);
@@ -294,7 +317,8 @@ impl Site {
                 }
             };
             let knows = |other: &usize| {
-                let cluster = self.cluster_of(*other).filter(|_| self.reaches(place, *other) && *other != place);
+                let cluster =
+                    self.cluster_of(*other).filter(|_| exchange_messages(self, place, *other) && *other != place);
                 cluster.filter(|cluster| self.clusters[*cluster].id == id)
             };
             let known = (0..self.machines.len()).find_map(|other| knows(&other));
@@ -310,7 +334,10 @@ impl Site {
             if founding.is_none() && peers.is_some_and(|peers| peers != members.len()) {
                 return self.crash(place, "error validating peerURLs: member count is unequal");
             }
-            let Some(member) = members.iter().find(|member| member.place == place).map(|member| member.id) else {
+            let interface = self.machines[place].interface.as_ref();
+            let is_own =
+                |member: &&Member| interface.map_or(member.place == place, |own| own.address == member.url.address);
+            let Some(member) = members.iter().find(is_own).map(|member| member.id) else {
                 return self.crash(place, "couldn't find local name in the initial cluster configuration");
             };
             let others = self.machines.iter().filter_map(|machine| machine.disk.data.as_ref());
@@ -325,16 +352,7 @@ impl Site {
             let old = self.clusters.iter().find(|cluster| cluster.id == id).map_or(0, |cluster| cluster.old);
             let machine = &mut self.machines[place];
             // The leader sends its own raft snapshot.
-            machine.disk.data = Some(Data {
-                member,
-                cluster: id,
-                had_leader: false,
-                log: 0,
-                raft_snapshot: old,
-                foreign: false,
-                damaged: false,
-                has_own_writes: false,
-            });
+            machine.disk.data = Some(Data { raft_snapshot: old, ..Data::empty(member, id) });
         }
         if let Some(process) = &mut self.machines[place].process
             && !hangs
@@ -351,8 +369,9 @@ impl Site {
 
     /// The process serves, if it still has a leader.
     pub fn start_serving(&mut self, place: usize) {
-        let Some(cluster) = self.cluster_of(place) else { return };
-        let follows = self.leader_of(place).is_some();
+        let Some(cluster) = self.cluster_known_to(place) else { return };
+        let follows = self.leader_known_to(place).is_some();
+        let id = self.machines[place].disk.data.as_ref().map(|data| data.member);
         let delay = if self.random.percent(5) { 1500 } else { self.random.between(10, 100) };
         self.clear_facts(place);
         let Some(process) = &mut self.machines[place].process else { return };
@@ -360,7 +379,7 @@ impl Site {
         if follows {
             process.stage = Stage::Serves;
             let pid = process.pid;
-            let own = self.clusters[cluster].at_mut(place);
+            let own = self.clusters[cluster].members.iter_mut().find(|member| Some(member.id) == id);
             if own.is_some_and(|own| own.publish(&process.environment.text)) {
                 self.clusters[cluster].listed = OnceCell::new();
             }
@@ -377,15 +396,17 @@ impl Site {
         }
         let is_hidden = machine.process.as_ref().is_some_and(|process| process.fenced && !behind_fence);
         let serves = machine.stage().is_some_and(|stage| stage >= Stage::Serves) && !is_hidden;
-        let cluster = self.cluster_of(place).filter(|_| serves).map(|cluster| &self.clusters[cluster]);
-        let (Some(cluster), Some(data), Some(process)) = (cluster, &machine.disk.data, &machine.process) else {
+        let index = self.cluster_known_to(place).filter(|_| serves);
+        let (Some(index), Some(data), Some(process)) = (index, &machine.disk.data, &machine.process) else {
             return Err(CallError::Tcp(format!("`{}:2379` refused the connection", address(place))));
         };
         if !self.accepts_controller(place) {
             return Err(CallError::Tls("unknown certificate authority".to_owned()));
         }
+        let cluster = &self.clusters[index];
         let id = |place: usize| cluster.at(place).map(|member| member.id);
-        let leader = self.leader_of(place).and_then(id);
+        let leader = self.leader_known_to(place).and_then(id);
+        let no_space = cluster.no_space_alarm.map(|member| Alarm { member, kind: NOSPACE.into() });
         let alarms = (0..self.machines.len()).filter(|other| self.machines[*other].alarm).filter_map(id);
         Ok(Report {
             status: Status {
@@ -398,14 +419,14 @@ impl Site {
                 term: cluster.term,
                 raft_index: data.log,
                 applied_index: data.log,
-                learner: !self.votes(place),
-                db_size: 25_000,
-                db_in_use: 20_000,
+                learner: cluster.with_id(data.member).is_none_or(|member| member.learner),
+                db_size: measure_file(self, place),
+                db_in_use: measure_pages_in_use(self, index).min(measure_file(self, place)),
                 db_quota: None,
                 errors: Vec::new(),
             },
             members: Ok(cluster.listed.get_or_init(|| listed(cluster)).clone()),
-            alarms: Ok(alarms.map(|member| Alarm { member, kind: "CORRUPT".into() }).collect()),
+            alarms: Ok(alarms.map(|member| Alarm { member, kind: "CORRUPT".into() }).chain(no_space).collect()),
             read: match leader {
                 Some(_) => Ok(()),
                 None => Err(CallError::Timeout { call: "linearizable read", limit: Duration::from_secs(5) }),

@@ -225,22 +225,21 @@ impl Site {
 
     /// The data that `etcdutl snapshot restore` makes. Its IDs follow from the members and the token.
     fn restored_data(&mut self, place: usize, founding: &Founding, record: &RestoreRecord) -> Data {
-        let (id, members) = (founding.cluster_id(), founders(founding));
+        let (id, members) = (founding.cluster_id(), founders(founding, &self.addresses));
         let member = members.iter().find(|member| member.place == place).expect("the host takes part").id;
         if self.cluster_with(id).is_none() {
             let origin = Content::named(&record.sha256);
             let first_revision = self.revision(origin) + record.bump;
-            self.clusters.push(Cluster { origin: Some(origin), first_revision, ..Cluster::new(id, members) });
+            // A snapshot has the old revisions, too.
+            let is_full = self.clusters[origin.cluster].filled_at.is_some_and(|entry| entry <= origin.log);
+            let filled_at = is_full.then_some(0);
+            self.clusters.push(Cluster {
+                origin: Some(origin),
+                filled_at,
+                first_revision,
+                ..Cluster::new(id, members)
+            });
         }
-        Data {
-            member,
-            cluster: id,
-            had_leader: false,
-            log: 0,
-            raft_snapshot: 0,
-            foreign: false,
-            damaged: false,
-            has_own_writes: false,
-        }
+        Data::empty(member, id)
     }
 }

@@ -3,7 +3,7 @@
 use crate::controller::Sim;
 use crate::facts::observe;
 use crate::fault::Trigger;
-use crate::host_files::{Cache, Variant, place};
+use crate::host_files::{Cache, Variant};
 use crate::machine::Stage;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::shared::{Clock, DecideMembership, Shared, ShowFacts};
@@ -154,7 +154,7 @@ impl Runner {
         host: &Host,
         variant: Variant,
     ) -> Option<&'static str> {
-        let place = place(&host.address);
+        let place = site.addresses.place_of(&host.address);
         let machine = &site.machines[place];
         let environment = machine.disk.files().map(|files| files.environment.text.clone()).unwrap_or_default();
         let recorded = value_of(&environment, CLUSTER_ID).and_then(|id| id.parse().ok()).unwrap_or(ClusterId(0));

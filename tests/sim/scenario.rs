@@ -197,6 +197,7 @@ impl Scenario {
                 foreign: true,
                 damaged: false,
                 has_own_writes: false,
+                has_large_file: false,
             });
         }
     }

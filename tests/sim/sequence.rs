@@ -104,7 +104,8 @@ impl<'a> Sequence<'a> {
     }
 
     pub fn hosts(&self) -> Vec<usize> {
-        places(&self.runner.cache.parsed(&self.site.borrow().inventory))
+        let site = self.site.borrow();
+        places(&site, &self.runner.cache.parsed(&site.inventory))
     }
 
     pub async fn pause(&self, time: Time) {

@@ -1,5 +1,6 @@
 //! The simulated world: hosts, links, clusters and time. A host's `place` is its position among all hosts.
 
+use crate::addresses::AddressBook;
 use crate::clients::Clients;
 use crate::edits::{Issued, Workplace};
 use crate::fault::{Fault, Trigger};
@@ -47,6 +48,9 @@ pub struct Site {
     pub random: Random,
     pub machines: Vec<Machine>,
     pub clusters: Vec<Cluster>,
+    pub addresses: AddressBook,
+    /// Whether this is a state of the table. Only then can data and addresses be on the wrong hosts.
+    pub plays_state: bool,
     /// Whether the controller can reach each host.
     pub reachable: Vec<bool>,
     /// Why hosts that run are not reachable, by place.
@@ -131,6 +135,8 @@ impl Site {
             random,
             machines: Vec::new(),
             clusters: Vec::new(),
+            addresses: AddressBook::default(),
+            plays_state: false,
             reachable: Vec::new(),
             login_faults: Default::default(),
             peers: Vec::new(),
@@ -297,6 +303,10 @@ impl Site {
             machine.unit.started = self.now;
             return self.fail(place, 203, "etcd.service: Failed at step EXEC");
         }
+        if self.plays_state && machine.has_old_unit() && machine.disk.data.is_none() {
+            machine.unit.started = self.now;
+            return self.fail(place, 1, "member has already been bootstrapped");
+        }
         if self.guard && machine.disk.data.is_none() && machine.disk.join.is_none() {
             return self.fail(place, 0, "etcd is not started: there is no write-ahead log in /var/lib/etcd/member/wal");
         }
@@ -319,6 +329,7 @@ impl Site {
             join: machine.disk.join.clone(),
             stage: Stage::Born,
             frozen: false,
+            is_stopped_by_signal: false,
             fenced: machine.disk.restores.fenced,
             hangs: bad == Some(Bad::Hangs),
             coming: false,
@@ -329,6 +340,8 @@ impl Site {
             },
         };
         let (broken, damaged) = (machine.broken, machine.disk.data.as_ref().is_some_and(|data| data.damaged));
+        let lacks_address = machine.interface.as_ref().is_some_and(|interface| !interface.can_bind(environment));
+        let has_port_taken = machine.has_port_taken;
         let generation = process.environment.digest.clone().unwrap_or_default();
         machine.process = Some(process);
         machine.unit.phase = Phase::Running;
@@ -337,6 +350,10 @@ impl Site {
         let listens = self.random.between(60, 150);
         match bad {
             _ if broken => self.after(200, Event::Crash(place, pid, "panic: the host is broken")),
+            _ if lacks_address => {
+                self.after(50, Event::Crash(place, pid, "listen tcp: bind: cannot assign requested address"))
+            }
+            _ if has_port_taken => self.after(50, Event::Crash(place, pid, "listen tcp: bind: address already in use")),
             _ if damaged => {
                 self.after(100, Event::Crash(place, pid, "panic: failed to open database: invalid database"))
             }
@@ -349,12 +366,13 @@ impl Site {
         }
     }
 
-    fn fail(&mut self, place: usize, status: i32, journal: &'static str) {
+    /// The process ends with an error, or cannot be started. systemd tries again.
+    pub fn fail(&mut self, place: usize, status: i32, journal: &'static str) {
         self.record(|| format!("node{:02}: etcd fails: {journal}", place + 1));
         self.clear_facts(place);
         let now = self.now;
         let machine = &mut self.machines[place];
-        machine.process = None;
+        machine.end_process();
         machine.died = now;
         machine.unit.phase = Phase::Waiting;
         machine.unit.failed = Some(status);
@@ -379,7 +397,7 @@ impl Site {
         self.hand_over_leadership(place);
         let machine = &mut self.machines[place];
         machine.dependent.stop();
-        machine.process = None;
+        machine.end_process();
         machine.unit.phase = Phase::Dead;
         machine.unit.restarts = 0;
     }
@@ -390,7 +408,7 @@ impl Site {
         let machine = &mut self.machines[place];
         machine.up = false;
         machine.dependent.stop();
-        machine.process = None;
+        machine.end_process();
         machine.timer = None;
         machine.unit.phase = Phase::Dead;
         machine.unit.restarts = 0;

@@ -5,7 +5,7 @@ use crate::controller::Sim;
 use crate::copies::{merged_folder, refused_admin, use_current_files};
 use crate::edits::{accepts_handshake, extra_steps};
 use crate::facts::observed_facts;
-use crate::host_files::{HostFiles, place};
+use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
 use crate::member_list::ListChange;
 use crate::network::Url;
@@ -36,6 +36,16 @@ impl Sim<'_> {
         let members = self.members(Some(Instant::now())).await;
         let (_, report) = members.reports().max_by_key(|(_, report)| report.status.leader.is_some())?;
         self.site.borrow().cluster_with(report.status.cluster)
+    }
+
+    /// Commits an entry in the cluster whose members answer, and returns that cluster.
+    async fn commit_entry(&self, what: &str) -> Result<usize, TaskError> {
+        let live = self.live_cluster().await;
+        self.call(5).await;
+        *self.cluster.borrow_mut() = None;
+        let mut site = self.site.borrow_mut();
+        site.record(|| what.to_owned());
+        live.filter(|live| site.replicate(*live, 1)).ok_or_else(|| self.lost(0, "there is no quorum"))
     }
 
     /// Gives hosts another list of those that were left out.
@@ -70,13 +80,13 @@ impl Sim<'_> {
     fn host_files(&self, node: &HostNode<'_>) -> Rc<HostFiles> {
         let desired = node.desired().expect("the task needs the desired files");
         let Some(workplace) = self.workplace() else { return self.cache.host_files(desired) };
-        let certificates = workplace.authority.read(desired, place(&node.host.address)).map(Rc::new);
+        let certificates = workplace.authority.read(desired, self.place(&node.host.address)).map(Rc::new);
         Rc::new(HostFiles { certificates, ..HostFiles::of(desired, &node.host.paths.install) })
     }
 
     /// Makes a change. Returns whether it has to be verified before the next task.
     async fn change(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
-        let place = place(&node.host.address);
+        let place = self.place(&node.host.address);
         self.call(1).await;
         self.site.borrow_mut().controller.changes += 1;
         if let HostTaskKind::MoveLeadership(_) = task {
@@ -160,26 +170,38 @@ impl World for Sim<'_> {
     }
 
     async fn forget(&self, host: &Host, changed: bool) {
-        *self.hosts[place(&host.address)].facts.borrow_mut() = None;
+        *self.hosts[self.place(&host.address)].facts.borrow_mut() = None;
         if changed {
             *self.cluster.borrow_mut() = None;
         }
     }
 
     async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
-        self.connect(place(&host.address)).await?;
+        self.connect(self.place(&host.address)).await?;
         // Every host is due for a reboot, and has all that a backup job needs.
         Ok(i64::from(!script.starts_with("REQUIRED=") && !script.starts_with("bits=")))
     }
 
+    async fn informed(&self, task: &ControllerTaskKind) -> Result<ControllerTaskKind, TaskError> {
+        let mut task = task.clone();
+        if let ControllerTaskKind::Compact(compact) = &mut task
+            && let Some(live) = self.live_cluster().await
+        {
+            let history = compact.history.get_or_insert_default();
+            history.has_earlier = true;
+            history.is_mostly_old = self.site.borrow().clusters[live].filled_at.is_some();
+        }
+        Ok(task)
+    }
+
     async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, _limit: Duration) -> Option<Result<(), String>> {
         self.workplace()?;
-        let is_accepted = accepts_handshake(&self.site.borrow(), place(&from.address), endpoint);
+        let is_accepted = accepts_handshake(&self.site.borrow(), self.place(&from.address), endpoint);
         Some(if is_accepted { Ok(()) } else { Err("the connection is refused".to_owned()) })
     }
 
     async fn update(&self, host: &Host, outdated: Outdated, facts: Option<Arc<HostFacts>>) {
-        let state = &self.hosts[place(&host.address)];
+        let state = &self.hosts[self.place(&host.address)];
         if outdated.facts {
             state.last.replace_with(|last| facts.clone().or(last.take()));
             *state.facts.borrow_mut() = facts;
@@ -189,7 +211,7 @@ impl World for Sim<'_> {
 
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
         use HostTaskKind::{AddMember, MoveLeadership, MoveMember, Reboot, RemoveMember, Restart};
-        let (look_now, place) = (self.change(task, node).await?, place(&node.host.address));
+        let (look_now, place) = (self.change(task, node).await?, self.place(&node.host.address));
         let observe = || self.reached(place).then(|| observed_facts(&mut self.site.borrow_mut(), node.host, place));
         let mut sample = None;
         match task {
@@ -234,7 +256,7 @@ impl World for Sim<'_> {
             }
             ControllerTaskKind::Firewall(firewall) => {
                 for (host, _, rules) in firewall.changes(cluster) {
-                    let result = self.script(place(&host.address), &[Step::OpenPorts(rules)]).await;
+                    let result = self.script(self.place(&host.address), &[Step::OpenPorts(rules)]).await;
                     self.forget(host, false).await;
                     if firewall.close.is_none() {
                         result?;
@@ -251,6 +273,14 @@ impl World for Sim<'_> {
                     return Err(self.lost(0, "there is no quorum"));
                 }
             }
+            ControllerTaskKind::Compact(_) => {
+                let live = self.commit_entry("the history is compacted").await?;
+                self.site.borrow_mut().clusters[live].filled_at = None;
+            }
+            ControllerTaskKind::DisarmAlarm(_) => {
+                let live = self.commit_entry("NOSPACE is disarmed").await?;
+                self.site.borrow_mut().clusters[live].no_space_alarm = None;
+            }
             ControllerTaskKind::WriteKeys(_) => {
                 let live = self.live_cluster().await;
                 self.call(5).await;
@@ -261,7 +291,7 @@ impl World for Sim<'_> {
             ControllerTaskKind::LeaveCluster(_) => {
                 let host = cluster.leaving().expect("the task needs it");
                 if let Some(id) = cluster.node(host).listed().required()? {
-                    self.site.borrow_mut().hand_over_leadership(place(&host.address));
+                    self.site.borrow_mut().hand_over_leadership(self.place(&host.address));
                     self.change_list("controller", ListChange::Remove(id)).await?;
                 }
             }
@@ -272,7 +302,7 @@ impl World for Sim<'_> {
                 let takes_part = |facts: &HostFacts| restore.action == Action::Restore || facts.restores.last.is_some();
                 self.note_left_out(cluster, |facts| takes_part(facts).then(|| list.clone())).await?;
                 for host in task.hosts_to_disable(restore) {
-                    self.script(place(&host.address), &[Step::StopTimer, Step::Disable, Step::Stop]).await?;
+                    self.script(self.place(&host.address), &[Step::StopTimer, Step::Disable, Step::Stop]).await?;
                 }
             }
             ControllerTaskKind::ForgetLeftOut(_) => {
@@ -302,6 +332,6 @@ impl World for Sim<'_> {
     }
 
     async fn roll_back(&self, host: &Host) -> Result<Applied, TaskError> {
-        self.script(place(&host.address), &[Step::RollBack]).await.map(|()| Applied::default())
+        self.script(self.place(&host.address), &[Step::RollBack]).await.map(|()| Applied::default())
     }
 }

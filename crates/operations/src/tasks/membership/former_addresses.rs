@@ -139,6 +139,14 @@ async fn is_taken(context: &TaskContext<'_>, address: IpAddr) -> bool {
     }
 }
 
+impl FormerAddresses {
+    /// The routes that the host has after this task: each destination, and the source address for calls to it.
+    #[must_use]
+    pub fn list_routes(&self, node: &HostNode<'_>) -> BTreeMap<IpAddr, Option<IpAddr>> {
+        needed(node).into_iter().map(|route| (route.to, route.from)).collect()
+    }
+}
+
 impl HostTask for FormerAddresses {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (routes, present) = (needed(node), &node.facts.network.former_routes);

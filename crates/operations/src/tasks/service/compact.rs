@@ -17,14 +17,14 @@ use tokio::time::Instant;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Compact {
-    /// `None` until [`Compact::informed`] has asked a member that serves.
+    /// `None` until the world has asked a member that serves.
     #[serde(skip)]
-    pub(crate) history: Option<History>,
+    pub history: Option<History>,
 }
 
 /// The revisions that the cluster has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct History {
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct History {
     pub newest: i64,
     /// Whether there is a revision before the newest.
     pub has_earlier: bool,
