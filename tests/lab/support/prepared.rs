@@ -6,7 +6,7 @@ use crate::fixture::{Lab, releases};
 use crate::members::node;
 use crate::site::{Site, shell};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 fn shared() -> Option<PathBuf> {
     // The user of a profile's controller cannot use these files.
@@ -17,29 +17,48 @@ fn shared() -> Option<PathBuf> {
 }
 
 impl Site {
-    /// Three hosts with a healthy cluster of the default inventory. Each lab has its own addresses, and so its own original.
+    /// Three hosts with a healthy cluster of the default inventory.
     pub fn deployed() -> Self {
-        let lab = Lab::empty();
-        let saved = shared().map(|shared| shared.join(format!("cluster-{}", lab.id())));
-        let from = saved.as_ref().filter(|saved| saved.exists()).map(|saved| saved.to_str().unwrap());
-        lab.start(3, "bookworm", from.map(|from| ("LAB_FROM", from)).as_slice());
-        let site = Self::on(lab, 3);
-        if let Some(from) = from {
-            shell(&site.path(""), &format!("cp -a '{from}/lab.pki' '{from}/state' '{from}/cache' ."));
-        } else {
+        let site = Self::prepared("cluster", 3, |site| {
             site.run("deploy").exits(0).is_healthy(3);
-            let Some(saved) = saved else { return site };
-            let new = tempfile::tempdir_in(saved.parent().unwrap()).unwrap().keep();
-            site.lab.run(&["save", new.to_str().unwrap()]);
-            shell(&site.path(""), &format!("cp -a lab.pki state cache '{}'", new.display()));
-            fs::rename(new, saved).unwrap();
-            site.lab.start(3, "bookworm", &[]);
-        }
-        for host in 1..=3 {
-            site.lab.read(&node(host), "systemctl start etcd multi-user.target");
-        }
+            site
+        });
         site.wait_until_healthy();
         site
+    }
+
+    /// Hosts with the running cluster that `set_up` makes. Later calls with the same name get a copy of the disks and of
+    /// the operator's subfolders instead. Each lab has its own addresses, and so its own original.
+    pub fn prepared(name: &str, hosts: usize, set_up: impl FnOnce(Self) -> Self) -> Self {
+        let Some(shared) = shared() else { return set_up(Self::up(hosts)) };
+        let lab = Lab::empty();
+        let original = shared.join(format!("{name}-{}", lab.id()));
+        let site = if original.exists() {
+            lab.start(hosts, "bookworm", &[("LAB_FROM", original.to_str().unwrap())]);
+            let site = Self::on(lab, hosts);
+            shell(&site.path(""), &format!("cp -a '{}'/operator/* .", original.display()));
+            site
+        } else {
+            lab.start(hosts, "bookworm", &[]);
+            let site = set_up(Self::on(lab, hosts));
+            site.power_off_and_save(&original);
+            site.lab.start(hosts, "bookworm", &[]);
+            site
+        };
+        for host in 1..=hosts {
+            site.lab.read(&node(host), "systemctl start etcd multi-user.target");
+        }
+        site
+    }
+
+    /// Copies the hosts' disks and the operator's subfolders into a new folder, which appears only once it is complete.
+    fn power_off_and_save(&self, folder: &Path) {
+        let draft = tempfile::tempdir_in(folder.parent().unwrap()).unwrap().keep();
+        self.lab.run(&["save", draft.to_str().unwrap()]);
+        let operators_files = draft.join("operator");
+        fs::create_dir(&operators_files).unwrap();
+        shell(&self.path(""), &format!("cp -a */ '{}'", operators_files.display()));
+        fs::rename(draft, folder).unwrap();
     }
 
     /// Three hosts with a healthy cluster of a particular version.
