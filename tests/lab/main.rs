@@ -23,6 +23,8 @@ mod quiet;
 mod recovery;
 mod security;
 mod soak;
+#[path = "../states/mod.rs"]
+mod states;
 mod support;
 
 // A test is named `module::test`, without its folder. The tiers, the Makefile and the fault catalogue use these names.
@@ -62,6 +64,7 @@ fn main() -> ExitCode {
         setups::the_controller_is_a_member,
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
+        broken_states::the_printed_steps_lead_out_of_each_state,
         repair::what_repair_says_leads_to_a_healthy_cluster,
         combinations::the_advice_leads_any_cluster_and_any_user_to_health,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,

@@ -16,6 +16,7 @@ use crate::rewind;
 use crate::versions::default_version;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+use std::any::Any;
 use std::panic::catch_unwind;
 use std::sync::Mutex;
 
@@ -177,8 +178,16 @@ pub fn the_advice_leads_any_cluster_and_any_user_to_health() {
     play_all("COMBINATIONS", &PLAYS, random_plays, play);
 }
 
+/// The first line of a panic's message, which is a `String` if it was formatted, and a `&str` otherwise.
+fn summarize_panic(panic: &dyn Any) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let literal = panic.downcast_ref::<&str>().copied();
+    let message = formatted.or(literal).unwrap_or_default();
+    message.lines().next().unwrap_or_default()
+}
+
 /// Plays the combinations that the variables with this name ask for, or else the usual ones.
-fn play_all(name: &str, usual: &[&str], random_plays: fn(usize, u64) -> Vec<String>, play: fn(&str) -> usize) {
+pub fn play_all(name: &str, usual: &[&str], random_plays: fn(usize, u64) -> Vec<String>, play: fn(&str) -> usize) {
     let variable = |end: &str| std::env::var(format!("ETCD_HA_{name}{end}"));
     let number = |end| variable(end).ok().map(|value| value.parse::<u64>().unwrap());
     let (plays, labs) = match (variable("_PLAY"), number("")) {
@@ -186,17 +195,19 @@ fn play_all(name: &str, usual: &[&str], random_plays: fn(usize, u64) -> Vec<Stri
         (_, Some(rounds)) => (random_plays(rounds as usize, number("_SEED").unwrap_or(1)), LABS),
         _ => (usual.iter().map(|text| (*text).to_owned()).collect(), 1),
     };
+    let labs = number("_LABS").map_or(labs, |count| count as usize);
     let (queue, failed) = (Mutex::new(plays.iter()), Mutex::new(Vec::new()));
     let next = || queue.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..labs {
             scope.spawn(|| {
                 while let Some(text) = next() {
-                    if let Ok(commands) = catch_unwind(|| play(text)) {
-                        eprintln!("{text}: healthy after {commands} commands");
-                    } else {
-                        eprintln!("{text}: FAILED");
-                        failed.lock().unwrap().push(text);
+                    match catch_unwind(|| play(text)) {
+                        Ok(commands) => eprintln!("{text}: healthy after {commands} commands"),
+                        Err(panic) => {
+                            eprintln!("{text}: FAILED: {}", summarize_panic(panic.as_ref()));
+                            failed.lock().unwrap().push(text);
+                        }
                     }
                 }
             });

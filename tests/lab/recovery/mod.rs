@@ -1,5 +1,6 @@
 //! Clusters that have lost members, data or their quorum.
 
+pub mod broken_states;
 pub mod combinations;
 pub mod disks;
 pub mod harm;

@@ -81,9 +81,13 @@ fn lab(id: u8) -> Command {
     command
 }
 
+/// The folder in which a test leaves files for the developer.
+pub fn logs_folder() -> PathBuf {
+    std::env::var_os("ETCD_HA_LAB_LOGS").unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into()).into()
+}
+
 fn save_journals(id: u8) {
-    let logs = std::env::var_os("ETCD_HA_LAB_LOGS").unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into());
-    let folder = Path::new(&logs).join(format!("lab-{id}"));
+    let folder = logs_folder().join(format!("lab-{id}"));
     let _ = lab(id).arg("journals").arg(&folder).status();
     eprintln!("the hosts' journals are in {}", folder.display());
 }
@@ -208,6 +212,15 @@ impl Lab {
     pub fn run(&self, command: &[&str]) {
         let output = self.command().args(command).output().expect("tests/lab/lab cannot be run");
         assert!(output.status.success(), "lab {command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Runs actions of `tests/lab/break` on the host with this number, for example `stop delete-data`. Panics if one fails.
+    #[track_caller]
+    pub fn break_member(&self, host: usize, actions: &str) {
+        let mut command = script("break");
+        command.env("LAB_ID", self.id.to_string()).arg(crate::members::node(host)).args(actions.split(' '));
+        let output = command.output().expect("tests/lab/break cannot be run");
+        assert!(output.status.success(), "break {actions} failed: {}", String::from_utf8_lossy(&output.stderr));
     }
 
     /// Runs a shell script as root on a host, without SSH or network. The script may fail.
