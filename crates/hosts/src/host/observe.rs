@@ -7,7 +7,7 @@ use super::run::Script;
 use super::script::OBSERVATION;
 use super::scripts::ObserveScript;
 use common::error::Explain as _;
-use model::host::facts::System;
+use model::host::facts::{Limits, System};
 use model::host::{
     HostFacts, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, SPEC_RECORD, TRASH_DIR, USER, UnitState,
     installer,
@@ -124,7 +124,7 @@ impl Observer<'_> {
             port_filter: &filter.join(" or "),
             routes: &routes.join("\n"),
             former_routes: &FORMER_ROUTES,
-            properties: &UnitState::PROPERTIES,
+            properties: &format!("{},{}", UnitState::PROPERTIES, Limits::PROPERTIES),
         };
         script.assignments() + &OBSERVATION
     }

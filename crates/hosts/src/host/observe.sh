@@ -26,6 +26,7 @@ if [ -d /run/systemd/system ]; then
   report_member_progress
   with_lines "$member_environment" report_variables
   report_adopted_member
+  report_runtime
   report_other_etcd_processes
   report_crash_journal
 fi

@@ -30,7 +30,11 @@ pub const WAL_HEAD: &str = concat!(include_str!("sudo_log.sh"), include_str!("wa
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work` and `incoming_snapshot`: how much process `$pid` has worked, and how much of a snapshot it has received.
-pub(super) const WORK: &str = include_str!("work.sh");
+pub const WORK: &str = include_str!("work.sh");
+/// `find_deleted_files PID`: the data files that only a process still has.
+pub const DELETED_FILES: &str = include_str!("deleted_files.sh");
+/// `find_frozen_group PID`: the control group of a process, if it is frozen.
+pub const FREEZER: &str = include_str!("freezer.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// The functions of each script that works on a member.

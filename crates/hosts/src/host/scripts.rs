@@ -1,7 +1,8 @@
 //! The scripts that reach, lock, observe and probe a host, with their inputs.
 
 use super::script::{
-    AS_USER, LAYOUT1, OF_DISK, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, UNTRUSTED, VISIBLE, WAL_HEAD, WORK,
+    AS_USER, DELETED_FILES, FREEZER, LAYOUT1, OF_DISK, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, UNTRUSTED,
+    VISIBLE, WAL_HEAD, WORK,
 };
 use model::host::{ENTER, LISTENS, OPEN_ETCDCTL, SYNC};
 
@@ -59,10 +60,13 @@ common::scripts! {
         LAYOUT1,
         include_str!("layout1_observe.sh"),
         UNTRUSTED,
+        DELETED_FILES,
+        FREEZER,
         include_str!("observe/output.sh"),
         include_str!("observe/system.sh"),
         include_str!("observe/unit.sh"),
         include_str!("observe/processes.sh"),
+        include_str!("observe/runtime.sh"),
         include_str!("observe/paths.sh"),
         include_str!("observe/config.sh"),
         include_str!("observe/data.sh"),

@@ -3,9 +3,11 @@
 mod config;
 mod data;
 mod files;
+mod limits;
 mod machine;
 mod network;
 mod parse;
+mod runtime;
 pub mod sections;
 mod service;
 #[cfg(test)]
@@ -14,8 +16,10 @@ mod tests;
 pub use config::{ConfigFolder, Generation, Release, TlsFiles, digest_of};
 pub use data::{BackupUnits, DataDir, DataFile, DataFiles, FileHealth, Restores, Retirement};
 pub use files::{FileKind, FileState, IN_MEMORY, Mounts, PathProblems, Space};
+pub use limits::{ConnectionCount, Limits};
 pub use machine::{Login, Package, Programs, Selinux, System};
 pub use network::Network;
+pub use runtime::{Runtime, Suspension};
 pub use service::{Neighbours, OtherEtcd, Process, Service, UnitOwner};
 
 use crate::host::{FOUND, HostFirewall, SpecState, UnitState};
@@ -40,6 +44,8 @@ pub struct HostFacts {
     pub unit: UnitState,
     /// The unit's running process.
     pub process: Option<Process>,
+    pub runtime: Runtime,
+    pub limits: Limits,
     pub service: Service,
     pub neighbours: Neighbours,
     pub config: ConfigFolder,

@@ -35,7 +35,7 @@ report_free_space() {
     v space-of "$member_folder"
     set -- "$@" "$existing_folder"
   done
-  print_section space df --output=avail,iavail,fstype,target -k "$@"
+  print_section space df --output=avail,iavail,itotal,fstype,target -k "$@"
 }
 
 # read_stats PATH...: sets `stat_lines` to one fact for each existing path. Names with a line break are left out, since they could

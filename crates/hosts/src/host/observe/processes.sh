@@ -26,8 +26,22 @@ runs_our_generation() {
   return 1
 }
 
-# has_database_open /proc/PID: whether that process has the member's database open.
+# has_deleted_database_open /proc/PID: whether that process has a deleted file open that had the path of the member's database.
+has_deleted_database_open() {
+  # In a container, the same path names another file.
+  [ "$1/root" -ef / ] || return 1
+  for descriptor in "$1"/fd/*; do
+    if [ -f "$descriptor" ] && [ "$(readlink "$descriptor")" = "$(realpath -m "$DATA")/member/snap/db (deleted)" ]; then return 0; fi
+  done
+  return 1
+}
+
+# has_database_open /proc/PID: whether that process has the member's database open, even if the file was deleted.
 has_database_open() {
+  if [ ! -e "$DATA/member/snap/db" ]; then
+    has_deleted_database_open "$1"
+    return
+  fi
   for descriptor in "$1"/fd/*; do
     if [ "$descriptor" -ef "$DATA/member/snap/db" ]; then return 0; fi
   done
@@ -50,6 +64,7 @@ find_adopted_process() {
 
 # For an adopted member before its takeover, reports how its process was started, or else how its unit would start one.
 report_adopted_member() {
+  adopted_pid=
   if [ -z "$ADOPTED" ] || runs_our_generation; then return 0; fi
   start_facts=
   if find_adopted_process; then start_facts=$(started "$adopted_pid") 2>/dev/null || start_facts=; fi

@@ -200,6 +200,8 @@ impl HostFacts {
                     facts.network.addresses.extend(interface_address(value));
                 }
                 "former-route" => facts.network.former_routes.extend(former_route(value)),
+                _ if key.starts_with("runtime-") => facts.runtime.read_fact(key, value),
+                _ if key.starts_with("usage-") => facts.limits.read_fact(key, value),
                 _ if key.starts_with("drop-in") => facts.service.drop_ins.read(key, value),
                 _ => {
                     if let Some(key) = key.strip_prefix("started-") {
@@ -231,6 +233,7 @@ impl HostFacts {
             properties.remove("Job");
         }
         facts.unit = UnitState::parse(&properties);
+        facts.limits.read_unit_properties(&properties);
         if facts.unit.runs() {
             facts.process = Some(process);
         }
@@ -284,12 +287,15 @@ fn release(version: String, lines: &[String], stamps: &BTreeMap<String, String>)
     Some((version, Release { archive_sha256: archive_sha256.clone(), whole }))
 }
 
-/// Parses a line of `df --output=avail,iavail,fstype,target -k`. The header has no numbers, and is left out.
+/// Parses a line of `df --output=avail,iavail,itotal,fstype,target -k`. The header has no numbers, and is left out.
 fn space(line: &str) -> Option<Space> {
-    let mut fields = line.split_ascii_whitespace();
+    let mut fields = line.split_ascii_whitespace().peekable();
     let free: u64 = fields.next()?.parse().ok()?;
-    // File systems without a limit of inodes print none.
-    let free_inodes = fields.next()?.parse().ok().filter(|inodes| *inodes > 0);
+    let free_inodes = fields.next()?.parse().ok();
+    let all_inodes = fields.next_if(|field| *field == "-" || field.parse::<u64>().is_ok());
+    // A file system without a limit of inodes has no free ones either.
+    let has_inode_limit = all_inodes.is_some_and(|count| count != "0");
+    let free_inodes = free_inodes.filter(|inodes| *inodes > 0 || has_inode_limit);
     let in_memory = IN_MEMORY.contains(&fields.next()?);
     Some(Space { free: free.saturating_mul(1024), mount: fields.next()?.to_owned(), in_memory, free_inodes })
 }
