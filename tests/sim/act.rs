@@ -114,6 +114,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
             let queue = (!node.facts.unit.dependents.is_empty()).then_some(Step::QueueDependents);
             renew(node).into_iter().chain([Step::Reload, Step::Restart]).chain(queue).collect()
         }
+        HostTaskKind::ForceRestart(_) => vec![Step::Stop, Step::Start],
         HostTaskKind::StopDependents(_) => vec![Step::StopDependents],
         HostTaskKind::StartDependents(_) => vec![Step::StartDependents],
         HostTaskKind::RetireData(_) => {

@@ -1,8 +1,10 @@
 //! Everything that can be wrong with a cluster. Each cause gets its words and its name for programs here.
 
 mod obstacle;
+mod process;
 
 pub use obstacle::{Obstacle, RightFolder};
+pub use process::ProcessFault;
 
 use crate::fitness::Objection;
 use crate::refusal::{
@@ -97,6 +99,8 @@ pub enum Cause {
     ReceivingSnapshot { bytes: u64 },
     #[error("etcd runs, but does not answer: it is frozen, or the host's disk or CPU is far too slow")]
     Frozen,
+    #[error("{0}")]
+    Process(ProcessFault),
     #[error("the member is not ready")]
     NotReady,
     #[error("the member does not serve: {0}")]
@@ -369,6 +373,7 @@ impl Cause {
             Self::Crashing | Self::NotServing(_) | Self::NotAsked(_) | Self::Unexplained { .. } => "unknown",
             Self::Loading | Self::NotReady | Self::ReceivingSnapshot { .. } => "starting",
             Self::Frozen => "silent",
+            Self::Process(fault) => fault.kind(),
             Self::Logged(signature) | Self::DataTooOld { signature, .. } | Self::NameNotCertified { signature, .. } => {
                 signature.name
             }

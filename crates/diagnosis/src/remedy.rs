@@ -14,6 +14,10 @@ pub(super) const SEE_ATTEMPT: &str = "see why the attempt above failed";
 /// A remedy that loses nothing. Those that others depend on come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fix {
+    /// Writes deleted files back while the process still has them open.
+    SaveOpenFiles,
+    /// Continues a process that is suspended.
+    Resume,
     /// Signs the certificates of adopted members again.
     RenewFound,
     RenewCertificates,
@@ -38,7 +42,9 @@ impl Fix {
     #[must_use]
     pub fn needs_etcd_login(self) -> bool {
         match self {
-            Self::RenewFound
+            Self::SaveOpenFiles
+            | Self::Resume
+            | Self::RenewFound
             | Self::RenewCertificates
             | Self::OpenPorts
             | Self::Start
@@ -53,6 +59,8 @@ impl Fix {
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
+            Self::SaveOpenFiles => "write the deleted files back from the process, and restart the member",
+            Self::Resume => "continue the process",
             Self::RenewFound => {
                 "sign the certificates again with the same CA, in their files; no member restarts for that"
             }

@@ -64,7 +64,7 @@ impl Line {
         parsed.unwrap_or_else(|| Self { level: None, message: text.to_owned(), fields: Map::new() })
     }
 
-    pub(crate) fn text(&self, field: &str) -> Option<&str> {
+    pub fn text(&self, field: &str) -> Option<&str> {
         self.fields.get(field)?.as_str()
     }
 

@@ -40,6 +40,7 @@ fn examples() -> Vec<Cause> {
         Cause::Loading,
         Cause::ReceivingSnapshot { bytes: 5 << 20 },
         Cause::Frozen,
+        Cause::Process(super::ProcessFault::ReadOnlyDisk),
         Cause::NotReady,
         Cause::NotServing(HealthIssue::NoLeader),
         Cause::NotAsked(CallError::Ssh("the connection ended".into())),

@@ -2,6 +2,7 @@
 
 use super::host::unit_state;
 use super::logged;
+use super::running_process::should_save_open_files;
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
@@ -25,6 +26,9 @@ const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get it
 
 /// Whether the host has no voter with usable data.
 pub fn needs_new_member(node: &HostNode<'_>) -> bool {
+    if should_save_open_files(node) {
+        return false;
+    }
     // etcd's alarm may blame a member whose hash is that of the majority.
     let is_cleared =
         node.member().is_some_and(MemberHealth::serves) && !Found::runs_without_files(node.host, node.facts);

@@ -1,8 +1,10 @@
 //! Faults of a host's disk, unit and firewall.
 
+use super::limits::diagnose_read_only_disk;
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
+use crate::manual_step::ManualStep;
 use crate::observation::Observation;
 use crate::remedy::{APPLIES_CHANGES, Fix, Remedy, SEE_ATTEMPT};
 use crate::why::crash_cause;
@@ -27,6 +29,7 @@ pub(super) fn obstacles(observation: &Observation<'_>, node: &HostNode<'_>) -> V
         let finding = Finding::of(host, Cause::DiskFull).because(disk_usage(observation, node)).because(down);
         findings.push(finding.next(make_room(observation, node)));
     }
+    findings.extend(diagnose_read_only_disk(node));
     if facts.unit.is_masked() {
         let unit = node.layout().unit;
         let unmask = observation.exec(host, &format!("systemctl unmask {unit}"));
@@ -73,12 +76,17 @@ pub(super) fn make_room(observation: &Observation<'_>, node: &HostNode<'_>) -> [
     let data = &node.host.paths.data;
     // Other programs may share the disk.
     let mount = node.facts.mounts.space.get(data).map_or(data, |space| &space.mount);
+    let lacks_inodes = node.facts.mounts.space.get(data).is_some_and(|space| space.free_inodes == Some(0));
+    let measure = if lacks_inodes { "-x --inodes" } else { "-xh" };
     let depth = if mount == data { 1 } else { 2 };
     [
-        Remedy::text(format!(
-            "free some space there, but keep {data}/member; etcd then starts again by itself. This shows what uses the space:"
-        )),
-        observation.exec(node.host, &format!("du -xh --max-depth={depth} {}", common::shell::quote(mount))),
+        Remedy::Manual(
+            ManualStep::RemoveObstacle,
+            format!(
+                "free some space there, but keep {data}/member; etcd then starts again by itself. This shows what uses the space:"
+            ),
+        ),
+        observation.exec(node.host, &format!("du {measure} --max-depth={depth} {}", common::shell::quote(mount))),
     ]
 }
 

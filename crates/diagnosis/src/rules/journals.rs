@@ -1,6 +1,7 @@
 //! Makes the cause of a member's fault more precise, by its unit and by the journals that were read. No fix depends on that.
 
 use super::host::{not_startable, unit_state};
+use super::limits::{describe_unit_limits, diagnose_crash_at_limit};
 use super::logged::{self, Logged};
 use super::ports;
 use crate::cause::Cause;
@@ -10,7 +11,8 @@ use crate::observation::Observation;
 use crate::remedy::{Fix, Remedy};
 use crate::why::{last_said, why};
 use common::text::whole_seconds;
-use etcd::journal::exit_reason;
+use etcd::journal::{exit_reason, summary};
+use etcd::log::{Level, Line};
 use etcd::signature::{Message, Specificity};
 use model::cluster::HostNode;
 use model::cluster::health::MemberHealth;
@@ -36,7 +38,9 @@ pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut fin
         return finding.refined_by(precise.next((!has_fix).then_some(Remedy::REPAIR)));
     }
     let precise = match finding.cause {
-        Cause::Crashing => Some(of_crash(observation, node).unwrap_or_else(|| of_unknown_crash(observation, node))),
+        Cause::Crashing => diagnose_crash_at_limit(node)
+            .or_else(|| of_crash(observation, node))
+            .or_else(|| Some(of_unknown_crash(observation, node))),
         Cause::FilesMissing if node.facts.unit.keeps_crashing() => of_crash(observation, node),
         Cause::NotServing(_) | Cause::Frozen if is_behind_small_mtu(observation, node) => {
             return Finding { severity: Severity::Effect, ..finding };
@@ -46,11 +50,29 @@ pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut fin
         }
         _ => None,
     };
+    if precise.is_none() && matches!(finding.cause, Cause::NotServing(_) | Cause::Frozen) {
+        return finding.because(quote_last_error(observation, node));
+    }
     let Some(precise) = precise else { return finding };
     if !has_fix && !precise.remedies.is_empty() {
         finding.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
     }
     finding.refined_by(precise)
+}
+
+/// Quotes the last error that the member's running process has logged, as evidence for a fault whose cause is unknown.
+fn quote_last_error(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<String> {
+    let close_up = observation.close_up(node.host)?;
+    let process_age = close_up.process_age?;
+    let mut lines_of_process = close_up.journal.iter().filter(|line| line.age <= process_age);
+    let last_error = lines_of_process.rfind(|line| reports_error(&line.message))?;
+    Some(format!("its last error, {} ago: {}", whole_seconds(last_error.age), summary(&last_error.message)))
+}
+
+/// Whether a line of etcd's log reports an error. etcd logs most errors that it survives as warnings with the field `error`.
+fn reports_error(message: &str) -> bool {
+    let line = Line::read(message);
+    line.level >= Some(Level::Error) || line.text("error").is_some()
 }
 
 fn is_behind_small_mtu(observation: &Observation<'_>, node: &HostNode<'_>) -> bool {
@@ -75,7 +97,10 @@ fn of_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Findin
 
 fn of_unknown_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
     let steps = [observation.line("logs", &node.host.name), observation.line("plan", "")];
-    Finding::of(node.host, Cause::Crashing).because(last_message(observation, node)).next(steps)
+    Finding::of(node.host, Cause::Crashing)
+        .because(last_message(observation, node))
+        .because(describe_unit_limits(&node.facts.limits))
+        .next(steps)
 }
 
 fn of_running_member(observation: &Observation<'_>, node: &HostNode<'_>, has_fix: bool) -> Option<Finding> {

@@ -9,6 +9,7 @@ mod data;
 mod diagnose;
 mod host;
 mod journals;
+mod limits;
 mod logged;
 mod member_list;
 mod notices;
@@ -16,6 +17,7 @@ mod ports;
 mod process;
 mod quorum;
 mod root_causes;
+mod running_process;
 #[cfg(test)]
 mod tests;
 mod upkeep;

@@ -1,10 +1,12 @@
 //! Members that have their data, but do not run or do not serve.
 
 use super::host::{has_files, unit_state};
+use super::limits::diagnose_open_files;
+use super::running_process::{diagnose_process_state, diagnose_silent_process};
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::drift::starts_as_desired;
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::observation::{Observation, has_no_unit};
 use crate::remedy::{APPLIES_CHANGES, Fix};
 use crate::why::crash_cause;
@@ -22,6 +24,9 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     let HostNode { host, facts, cluster, .. } = *node;
     if host.is_read_only() && facts.unit.is_down() {
         return Some(not_managed(observation, node));
+    }
+    if let Some(finding) = diagnose_process_state(node) {
+        return Some(finding);
     }
     let has_only_data =
         |facts: &HostFacts| facts.service.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
@@ -49,6 +54,10 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     if facts.unit.stopped() {
         return Some(stopped(observation, node));
     }
+    // Each of etcd's listeners counts its own clients, so the member may still answer on its own host.
+    if node.member()?.serves() {
+        return diagnose_open_files(node).map(|finding| Finding { severity: Severity::Notice, ..finding });
+    }
     Some(match node.member()?.issue.as_ref()? {
         HealthIssue::Alarm(_) => return None,
         HealthIssue::Unreachable(CallError::Tls(error)) => {
@@ -56,7 +65,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
                 .because([format!("client port {}: {error}", host.client_port)])
         }
         issue @ HealthIssue::Unreachable(CallError::Timeout { .. }) if facts.unit.ready() => {
-            frozen(observation, node, issue)
+            diagnose_silent_process(node, issue)
         }
         HealthIssue::Unreachable(error @ (CallError::Ssh(_) | CallError::Forbidden(_))) => {
             Finding::of(host, Cause::NotAsked(error.clone()))
@@ -91,13 +100,17 @@ fn not_managed(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
 
 fn crashing(node: &HostNode<'_>) -> Finding {
     let HostNode { host, facts, cluster, .. } = *node;
-    let fixes = if facts.unconfirmed().is_some() {
+    let mut fixes = if facts.unconfirmed().is_some() {
         vec![Fix::RollBack, Fix::RestoreFiles]
     } else if crash_cause(facts).is_some() {
         vec![Fix::RestoreFiles]
     } else {
         vec![Fix::RestoreFiles, Fix::Wait]
     };
+    // The cause may be gone since systemd gave up, and a start needs no takeover.
+    if facts.unconfirmed().is_none() && (facts.unit.active == "failed" || facts.installation().is_foreign()) {
+        fixes.insert(0, Fix::Start);
+    }
     let finding = Finding::of(host, Cause::Crashing)
         .because([format!("etcd does not stay up: {}", facts.unit.describe())])
         .run(fixes);
@@ -119,16 +132,4 @@ fn stopped(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
         finding.run([Fix::Start])
     };
     finding.if_fix_fails(see_logs(node))
-}
-
-/// The finding for a member that accepts connections, but does not answer.
-fn frozen(observation: &Observation<'_>, node: &HostNode<'_>, issue: &HealthIssue) -> Finding {
-    let HostNode { host, facts, .. } = *node;
-    let pid = facts.unit.main_pid;
-    Finding::of(host, Cause::Frozen)
-        .because([issue.to_string(), format!("{}, process {pid}", unit_state(facts))])
-        .outside("check the state of the process (T: stopped, D: waits for the disk):")
-        .next([observation.exec(host, &format!("cat /proc/{pid}/status"))])
-        .run([Fix::Restart])
-        .if_fix_fails(format!("`etcd-ha exec {} -- systemctl restart {}` needs no quorum", host.name, host.service))
 }

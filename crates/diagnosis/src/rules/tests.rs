@@ -2,4 +2,5 @@ mod certificates;
 mod cluster;
 mod data;
 mod members;
+mod processes;
 mod scenes;

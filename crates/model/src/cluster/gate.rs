@@ -4,6 +4,7 @@
 //! on the members and the leader, and a quorum remains.
 
 mod closed;
+mod forced_restart;
 
 pub use closed::{Closed, Consequence, FirstStep, Margin};
 
@@ -86,6 +87,9 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     // Without a login, the member list is unknown.
     if let Some(denial) = health.denial().filter(|_| target_healthy || scene.change.changes_list()) {
         return Gate::Refuse { reason: Closed::Denied(denial.clone()), fix: Some(FirstStep::LogIn(denial)) };
+    }
+    if scene.change == Change::ForceRestart && forced_restart::may_kill_member(health, host) {
+        return Gate::Go(margin);
     }
     let wrong_data = || would_spread_wrong_data(scene, host);
     match scene.change.risk() {

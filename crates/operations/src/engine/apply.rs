@@ -2,7 +2,7 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::tasks::{Applied, Decision, HostTaskKind, STEADY, Summary};
+use crate::tasks::{Applied, Decision, HostTaskKind, STEADY, SaveOpenFiles, Summary};
 use common::boxed;
 use hosts::fleet::TaskError;
 use model::cluster::gate::RECENT;
@@ -22,8 +22,27 @@ impl<W: World> Steps<'_, W> {
         self.engine.world.update(host, outdated, applied.and_then(|applied| applied.facts.clone())).await;
     }
 
+    /// Writes back the deleted data files that the member has open, if there are any, and stops the member. They may be the last
+    /// copy of the data. Playbooks do not list this step, so no copy of one can omit it.
+    async fn save_open_files(&self, node: &HostNode<'_>) -> Result<(), TaskError> {
+        let task = HostTaskKind::SaveOpenFiles(SaveOpenFiles);
+        let Decision::Do(change, summaries) = task.check(node)? else { return Ok(()) };
+        let begun = self.record.started(&node.host.name, task.name());
+        let applied = self.engine.world.apply(&task, node).await;
+        self.touched.set(true);
+        self.update(node.host, Outdated::ALL, applied.as_ref().ok()).await;
+        applied?;
+        self.record.finished(&node.host.name, task.name(), begun, Ok(&summaries));
+        self.record.changed(&node.host.name, task.name(), change, &summaries);
+        Ok(())
+    }
+
     pub async fn apply(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
         let host = node.host;
+        // A forced restart saves the files itself.
+        if change.takes_down() && change != Change::ForceRestart {
+            self.save_open_files(node).await?;
+        }
         let applied = self.engine.world.apply(task, node).await;
         let outdated = |applied: &Applied| Outdated::by(change, node.facts, applied.facts.as_deref());
         self.update(host, applied.as_ref().map_or(Outdated::ALL, outdated), applied.as_ref().ok()).await;

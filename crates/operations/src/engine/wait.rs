@@ -67,6 +67,10 @@ impl<W: World> Steps<'_, W> {
         let mut first_look = Some(Duration::ZERO);
         loop {
             let waits_for_member = waiting.exit == ExitStatus::Unhealthy;
+            if waits_for_member && waiting.observed_in == ObservedIn::Cluster && self.engine.playbook.expects_no_quorum
+            {
+                return self.give_up_without_quorum();
+            }
             let received = if waits_for_member { observed.facts.service.incoming_snapshot } else { None };
             if transfer.advances(received) {
                 // The time for the start, and for the later waits of this turn, counts from the end of the transfer.
@@ -115,6 +119,18 @@ impl<W: World> Steps<'_, W> {
                 }
             }
         }
+    }
+
+    /// Ends the wait for a member that cannot become healthy, since no quorum can form. Returns false, as for a skipped wait.
+    ///
+    /// # Errors
+    /// It is the member's turn in a rolling play, which succeeds only with a healthy member.
+    fn give_up_without_quorum(&self) -> Result<bool, TaskError> {
+        if self.rolling.get() {
+            let problem = "the member cannot become healthy, since too many others are down";
+            return Err(TaskError::problem(ExitStatus::Unhealthy, problem, "bring the other members back first"));
+        }
+        Ok(false)
     }
 
     /// Repeats a task as long as etcd refuses its change of the member list for a reason that passes. Each attempt checks

@@ -119,7 +119,7 @@ pub(super) fn build_restore_pass(restore: Restore, inventory: &Arc<Inventory>, l
 
 /// Builds a pass that does nothing on the hosts.
 fn build_empty_pass(playbook_name: &str, inventory: &Arc<Inventory>) -> Pass {
-    Pass::new(Step::Play, Playbook { name: playbook_name.to_owned(), plays: Vec::new() }, inventory)
+    Pass::new(Step::Play, Playbook::new(playbook_name, Vec::new()), inventory)
 }
 
 /// Refuses a restore if a host of the inventory does not answer. It could come back with the old data.

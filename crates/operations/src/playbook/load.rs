@@ -81,7 +81,7 @@ impl Playbook {
             let plays: Vec<WrittenPlay> = written.plays.value.into_iter().filter_map(Field::value).collect();
             let is_old = plays.iter().any(WrittenPlay::is_old);
             let plays = plays.into_iter().map(|play| check(play, is_old, problems)).collect();
-            Self { name: written.name, plays: if is_old { old_plays::translate(plays) } else { plays } }
+            Self::new(&written.name, if is_old { old_plays::translate(plays) } else { plays })
         })
     }
 }

@@ -7,14 +7,30 @@ pub struct Playbook {
     pub name: String,
     /// The plays, in order. A failure ends the playbook after its play.
     pub plays: Vec<Play>,
+    /// Whether too many members stay down for a quorum, even if the playbook succeeds. No member can become healthy then, so the
+    /// engine does not wait for that. Only a repair sets it.
+    pub expects_no_quorum: bool,
 }
 
 impl Playbook {
+    #[must_use]
+    pub fn new(name: &str, plays: Vec<Play>) -> Self {
+        Self { name: name.to_owned(), plays, expects_no_quorum: false }
+    }
+
     /// A playbook with one task on the controller.
     #[must_use]
     pub fn of_task(name: &str, task: ControllerTaskKind) -> Self {
         let tasks = Tasks::Controller(vec![NamedTask { title: None, task }]);
-        Self { name: name.to_owned(), plays: vec![Play { name: name.to_owned(), tasks }] }
+        Self::new(name, vec![Play { name: name.to_owned(), tasks }])
+    }
+
+    /// A playbook with one task, which runs on all hosts at once.
+    #[must_use]
+    pub fn of_host_task(name: &str, task: HostTaskKind) -> Self {
+        let tasks = vec![NamedTask { title: None, task }];
+        let tasks = Tasks::Hosts { hosts: None, mode: Mode::Parallel, tasks, hooks: Hooks::default() };
+        Self::new(name, vec![Play { name: name.to_owned(), tasks }])
     }
 
     /// The playbook without the plays that check the cluster's health, for a step that others follow.

@@ -37,7 +37,11 @@ pub use membership::unretired;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub use restore::restoring::restoring_script;
 pub use restore::swap_data::swap_data_script;
+pub(crate) use service::await_members::{AwaitMembers, is_quorum_possible_without, list_hosts_that_stay_down};
 pub(crate) use service::compact::Compact;
+pub(crate) use service::force_restart::ForceRestart;
+pub(crate) use service::resume::Resume;
+pub(crate) use service::save_open_files::SaveOpenFiles;
 pub use service::wait_healthy::STEADY;
 pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::Mode;
@@ -145,6 +149,12 @@ tasks! {
         install::record_cluster::RecordCluster,
         /// Activate the staged files of a member that is down, or start it.
         service::revive::Revive,
+        /// Continue the member's process if it is suspended.
+        service::resume::Resume,
+        /// Write deleted, open data files back to the disk, and stop the member.
+        service::save_open_files::SaveOpenFiles,
+        /// Kill the member if it does not answer or has deleted data files, and start it again.
+        service::force_restart::ForceRestart,
     }
 }
 
@@ -195,5 +205,7 @@ tasks! {
         install::change_pki::ChangePki,
         /// Write keys of a backup.
         backup::write_keys::WriteKeys,
+        /// Wait for members that may come up by themselves.
+        service::await_members::AwaitMembers,
     }
 }

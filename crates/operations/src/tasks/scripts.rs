@@ -1,8 +1,10 @@
 //! The scripts of the tasks, with their inputs.
 
 use hosts::host::scripts::MemberScript;
-use hosts::host::{AS_USER, RETIRE, SELINUX, START_BLOCK};
+use hosts::host::{AS_USER, DELETED_FILES, FREEZER, RETIRE, SELINUX, START_BLOCK, WORK};
 use model::host::{ENTER, OPEN_ETCDCTL};
+
+const THAW: &str = include_str!("service/thaw.sh");
 
 common::scripts! {
     /// Installs the backup job from its input, or removes the job.
@@ -112,6 +114,16 @@ common::scripts! {
 
     /// Stops the member, and reboots the host.
     RebootScript in MemberScript {} = [include_str!("service/reboot.sh")];
+
+    /// Continues a process that is suspended.
+    ResumeScript { unit, etcd_pid } = [FREEZER, THAW, include_str!("service/resume.sh")];
+
+    /// Prints `idle` if the member's process makes no progress.
+    IsWorkingScript { busy, data, wal, etcd_pid } = [WORK, include_str!("service/is_working.sh")];
+
+    /// Writes the member's deleted, open files back, and kills it.
+    KillMemberScript in MemberScript { data, wal, etcd_pid } =
+        [AS_USER, DELETED_FILES, FREEZER, THAW, include_str!("service/kill_member.sh")];
 
     /// Restarts the member.
     RestartScript in MemberScript { limit, renew, steady } = [include_str!("service/restart.sh")];

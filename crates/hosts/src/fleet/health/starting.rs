@@ -49,9 +49,13 @@ fn is_out_of_service(health: &ClusterHealth, host: &Host) -> bool {
     matches!(problem, Some(HealthIssue::Unreachable(_) | HealthIssue::NoLeader | HealthIssue::Call(_)))
 }
 
-/// Observes the host again, and returns whether systemd is starting etcd or has started it. False if the observation fails.
+/// Observes the host again, and returns whether systemd is starting etcd or has started it. False if the observation fails,
+/// or the process is suspended.
 async fn is_unit_starting_or_started(facts_cache: &FactsCache, host: &Host) -> bool {
     facts_cache.mark_outdated(host).await;
     let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
+    if facts.runtime.suspension.is_some() {
+        return false;
+    }
     facts.unit.comes_up() || facts.unit.ready()
 }

@@ -9,9 +9,13 @@ use model::cluster::health::MemberProbe;
 use model::desired::config::{client_url, ways_to};
 use model::inventory::Host;
 use rpc::Access;
+use std::time::Duration;
 
 /// The cluster ID in an answer that names no cluster.
 const NO_CLUSTER_ID: ClusterId = ClusterId(0);
+
+/// How long a run waits for a member whose process is known to be suspended. Someone may have continued it since.
+const SUSPENDED_CALL_LIMIT: Duration = Duration::from_millis(250);
 
 impl MemberClients {
     /// Asks all members at once for their status.
@@ -21,7 +25,14 @@ impl MemberClients {
 
     /// Asks the host's member for its status. After a failure, the next call connects anew.
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
-        let mut report = self.ask_with_retry_at_deployed_address(host, access).await;
+        let is_changing_run = self.options.run.is_some();
+        let mut report = tokio::select! {
+            biased;
+            answer = self.ask_with_retry_at_deployed_address(host, access) => answer,
+            () = wait_until_seen_suspended(&self.facts_cache, host), if is_changing_run => {
+                Err(CallError::Timeout { call: "status", limit: SUSPENDED_CALL_LIMIT })
+            }
+        };
         let can_use_ssh = !self.options.direct;
         match &mut report {
             // etcd may withhold its cluster ID, which then has to be read from the host's files.
@@ -57,8 +68,32 @@ impl MemberClients {
         deployed_addresses != inventory_addresses
     }
 
+    /// Whether a new call from the member's own host runs into its time limit. It goes through SSH even with `--direct`, so that
+    /// a firewall in front of the host plays no part.
+    pub async fn is_silent_on_own_host(&self, host: &Host) -> bool {
+        let Ok(access) = self.credentials.get_even_if_invalid().await else { return false };
+        let Ok(ssh) = self.open_ssh(host).await else { return false };
+        let answer = match self.connect_anew(Some(&ssh), host, &access, self.options.call_limit).await {
+            Ok(client) => client.report().await,
+            Err(error) => Err(error),
+        };
+        matches!(answer, Err(CallError::Timeout { .. }))
+    }
+
     async fn ask_for_report(&self, host: &Host, access: &Access) -> Result<Report, CallError> {
         self.get_or_connect(host, access).await?.report().await
+    }
+}
+
+/// Returns once the cached facts show that the host's member is suspended, and so cannot answer. Never returns otherwise.
+/// It polls the cache, since the host is often observed at the same time.
+async fn wait_until_seen_suspended(facts_cache: &FactsCache, host: &Host) {
+    loop {
+        tokio::time::sleep(SUSPENDED_CALL_LIMIT).await;
+        let current_facts = facts_cache.current_facts_by_host();
+        if current_facts.get(host.name.as_str()).is_some_and(|facts| facts.runtime.suspension.is_some()) {
+            return;
+        }
     }
 }
 

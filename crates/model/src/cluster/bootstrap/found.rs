@@ -121,7 +121,8 @@ impl Found {
     /// Whether the member serves from files that were deleted, so that it cannot start again.
     pub fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
         let runs_ours = facts.login.uid == Some(0) && (facts.runs_active() || facts.installation().is_foreign());
-        runs_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
+        let lacks_files = !facts.can_start() || facts.runtime.holds_deleted_files;
+        runs_ours && facts.unit.ready() && lacks_files && moved(&Self::on(host, facts)).is_empty()
     }
 
     /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it, nor does the empty

@@ -3,7 +3,7 @@
 use crate::cluster::{Change, HostNode};
 use crate::desired::Desired;
 use crate::desired::config::options_in;
-use crate::host::facts::{DataFiles, UnitOwner};
+use crate::host::facts::{DataFiles, Runtime, UnitOwner};
 use crate::host::{
     BINARIES, DropIns, FOUND, FileKind, FileState, HostFacts, HostLayout, Process, Release, UnitState, digest_of,
 };
@@ -29,7 +29,12 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
         }
         (Change::StartDependents, _) => facts.service.stopped_dependents.clear(),
         (Change::Start, _) => start(&mut facts, &node.layout()),
-        (Change::Restart | Change::Reboot | Change::Crash, _) => {
+        (Change::Resume, _) => {
+            facts.runtime.suspension = None;
+            // The model drops a member's observed answer only if the member has a new process.
+            facts.unit.main_pid += 1;
+        }
+        (Change::Restart | Change::ForceRestart | Change::Reboot | Change::Crash, _) => {
             start(&mut facts, &node.layout());
             // Only a start enables the unit.
             facts.unit.enabled.clone_from(&node.facts.unit.enabled);
@@ -82,6 +87,7 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
 }
 
 fn stop(facts: &mut HostFacts) {
+    facts.runtime = Runtime::default();
     let unit = std::mem::take(&mut facts.unit);
     facts.unit = UnitState { active: "inactive".into(), sub: "dead".into(), main_pid: 0, restarts: 0, ..unit };
     if facts.process.take().is_some() {
@@ -107,6 +113,7 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
         ..UnitState::default()
     };
     facts.service.start_blocks.clear();
+    facts.runtime = Runtime::default();
     facts.process = Some(Process {
         generation: facts.config.active.as_deref().map(|active| digest_of(active).to_owned()),
         variables: options_in(facts.config.environment.as_deref().unwrap_or_default()),

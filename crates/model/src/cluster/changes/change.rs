@@ -37,6 +37,10 @@ pub enum Change {
     /// Starts the units that stopped with a member.
     StartDependents,
     Restart,
+    /// Continues a process that is suspended.
+    Resume,
+    /// Kills a member that hangs or has deleted files, and starts it again.
+    ForceRestart,
     /// Reboots the host with its member.
     Reboot,
     /// Kills a member, as a test, and starts it again.
@@ -90,7 +94,8 @@ impl Change {
             Self::MoveMember => "moved",
             Self::Promote => "promoted",
             Self::Start => "started",
-            Self::Restart => "restarted",
+            Self::Restart | Self::ForceRestart => "restarted",
+            Self::Resume => "continued",
             Self::Reboot => "rebooted",
             Self::Crash => "killed and started again",
             Self::Stop => "stopped",
@@ -110,8 +115,8 @@ impl Change {
                 Risk::None
             }
             Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
-            Self::DisarmCorrupt | Self::StartDependents => Risk::None,
-            Self::Restart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
+            Self::DisarmCorrupt | Self::StartDependents | Self::Resume => Risk::None,
+            Self::Restart | Self::ForceRestart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
             Self::Retire => Risk::RemovedData,
             Self::DeleteData => Risk::Data,

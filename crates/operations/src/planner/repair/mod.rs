@@ -7,6 +7,7 @@ mod findings;
 mod passes;
 mod suspects;
 mod takeover;
+mod waits;
 
 pub(crate) use deployed::{build_deployed_inventory, with_deployed_hosts};
 pub(crate) use findings::findings;

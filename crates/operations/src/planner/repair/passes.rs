@@ -3,6 +3,7 @@
 use super::deployed::{build_deployed_inventory, build_deployed_inventory_for_host};
 use super::findings::{blocks_success, findings};
 use super::takeover::{leave_takeover_fixes_to_user, needs_takeover};
+use super::waits::{build_waiting_playbook, can_fix_bring_quorum};
 use crate::advice::commands::drop_refused;
 use crate::planner::as_running::find_later_version_needed_to_join;
 use crate::planner::certificates::plan_pki_folder_change;
@@ -15,7 +16,7 @@ use crate::planner::pass::{Pass, Step};
 use crate::planner::take_over::{ask_consent_to_takeover, has_agreed_to_takeover, plan_remaining_takeover};
 use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request};
-use crate::tasks::ChangePki;
+use crate::tasks::{ChangePki, ForceRestart, HostTaskKind, Resume};
 use common::error::ExitStatus;
 use diagnosis::Details;
 use diagnosis::cause::Cause;
@@ -46,7 +47,7 @@ pub(crate) fn plan_repair(
     }
     remarks.extend(describe_findings(cluster.inventory, &findings).into_iter().map(Remark::Note));
     let Some(fix) = most_urgent_fix else { return plan_end_of_repair(request, cluster, evidence, &findings, remarks) };
-    let pass = plan_fix(cluster, fix, select_hosts_for_fix(cluster, &findings, fix))?;
+    let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, &findings, fix))?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
     Ok(pass)
 }
@@ -231,7 +232,7 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
     let mut host_names: Vec<String> = findings_with_fix.map(|finding| finding.subject.name().to_owned()).collect();
     match fix {
         // These are safe on all hosts at once.
-        Fix::OpenPorts | Fix::Start | Fix::Wait => {}
+        Fix::Resume | Fix::OpenPorts | Fix::Start | Fix::Wait => {}
         // A pass writes the files of one version of etcd.
         Fix::RestoreFiles | Fix::Revoke => keep_hosts_with_version_of_first(cluster, &mut host_names),
         // All other fixes treat one host at a time.
@@ -248,16 +249,16 @@ fn keep_hosts_with_version_of_first(cluster: &Cluster<'_>, host_names: &mut Vec<
 }
 
 /// Plans the pass that applies one fix of a repair for these hosts. The cluster is diagnosed again after it.
-fn plan_fix(cluster: &Cluster<'_>, fix: Fix, host_names: Vec<String>) -> Result<Pass, Halt> {
+fn plan_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix, host_names: Vec<String>) -> Result<Pass, Halt> {
     // The hosts of one pass are treated alike, so the first stands for all.
     let first_host = host_names.first().map_or("", String::as_str);
     let inventory = Arc::new(build_inventory_for_fix(cluster, fix, first_host));
-    let Some(playbook_name) = choose_playbook_for_fix(cluster, fix, first_host) else {
+    let Some(mut playbook) = choose_playbook_for_fix(cluster, findings, fix, &host_names)? else {
         // The renewal of adopted members' certificates is the only fix without a playbook.
         let renewal = plan_pki_folder_change(&inventory, ChangePki::RenewFound);
         return Ok(Pass { step: Step::Repair(fix, host_names), ..renewal });
     };
-    let playbook = load_playbook_for_repair(cluster, playbook_name, first_host)?;
+    playbook.expects_no_quorum = !can_fix_bring_quorum(cluster, findings, fix, &host_names);
     let mut pass = build_pass_for_fix(fix, &host_names, playbook, &inventory)?;
     pass.decides_again = true;
     Ok(pass)
@@ -319,26 +320,36 @@ fn build_inventory_for_fix(cluster: &Cluster<'_>, fix: Fix, host_name: &str) -> 
     inventory
 }
 
-/// Returns the name of the built-in playbook that applies `fix` to the host. `None` for the one fix that is a single task on this
-/// machine.
-fn choose_playbook_for_fix(cluster: &Cluster<'_>, fix: Fix, host_name: &str) -> Option<&'static str> {
+/// Returns the playbook that applies `fix` to these hosts. `None` for the one fix that only changes the PKI folder.
+fn choose_playbook_for_fix(
+    cluster: &Cluster<'_>,
+    findings: &[Finding],
+    fix: Fix,
+    host_names: &[String],
+) -> Result<Option<Playbook>, Halt> {
+    // The hosts of one pass are treated alike, so the first stands for all.
+    let host_name = host_names.first().map_or("", String::as_str);
     let has_wrong_data = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(host_name));
-    Some(match fix {
-        Fix::RenewFound => return None,
+    let built_in_name = match fix {
+        Fix::RenewFound => return Ok(None),
+        Fix::Resume => return Ok(Some(Playbook::of_host_task("Continue the processes", HostTaskKind::Resume(Resume)))),
+        Fix::SaveOpenFiles | Fix::Restart => {
+            return Ok(Some(Playbook::of_host_task("Restart the member", HostTaskKind::ForceRestart(ForceRestart))));
+        }
+        Fix::Wait => return Ok(Some(build_waiting_playbook(findings, host_names))),
         Fix::RenewCertificates => "repair-certificates",
         Fix::OpenPorts => "repair-firewall",
         Fix::Start => "start",
         Fix::RollBack => "rollback",
         Fix::RestoreFiles | Fix::Revoke => "repair-files",
-        Fix::Restart => "restart",
-        Fix::Wait => "health",
         Fix::CancelJoin => "repair-cancel-join",
         Fix::Remove if has_wrong_data => "repair-remove-wrong",
         Fix::Remove => "repair-remove",
         Fix::Disarm => "repair-alarm",
         Fix::Rebuild => "replace",
         Fix::FreeSpace => "maintain",
-    })
+    };
+    load_playbook_for_repair(cluster, built_in_name, host_name).map(Some)
 }
 
 /// Whether other hosts have the backup job, and this one does not. Only then does a repair install the job; any other change of

@@ -1,15 +1,19 @@
 //! A member's process, its leadership and its alarms.
 
+pub(super) mod await_members;
 pub(super) mod compact;
 pub(super) mod crash;
 pub(super) mod defragment;
 pub(super) mod disarm_alarm;
 pub(super) mod disarm_corrupt;
+pub(super) mod force_restart;
 pub(super) mod hand_over_leadership;
 pub(super) mod move_leadership;
 pub(super) mod reboot;
 pub(super) mod restart;
+pub(super) mod resume;
 pub(super) mod revive;
+pub(super) mod save_open_files;
 pub(super) mod start;
 pub(super) mod start_dependents;
 pub(super) mod stop;

@@ -1,0 +1,69 @@
+//! Members whose process exists, but is suspended, busy or hung, or has the only copy of deleted files.
+
+use super::host::unit_state;
+use super::limits::{describe_unit_limits, diagnose_starved_process};
+use crate::cause::{Cause, ProcessFault};
+use crate::finding::Finding;
+use crate::manual_step::ManualStep;
+use crate::remedy::{Fix, SEE_ATTEMPT};
+use model::cluster::HostNode;
+use model::cluster::bootstrap::wal_head;
+use model::cluster::health::{HealthIssue, MemberHealth};
+
+/// Whether a repair should write the member's deleted, open files back to its disk. That ends the process, so a member that
+/// serves beside others is rebuilt from them instead.
+pub(super) fn should_save_open_files(node: &HostNode<'_>) -> bool {
+    if !node.facts.runtime.holds_deleted_files || node.host.is_read_only() {
+        return false;
+    }
+    let is_only_voter = node.cluster.members.as_ref().is_some_and(|members| members.voters() == 1);
+    is_only_voter || !node.member().is_some_and(MemberHealth::serves)
+}
+
+/// Returns the finding if the kernel shows what is wrong with the member's process: it has deleted files, is suspended, or
+/// defragments.
+pub(super) fn diagnose_process_state(node: &HostNode<'_>) -> Option<Finding> {
+    let runtime = &node.facts.runtime;
+    // This comes before continuing a process, since etcd exits once it notices that its folders are gone.
+    if should_save_open_files(node) {
+        let evidence = format!("only process {} still has them, so do not stop it by hand", runtime.pid);
+        let finding = Finding::of(node.host, Cause::DataDeleted).because([evidence]);
+        return Some(finding.run([Fix::SaveOpenFiles]).if_fix_fails(SEE_ATTEMPT));
+    }
+    if node.member().is_some_and(MemberHealth::serves) {
+        return None;
+    }
+    if let Some(suspension) = runtime.suspension {
+        let finding = Finding::of(node.host, Cause::Process(ProcessFault::Suspended(suspension)));
+        let step = format!("find out what suspends process {}, and have it continue the process", runtime.pid);
+        if node.host.is_read_only() {
+            return Some(finding.by_hand(ManualStep::RemoveObstacle, step));
+        }
+        return Some(finding.run([Fix::Resume]).if_fix_fails(step));
+    }
+    if runtime.is_defragmenting {
+        let finding = Finding::of(node.host, Cause::Process(ProcessFault::Defragmenting));
+        return Some(
+            finding.run([Fix::Wait]).if_fix_fails("wait, and do not restart it: a large database takes minutes"),
+        );
+    }
+    None
+}
+
+/// Returns the finding for a member that accepts connections, but does not answer. It is restarted only if no limit explains
+/// that, and if it has the data for a start.
+pub(super) fn diagnose_silent_process(node: &HostNode<'_>, issue: &HealthIssue) -> Finding {
+    let HostNode { host, facts, .. } = *node;
+    if let Some(finding) = diagnose_starved_process(node) {
+        return finding.because([issue.to_string()]);
+    }
+    let finding = Finding::of(host, Cause::Frozen)
+        .because(facts.runtime.tracer.map(|tracer| format!("a debugger is attached to it: process {tracer}")))
+        .because([issue.to_string(), format!("{}, process {}", unit_state(facts), facts.unit.main_pid)])
+        .because(describe_unit_limits(&facts.limits));
+    if !facts.has_data() || wal_head(facts).is_none() {
+        return finding.outside("do not restart it: its data on the disk is not intact");
+    }
+    let by_hand = format!("`etcd-ha exec {} -- systemctl restart {}` makes no checks", host.name, host.service);
+    finding.run([Fix::Restart]).if_fix_fails(by_hand)
+}

@@ -1,0 +1,27 @@
+//! The gate's rule for a member that hangs, or whose deleted files have to be saved.
+
+use crate::cluster::health::{ClusterHealth, HealthIssue};
+use etcd::api::CallError;
+
+/// Whether no quorum depends on the member on `host`, so that it may be killed whatever state the others are in.
+///
+/// That holds for the only voter, whose restart is an outage at any time. It also holds for a member that does not serve, if the
+/// others have a quorum without it, or if there is no quorum to protect.
+pub(super) fn may_kill_member(health: &ClusterHealth, host: &str) -> bool {
+    if health.voters() <= 1 {
+        return true;
+    }
+    let issue = health.member(host).and_then(|member| member.issue.as_ref());
+    // After other failures, such as those of TLS or SSH, the member may well serve other machines.
+    let is_out_of_service = matches!(
+        issue,
+        Some(
+            HealthIssue::NoLeader
+                | HealthIssue::Call(CallError::Timeout { .. })
+                | HealthIssue::Unreachable(CallError::Timeout { .. } | CallError::Tcp(_))
+        )
+    );
+    // If fewer members than a quorum serve reads, a silent member is voting, and it may be this one.
+    let may_need_its_vote = health.proves_quorum() && !health.has_quorum();
+    is_out_of_service && !may_need_its_vote
+}

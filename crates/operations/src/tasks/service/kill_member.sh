@@ -1,0 +1,65 @@
+# shellcheck shell=sh disable=SC2016
+# inputs: DATA ETCD_PID UNIT WAL
+# Kills the member, and leaves its unit stopped. Deleted data files that the process has open are written back first.
+# The process is suspended from before the copy until its end, so the files are as after a crash, with every acknowledged write.
+
+# create_owned_folder PATH: creates a missing folder for etcd's user, who may not be allowed to write to the folder above.
+create_owned_folder() (
+  if [ -e "$1" ] || as_user "$owner" mkdir -p "$1" 2>/dev/null; then exit 0; fi
+  enter "${1%/*}/" 755 && only_ours . && mkdir "./${1##*/}" && chown "$owner:$(id -g "$owner")" "./${1##*/}"
+)
+
+# Copies each deleted file to its old folder, under a name that etcd ignores.
+copy_deleted_files() {
+  for folder in "$DATA" "$DATA/member/snap" "$WAL"; do create_owned_folder "$folder" || return 1; done
+  for deleted_file in $deleted_files; do
+    set_data_path "${deleted_file#*:}"
+    # The user opens the file again, and so gets no file that only root may read.
+    as_user "$owner" sh -c 'cat /proc/self/fd/0 >"$1"' sh "$data_path.saved" <"/proc/$ETCD_PID/fd/${deleted_file%:*}" || return 1
+    sync "$data_path.saved" "${data_path%/*}" || return 1
+  done
+}
+
+# Deletes the copies, and leaves the member as it was.
+abandon_copies() {
+  for deleted_file in $deleted_files; do
+    set_data_path "${deleted_file#*:}"
+    as_user "$owner" rm -f "$data_path.saved" || :
+  done
+  unblock_start
+  if [ -z "$was_stopped" ]; then kill -CONT "$ETCD_PID"; fi
+}
+
+# Gives the copies their real names. While the process lives, they could become outdated and still look like its data.
+rename_copies() {
+  for deleted_file in $deleted_files; do
+    set_data_path "${deleted_file#*:}"
+    as_user "$owner" mv -T "$data_path.saved" "$data_path"
+    sync "${data_path%/*}" "$DATA/member" "$DATA"
+  done
+}
+
+if ! grep -qsF "/$UNIT" "/proc/$ETCD_PID/cgroup"; then echo "process $ETCD_PID has ended, or is not part of $UNIT" >&2; exit 1; fi
+owner=$(stat -c %u "/proc/$ETCD_PID")
+was_stopped=$(grep '^State:.T' "/proc/$ETCD_PID/status") || :
+umask 077
+# A lost connection must not end the script between the kill and the renaming.
+trap '' HUP PIPE TERM
+note_dependents 2>/dev/null || :
+# systemd must not start the member before its files are back.
+block_start "$STOP_BLOCK"
+kill -STOP "$ETCD_PID"
+systemctl daemon-reload
+find_deleted_files "$ETCD_PID"
+if [ -n "$deleted_files" ] && ! copy_deleted_files; then
+  abandon_copies
+  echo "the deleted files of process $ETCD_PID could not be saved, so the member was not stopped" >&2
+  exit 1
+fi
+kill -KILL "$ETCD_PID"
+rename_copies
+trap - HUP PIPE TERM
+thaw_member
+stop_unit
+systemctl reset-failed "$UNIT" 2>/dev/null || :
+unblock_start
