@@ -9,6 +9,8 @@ use semver::Version;
 pub enum Command {
     /// On these hosts or, without any, on all.
     Deploy(Vec<String>),
+    /// A deploy after the user has written this quota, in bytes, into the inventory.
+    DeployWithQuota(u64),
     Prune,
     TakeOver,
     Upgrade(Version),
@@ -60,6 +62,8 @@ pub enum Source {
     Latest,
     /// The backup with this name.
     Backup(String),
+    /// A backup whose name the user fills in.
+    File,
     /// That of the interrupted restore.
     Interrupted,
     /// That from before the last restore.
@@ -119,7 +123,7 @@ impl Command {
     pub fn has_placeholder(&self) -> bool {
         match self {
             Self::TakingOver(command) => command.has_placeholder(),
-            command => matches!(command, Self::ReplaceWithNew(_)),
+            command => matches!(command, Self::ReplaceWithNew(_) | Self::Restore(Source::File, _)),
         }
     }
 
@@ -132,6 +136,7 @@ impl Command {
         };
         let (name, arguments) = match self {
             Self::Deploy(limit) => ("deploy", list("--limit", limit)),
+            Self::DeployWithQuota(_) => ("deploy", String::new()),
             Self::Prune => ("deploy", "--prune".to_owned()),
             Self::TakeOver => ("deploy", "--take-over".to_owned()),
             Self::Upgrade(version) => ("upgrade", version.to_string()),
@@ -162,6 +167,7 @@ impl Command {
                 let (name, arguments) = match source {
                     Source::Latest => ("restore", "latest --again".to_owned()),
                     Source::Backup(name) => ("restore", common::shell::quote(name)),
+                    Source::File => ("restore", "FILE".to_owned()),
                     Source::Interrupted => ("restore", "--continue".to_owned()),
                     Source::Before => ("restore", "--undo".to_owned()),
                     Source::Survivor(from) => ("recover", list("--from", from.as_slice())),

@@ -14,8 +14,7 @@ pub mod tasks;
 #[cfg(test)]
 mod tests;
 
-pub use advice::commands::verify;
-pub use advice::commands::{advise, evidence_of};
+pub use advice::search::{advise, evidence_of, verify};
 pub use planner::evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use planner::next_pass::{Next, NextPassFn, Remark, next_pass, require_known_version};
 pub use planner::pass::{Edit, Pass, Scope, Step};

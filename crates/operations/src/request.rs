@@ -126,6 +126,16 @@ impl Intent {
         }
     }
 
+    /// Whether members may go down a minor version.
+    #[must_use]
+    pub fn allows_downgrade(&self) -> bool {
+        match self {
+            Self::Rollback { .. } => true,
+            Self::Deploy { upgrade, .. } => upgrade.downgrade,
+            _ => false,
+        }
+    }
+
     /// Whether all members are to serve afterwards.
     #[must_use]
     pub fn ends_in_service(&self) -> bool {

@@ -25,7 +25,7 @@ fn route(passes: &[Version]) -> String {
 pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String {
     let (mut parts, mut before) = (Vec::new(), None);
     let mut shown: Vec<&ClientEffect> = Vec::new();
-    for Planned { pass, plan: own } in &outcome.passes {
+    for Planned { pass, plan: own, .. } in &outcome.passes {
         let inventory = &*pass.scope.inventory;
         let is_next_version = before.replace(&inventory.version).is_some_and(|before| *before != inventory.version);
         let is_later = is_next_version && outcome.run.versions.len() > 1;

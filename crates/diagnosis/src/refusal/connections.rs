@@ -33,6 +33,8 @@ pub enum ConnectionObstacle {
     FormerAddressTaken { own: String },
     #[error("the member cannot move while another member has no vote")]
     MoveBesideLearner,
+    #[error("etcd refuses the peer URL {url}, since the member `{holder}` has it")]
+    PeerUrlInUse { url: String, holder: String },
     #[error("the host connects to the others from {address}, which its new certificate would not name")]
     SourceNotCertified { address: String },
     #[error("the member on `{host}` serves clients only {} TLS, so the inventory's `tls` would cut \
@@ -57,6 +59,10 @@ impl From<ConnectionObstacle> for Refusal {
     fn from(obstacle: ConnectionObstacle) -> Self {
         let refusal = Self::of(Cause::ConnectionObstacle(obstacle.clone().into()));
         match obstacle {
+            ConnectionObstacle::PeerUrlInUse { .. } => refusal.text(
+                Also,
+                "move that member to a free address first; `etcd-ha explain` says if hosts or disks are swapped",
+            ),
             ConnectionObstacle::LosesLogin => refusal.text(
                 Also,
                 "give a user with the role `root` a password (`etcd-ha etcdctl user add`), and name both \

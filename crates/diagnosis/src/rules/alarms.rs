@@ -9,7 +9,7 @@ use common::text::{human_bytes, some_of};
 use etcd::api::{CORRUPT, NOSPACE};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;
-use model::cluster::space::{has_room, quota_in_use, setting_for};
+use model::cluster::space::{choose_quota_for, has_room, quota_in_use, setting_for};
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
@@ -85,11 +85,12 @@ fn no_space(observation: &Observation<'_>, members: &ClusterHealth) -> Option<Fi
     finding = finding.run(voters(members).all(MemberHealth::serves).then_some(Fix::FreeSpace));
     finding = finding.if_fix_fails("delete keys; `etcd-ha usage` shows what fills the database");
     if may_be_full {
-        let setting = setting_for(members.reports().map(|(_, report)| report.status.db_size).max()?);
+        let size = members.reports().map(|(_, report)| report.status.db_size).max()?;
+        let setting = setting_for(size);
         let raise = format!(
             "or write `{setting}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:"
         );
-        finding = finding.next([Remedy::run(raise, Command::DEPLOY)]);
+        finding = finding.next([Remedy::run(raise, Command::DeployWithQuota(choose_quota_for(size)))]);
     }
     Some(finding)
 }

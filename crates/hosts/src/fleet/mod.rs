@@ -57,4 +57,5 @@ pub use records::first_spec::store_first_specs;
 pub use records::host_log::{Note, file as host_log_file, read_host_log, read_past_runs};
 pub use records::recorder::RunRecorder;
 pub use state::Fleet;
+pub use state::explain_missing_certificates;
 pub use state::survey::SurveyedCluster;

@@ -42,18 +42,9 @@ impl CertificateFile {
             return Some(Vec::new());
         }
         if let Some(list) = &host.kept_certificates {
-            let cas = [("ca", "ca.pem"), ("peer-ca", "peer-ca.pem")];
-            let cas =
-                cas.into_iter().filter_map(|(stem, name)| Some(Self::new(name, facts.tls.certificates.get(stem)?)));
-            let list = (!list.is_empty()).then(|| Self::new(REVOCATIONS, list));
-            return Some(cas.chain(Self::active(host, facts)?).chain(list).collect());
+            return Self::list_kept(host, facts, list);
         }
-        let from_elsewhere = || {
-            let copy = |(name, path): (&'static str, &str)| {
-                Some(Self::copy(name, path.to_owned(), &facts.tls.sources.get(name)?.sha256))
-            };
-            host.tls.files.as_ref()?.by_name().into_iter().map(copy).collect::<Option<Vec<_>>>()
-        };
+        let from_elsewhere = || Self::list_managed_elsewhere(host, facts);
         let issued = || Some(Self::of_member(pki.member(&host.name)?).into());
         let is_external = host.tls.files.is_some();
         let mut files = match pki.rotation() {
@@ -78,6 +69,48 @@ impl CertificateFile {
         let list = &pki.revocations().der;
         files.extend((!list.is_empty()).then(|| Self::new(REVOCATIONS, list)));
         Some(files)
+    }
+
+    /// Lists the TLS files that the member would get if the PKI folder brought nothing new. `None` if the host lacks one.
+    #[must_use]
+    pub fn list_present(host: &Host, facts: &HostFacts) -> Option<Vec<Self>> {
+        if !host.tls.has_certificates() {
+            return Some(Vec::new());
+        }
+        let revocation_list = &facts.tls.revocation_list;
+        if host.tls.files.is_none() || host.kept_certificates.is_some() {
+            return Self::list_kept(host, facts, revocation_list);
+        }
+        let mut files = Self::list_managed_elsewhere(host, facts)?;
+        if !revocation_list.is_empty() {
+            files.push(Self::new(REVOCATIONS, revocation_list));
+        }
+        Some(files)
+    }
+
+    /// Lists the member's active CAs, certificates and keys, with this revocation list. `None` if a certificate or key is missing.
+    fn list_kept(host: &Host, facts: &HostFacts, revocation_list: &[u8]) -> Option<Vec<Self>> {
+        let mut files = Vec::new();
+        for (stem, file_name) in [("ca", "ca.pem"), ("peer-ca", "peer-ca.pem")] {
+            if let Some(pem) = facts.tls.certificates.get(stem) {
+                files.push(Self::new(file_name, pem));
+            }
+        }
+        files.extend(Self::active(host, facts)?);
+        if !revocation_list.is_empty() {
+            files.push(Self::new(REVOCATIONS, revocation_list));
+        }
+        Some(files)
+    }
+
+    /// Lists copies of the files that another tool puts on the host. `None` if the inventory names none, or one is missing.
+    fn list_managed_elsewhere(host: &Host, facts: &HostFacts) -> Option<Vec<Self>> {
+        let mut copies = Vec::new();
+        for (name, path) in host.tls.files.as_ref()?.by_name() {
+            let source = facts.tls.sources.get(name)?;
+            copies.push(Self::copy(name, path.to_owned(), &source.sha256));
+        }
+        Some(copies)
     }
 
     /// Copies of the certificates that the member has, unless they have expired and the new CA can replace them.

@@ -42,6 +42,19 @@ impl Desired {
         now: OffsetDateTime,
     ) -> Option<Self> {
         let certificates = CertificateFile::all(host, facts, pki, now)?;
+        Some(Self::with_certificates(inventory, host, facts, membership, archive, certificates))
+    }
+
+    /// The files that `host` should have with these certificates, keys and revocation list.
+    #[must_use]
+    pub fn with_certificates(
+        inventory: &Inventory,
+        host: &Host,
+        facts: &HostFacts,
+        membership: &Membership,
+        archive: Archive,
+        certificates: Vec<CertificateFile>,
+    ) -> Self {
         // etcd reads a new revocation list at once, but only a restart closes the connections of a revoked client.
         let trust = certificates.iter().filter_map(|file| match &file.source {
             None if file.is_ca() => str::from_utf8(&file.content).ok(),
@@ -49,13 +62,13 @@ impl Desired {
         });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
-        let list = host.kept_certificates.as_ref().unwrap_or(&pki.revocations().der);
-        let environment = config::with_revocations(environment, host, !list.is_empty());
+        let has_revocations = certificates.iter().any(|file| file.name == REVOCATIONS);
+        let environment = config::with_revocations(environment, host, has_revocations);
         let unit = unit_on(host, facts);
         let digest = config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>());
         let environment = config::with_digest(&environment, &digest);
         let suffix = name_suffix(certificates.iter().map(|file| file.sha256.as_str()), &environment);
-        Some(Self {
+        Self {
             environment,
             unit,
             generation: format!("{digest}-{suffix}"),
@@ -63,7 +76,7 @@ impl Desired {
             certificates,
             join: membership.join_file(inventory),
             archive,
-        })
+        }
     }
 
     /// The same for a member that joins a cluster with these members.

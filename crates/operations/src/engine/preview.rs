@@ -2,8 +2,10 @@
 
 use super::world::World;
 use crate::tasks::{Applied, ControllerTaskKind, Decision, HostTaskKind};
+use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
+use model::desired::config::peer_url;
 use model::inventory::Host;
 use report::{Event, Outcome};
 use std::cell::RefCell;
@@ -27,6 +29,25 @@ impl<W> Preview<'_, W> {
     }
 }
 
+/// Fails if etcd would refuse the task's change of the member list. A real run gets that refusal from etcd itself.
+fn refuse_as_etcd_would(task: &HostTaskKind, node: &HostNode<'_>) -> Result<(), TaskError> {
+    let Some(health) = &node.cluster.members else { return Ok(()) };
+    let own_id = node.cluster.node(node.host).listed().required().ok().flatten();
+    let new_url = match task {
+        HostTaskKind::AddMember(_) => Some(peer_url(node.host)),
+        HostTaskKind::MoveMember(task) => task.moved(node).map(|(_entry, url)| url),
+        _ => None,
+    };
+    let Some(url) = new_url else { return Ok(()) };
+    for member in health.list() {
+        if Some(member.id) != own_id && member.peer_urls.contains(&url) {
+            let holder = if member.name.is_empty() { member.id.to_string() } else { member.name.clone() };
+            return Err(TaskError::refused(ConnectionObstacle::PeerUrlInUse { url, holder }));
+        }
+    }
+    Ok(())
+}
+
 impl<W: World> World for Preview<'_, W> {
     /// The model rests on one observation, however old.
     async fn observe(&self, host: Option<&Host>, needs: Needs, _: Option<Instant>) -> Result<Cluster<'_>, TaskError> {
@@ -38,6 +59,10 @@ impl<W: World> World for Preview<'_, W> {
 
     async fn forget(&self, _host: &Host, _changed: bool) {}
 
+    fn runs_probes(&self) -> bool {
+        self.world.runs_probes()
+    }
+
     async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
         self.world.probe(host, script).await
     }
@@ -48,6 +73,7 @@ impl<W: World> World for Preview<'_, W> {
 
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
         if let Decision::Do(change, _) = task.check(node)? {
+            refuse_as_etcd_would(task, node)?;
             let record = match (task, node.desired()) {
                 (HostTaskKind::Activate(activate), Ok(desired)) => {
                     Some(node.next_record(&activate.occasion, &desired.generation_on(node.host, node.facts)))

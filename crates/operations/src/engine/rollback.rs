@@ -253,6 +253,9 @@ impl<W: World> Steps<'_, W> {
             match result {
                 // systemd may still show how the previous processes ended.
                 Err(TaskError::Crashed { .. } | TaskError::TurnsAway { .. }) if begun.elapsed() < SETTLES => {
+                    if self.skip_wait().await {
+                        return result;
+                    }
                     tokio::time::sleep(Duration::from_millis(200)).await;
                     self.engine.world.forget(host, false).await;
                 }

@@ -144,7 +144,9 @@ impl<'a, W: World> Steps<'a, W> {
             disruption: self.disruption(&cluster, &facts),
         });
         let mut observed = Observed { cluster, facts, turn, probe: None };
-        if let Some(script) = task.probe(&observed.node(host)) {
+        if self.engine.world.runs_probes()
+            && let Some(script) = task.probe(&observed.node(host))
+        {
             if matches!(task, HostTaskKind::Command(_)) {
                 // The user's `unless` can do anything.
                 self.engine.require_allowed(&Decision::Do(Change::Harmless, Vec::new()), None)?;

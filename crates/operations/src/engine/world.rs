@@ -48,6 +48,11 @@ pub trait World {
         self.forget(host, true)
     }
 
+    /// Whether [`World::probe`] works. If not, each task decides without its probe.
+    fn runs_probes(&self) -> bool {
+        true
+    }
+
     /// The exit status of a script that changes nothing.
     fn probe(&self, host: &Host, script: &str) -> impl Future<Output = Result<i64, TaskError>>;
 

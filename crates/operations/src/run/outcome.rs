@@ -5,6 +5,7 @@ use crate::planner::evidence::Origin;
 use crate::planner::pass::{Pass, Step};
 use common::error::{Error, ExitStatus, Explain};
 use hosts::fleet::TaskError;
+use std::collections::BTreeMap;
 
 /// The result of a run that has begun.
 #[derive(Debug, Default)]
@@ -26,13 +27,23 @@ pub struct Planned {
     pub pass: Pass,
     /// Its changes.
     pub plan: Plan,
+    /// Why it has failed, by host or `controller`.
+    pub failures: BTreeMap<String, String>,
+}
+
+impl Planned {
+    /// Whether a preview knows the cluster after this pass. A pass that is refused before its first change leaves it as it was.
+    pub(crate) fn has_known_result(&self) -> bool {
+        let is_refused_at_once = !self.failures.is_empty() && self.plan.is_empty();
+        self.pass.step.can_be_foreseen() || (self.pass.step.repairs() && is_refused_at_once)
+    }
 }
 
 impl Outcome {
     /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data or a repaired member.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        self.copy.is_none() && self.passes.iter().all(|planned| planned.pass.step.can_be_foreseen())
+        self.copy.is_none() && self.passes.iter().all(Planned::has_known_result)
     }
 
     /// Whether this preview has failed so that no run follows. A repair does what it can, even if that will not be enough.

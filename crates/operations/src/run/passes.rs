@@ -3,7 +3,7 @@
 use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::site::{Site, User};
-use crate::advice::commands::check_refusals;
+use crate::advice::search::check_refusals;
 use crate::engine::{Ask, Engine, Failure, Preview, RaisedBy, Run, Turns, World};
 use crate::planner::evidence::{Evidence, Halt, Need, Origin};
 use crate::planner::next_pass::{Next, NextPassFn, Remark};
@@ -72,13 +72,24 @@ pub async fn run(
     settings: &Settings<'_>,
 ) -> Result<Outcome, NotStarted> {
     let effort = if request.dry_run { Effort::Compare } else { Effort::CompareAndSave };
+    run_with_evidence(request, site, user, settings, Evidence { effort, ..Evidence::default() }).await
+}
+
+/// Like [`run`], for a caller that has found out some of what the planner will ask for.
+pub(crate) async fn run_with_evidence(
+    request: &Request,
+    site: &mut impl Site,
+    user: &impl User,
+    settings: &Settings<'_>,
+    evidence: Evidence,
+) -> Result<Outcome, NotStarted> {
     let mut runner = Runner {
         request,
         site,
         user,
         settings,
         inventory: request.inventory.clone(),
-        evidence: Evidence { effort, ..Evidence::default() },
+        evidence,
         consent: Consent::All,
         told: Vec::new(),
         has_warned_since_question: false,
@@ -144,7 +155,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             outcome.run.versions.truncate(outcome.run.passes);
             outcome.run.versions.extend(passes.iter().filter_map(Pass::version).cloned());
             for pass in passes {
-                let (decides_again, is_foreseen) = (pass.decides_again, pass.step.can_be_foreseen());
+                let decides_again = pass.decides_again;
                 let edited = pass.edit.as_ref().and_then(|edit| request.inventory.edited(&edit.new).ok());
                 if !self.pass(pass, outcome).await? {
                     return Ok(());
@@ -153,6 +164,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 if !outcome.dry {
                     self.inventory = request.inventory.clone();
                 }
+                let is_foreseen = outcome.passes.last().is_none_or(Planned::has_known_result);
                 if decides_again && (is_foreseen || !outcome.dry) {
                     continue 'decide;
                 }
@@ -329,7 +341,8 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         };
         self.report_refusals(&mut run, &pass.scope).await;
         run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
-        outcome.passes.push(Planned { plan: run.plan.clone(), pass });
+        let failures = run.failures.iter().map(|failure| (failure.host.clone(), line(&failure.source))).collect();
+        outcome.passes.push(Planned { plan: run.plan.clone(), pass, failures });
         outcome.run.add(run);
         Ok(())
     }
@@ -351,7 +364,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     /// stay as they are if that fails, or if the user stops the run.
     async fn check_advice(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
         let mut refusals: Vec<_> = refusals.into_iter().filter(|refusal| refusal.commands().next().is_some()).collect();
-        if refusals.is_empty() {
+        if refusals.is_empty() || self.evidence.is_for_advice {
             return;
         }
         if let Intent::Restore { without, .. } = &self.request.intent {

@@ -7,7 +7,7 @@ use super::existing;
 use super::outcome::Outcome;
 use super::probe::Probe;
 use super::site::Site;
-use crate::advice::commands::advise;
+use crate::advice::search::advise;
 use crate::engine::{Failure, Plan, unless_stopped};
 use crate::planner::evidence::{Evidence, Need};
 use crate::planner::pass::{Pass, Scope, Step};

@@ -50,3 +50,10 @@ impl HostTaskKind {
         Self::Confirm(confirm::Confirm { always })
     }
 }
+
+impl super::ControllerTaskKind {
+    /// The check with which most playbooks end.
+    pub(crate) fn health() -> Self {
+        Self::Health(super::check::health::Health {})
+    }
+}

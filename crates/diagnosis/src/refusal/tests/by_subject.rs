@@ -142,6 +142,7 @@ fn connections() {
         ConnectionObstacle::CannotRoute { why: "WHY".into() },
         ConnectionObstacle::FormerAddressTaken { own: "OWN".into() },
         ConnectionObstacle::MoveBesideLearner,
+        ConnectionObstacle::PeerUrlInUse { url: "https://10.19.0.56:2380".into(), holder: "node02".into() },
         ConnectionObstacle::SourceNotCertified { address: "10.19.0.56".into() },
         ConnectionObstacle::OtherClientProtocol { host: "node02".into(), has_tls: true },
         ConnectionObstacle::OtherPeerProtocol { host: "node02".into() },

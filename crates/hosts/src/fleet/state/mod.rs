@@ -10,6 +10,7 @@ mod observe;
 mod passes;
 pub mod survey;
 
+pub use self::observe::explain_missing_certificates;
 use self::passes::SharedByPasses;
 use crate::fleet::events::{report_progress, warn_about_host};
 use crate::fleet::facts::membership::MembershipCache;

@@ -218,7 +218,8 @@ impl Fleet {
 }
 
 /// The error for a member whose certificates are neither on its host nor in the PKI folder.
-fn explain_missing_certificates(host: &Host, facts: &HostFacts) -> TaskError {
+#[must_use]
+pub fn explain_missing_certificates(host: &Host, facts: &HostFacts) -> TaskError {
     let mut files = host.tls.files.iter().flat_map(|files| files.by_name());
     TaskError::refused(match files.find(|(name, _)| !facts.tls.sources.contains_key(*name)) {
         Some((_, path)) => CertificateObstacle::FileMissing { path: path.to_string() },

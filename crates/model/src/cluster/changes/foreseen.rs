@@ -3,7 +3,7 @@
 //! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
 
 use super::after::after;
-use crate::cluster::bootstrap::{Found, membership, membership_of_some, wal_head};
+use crate::cluster::bootstrap::{BootstrapError, Found, membership, membership_of_some, wal_head};
 use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Change, Cluster, HostNode, MemberState};
@@ -237,6 +237,17 @@ impl Foreseen {
 }
 
 impl Cluster<'_> {
+    /// Decides from the hosts' data directories to which cluster they belong. `None` if too few hosts were observed to tell.
+    #[must_use]
+    pub fn decide_membership(&self) -> Option<Result<Membership, Vec<BootstrapError>>> {
+        let data_dirs = self.found();
+        let new_cluster = Founding::of(self.inventory, String::new());
+        if data_dirs.len() == self.inventory.hosts.len() {
+            return Some(membership(&data_dirs, new_cluster));
+        }
+        membership_of_some(&data_dirs, new_cluster)
+    }
+
     /// The cluster after the foreseen changes.
     #[must_use]
     pub fn after(mut self, foreseen: &Foreseen) -> Self {
@@ -249,9 +260,7 @@ impl Cluster<'_> {
         let new = foreseen.come_up(&mut self, list);
         // During a restore, the hosts have data of two clusters.
         if self.local.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {
-            let (found, fresh) = (self.found(), Founding::of(self.inventory, String::new()));
-            let has_all = found.len() == self.inventory.hosts.len();
-            self.membership = if has_all { Some(membership(&found, fresh)) } else { membership_of_some(&found, fresh) };
+            self.membership = self.decide_membership();
         }
         if !list.is_empty() {
             self.members = Some(Arc::new(foreseen.members(&self, list, &new)));

@@ -12,6 +12,7 @@ use etcd::options::DEFAULT_QUOTA_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const OPTION: &str = "quota-backend-bytes";
+const GIB: u64 = 1 << 30;
 const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
 pub const RETENTION: &str = "auto-compaction-retention";
 
@@ -91,7 +92,13 @@ pub struct NoRoom {
 /// The setting with which a database of `size` bytes fills at most half of its quota.
 #[must_use]
 pub fn setting_for(size: u64) -> String {
-    format!("{OPTION}: {}GiB", size.div_ceil(1 << 29).max(1))
+    format!("{OPTION}: {}GiB", choose_quota_for(size) / GIB)
+}
+
+/// Returns the quota in bytes to advise for a database of `size` bytes: twice its size, in whole GiB.
+#[must_use]
+pub fn choose_quota_for(size: u64) -> u64 {
+    size.div_ceil(GIB / 2).max(1).saturating_mul(GIB)
 }
 
 /// Whether a database of `size` bytes fills less than 80 % of `quota`. With less room, the alarm would soon return.

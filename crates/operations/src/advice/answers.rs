@@ -1,0 +1,123 @@
+//! Answers the planner's questions in the preview of advice, without a round trip.
+
+use super::rescope::find_same_machine;
+use super::stand_ins::{is_fresh_host, make_up_backup, make_up_fresh_facts};
+use crate::planner::evidence::{Evidence, Need, Origin};
+use crate::request::{Intent, Request};
+use model::cluster::own_writes::OwnWrites;
+use model::cluster::{Cluster, Fact, Needs};
+use model::host::{OtherHost, Stage};
+use model::inventory::Host;
+use std::sync::Arc;
+
+/// Why the preview of advice cannot go on with what was observed.
+#[derive(Debug)]
+pub(super) enum Gap {
+    /// The caller has to find this out, and begin the preview again.
+    Ask(Need),
+    /// Finding it out would take too long for advice. The preview ends here, and has met no refusal.
+    TooCostly,
+}
+
+/// What the command that gives the advice has observed and found out.
+#[derive(Clone, Copy)]
+pub(super) struct Knowledge<'a> {
+    pub cluster: &'a Cluster<'a>,
+    pub evidence: &'a Evidence,
+}
+
+/// Puts the answer to the planner's question `need` into `answers`. Where only a long search could tell, the answer is the
+/// harmless one: no client is cut off, the release exists, and the backup is intact.
+pub(super) fn answer_need(
+    known: Knowledge<'_>,
+    request: &Request,
+    need: Need,
+    answers: &mut Evidence,
+) -> Result<(), Gap> {
+    match need {
+        Need::Observation(needs) if is_observed_with(known, needs) => answers.needs = needs,
+        Need::Hosts(hosts) => {
+            for host in &hosts {
+                answer_facts_of_host(known.cluster, host, answers)?;
+            }
+        }
+        Need::Answers(hosts) => answer_relayed_calls(known.evidence, hosts, answers)?,
+        Need::Quorum if known.evidence.in_quorum.is_some() => answers.in_quorum.clone_from(&known.evidence.in_quorum),
+        Need::Observation(_) | Need::Quorum | Need::Logs | Need::Backup | Need::FailedDeploys => {
+            return Err(Gap::Ask(need));
+        }
+
+        Need::Clients => answers.clients = Some(Vec::new()),
+        Need::Connections(_) => answers.connections = Some(Default::default()),
+        Need::V2Keys => answers.v2_keys = Some(None),
+        Need::Release(candidates) => answers.assume_preferred_release(candidates),
+        Need::TakeOver => answers.takes_over = Some(false),
+        Need::OwnWrites(suspect) if !is_advised_for_own_writes(request) => {
+            answers.own_writes.push((*suspect, OwnWrites::None));
+        }
+
+        // Whether a begun restore goes on depends on the real backup's digest.
+        Need::Snapshot(Origin::Backup(name)) if !has_begun_restore(known.cluster) => {
+            answers.set_snapshot(Origin::Backup(name.clone()), make_up_backup(&name));
+        }
+        Need::Proof => answers.proven = true,
+        Need::Revision => answers.revision = Some(0),
+        Need::Hash(revision) => _ = answers.hashes.insert(revision, 0),
+        Need::Auth => answers.auth = Some(None),
+        Need::NewerBackup(_, revision) => _ = answers.newer_backups.insert(revision, None),
+
+        Need::OwnWrites(_) | Need::Snapshot(_) | Need::PutBack { .. } => return Err(Gap::TooCostly),
+    }
+    Ok(())
+}
+
+/// Whether the observation has all optional parts that the planner `needs`.
+fn is_observed_with(known: Knowledge<'_>, needs: Needs) -> bool {
+    let requested = known.evidence.needs;
+    let has_members = requested.members || known.cluster.members.is_some();
+    let has_pki = requested.pki || matches!(known.cluster.local.pki, Fact::Known(_));
+    let lacks_a_part =
+        (needs.members && !has_members) || (needs.pki && !has_pki) || (needs.hashes && !requested.hashes);
+    !lacks_a_part
+}
+
+/// Stores the observed facts of a host in `answers`. A host outside of the observation would need a new connection.
+fn answer_facts_of_host(cluster: &Cluster<'_>, host: &Host, answers: &mut Evidence) -> Result<(), Gap> {
+    let key = OtherHost::of(host);
+    if is_fresh_host(&host.name) {
+        answers.hosts.insert(key, Some(Arc::new(make_up_fresh_facts(host))));
+    } else if let Some(observed_host) = find_same_machine(cluster.inventory, host) {
+        let facts_if_reached = cluster.facts.of(&observed_host.name).required().ok();
+        answers.hosts.insert(key, facts_if_reached.cloned());
+    } else if !answers.hosts.contains_key(&key) {
+        return Err(Gap::TooCostly);
+    }
+    Ok(())
+}
+
+/// Copies into `answers` what the members on these hosts have answered when other hosts called them. The caller has to make the
+/// calls that are missing, except to the made-up new host.
+fn answer_relayed_calls(known: &Evidence, hosts: Vec<OtherHost>, answers: &mut Evidence) -> Result<(), Gap> {
+    let mut uncalled_hosts = Vec::new();
+    for host in hosts {
+        if is_fresh_host(&host.name) {
+            answers.answers.insert(host, None);
+        } else if let Some(report) = known.answers.get(&host) {
+            answers.answers.insert(host, report.clone());
+        } else {
+            uncalled_hosts.push(host);
+        }
+    }
+    if uncalled_hosts.is_empty() { Ok(()) } else { Err(Gap::Ask(Need::Answers(uncalled_hosts))) }
+}
+
+/// Whether the command may be accepted only because a member has writes that the others lack. Its preview must not assume the
+/// opposite.
+fn is_advised_for_own_writes(request: &Request) -> bool {
+    request.discards_writes || matches!(request.intent, Intent::Restore { .. })
+}
+
+/// Whether the hosts record a restore that has not reached its last stage.
+fn has_begun_restore(cluster: &Cluster<'_>) -> bool {
+    cluster.last_restore().is_some_and(|restore| !restore.is_at(Stage::Done))
+}

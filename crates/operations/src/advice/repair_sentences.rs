@@ -1,0 +1,100 @@
+//! What a finding says about `repair` comes from the preview of `repair`.
+
+use super::answers::Knowledge;
+use super::preview::{DryRun, find_endless_wait, preview_command};
+use crate::planner::evidence::Halt;
+use crate::planner::pass::Step;
+use crate::run::outcome::{Outcome, Planned};
+use common::error::line;
+use diagnosis::command::Command;
+use diagnosis::finding::Finding;
+use diagnosis::remedy::{Fix, Remedy};
+
+/// What the preview of `repair` does about one finding.
+enum Treatment {
+    Applies(Fix),
+    /// The preview ends before the finding's turn, since the result of an earlier fix cannot be foreseen.
+    ComesLater,
+    /// Each fix that it tries fails. This is the reason for the first.
+    Fails(String),
+    LeavesAlone,
+}
+
+/// Makes each finding promise only the fix that the preview of `repair` applies to it.
+pub(super) fn align_fixes_with_preview(findings: &mut [Finding], known: Knowledge<'_>) -> Result<(), Halt> {
+    if !findings.iter().any(promises_fix) {
+        return Ok(());
+    }
+    // If the repair is refused as a whole, the check of each finding's commands says so.
+    let DryRun::Ended(preview) = preview_command(&Command::Repair, known)? else { return Ok(()) };
+    if preview.passes.is_empty() {
+        return Ok(());
+    }
+    for finding in findings.iter_mut().filter(|finding| promises_fix(finding)) {
+        let treatment = find_treatment(&preview, finding);
+        replace_fixes(finding, treatment);
+    }
+    Ok(())
+}
+
+/// Whether the finding says that `repair` will change something. A mere wait is not printed.
+fn promises_fix(finding: &Finding) -> bool {
+    finding.fix().is_some_and(|fix| fix != Fix::Wait)
+}
+
+/// Looks through the passes of a previewed repair for those that concern the finding's host, or its cluster-wide fault.
+fn find_treatment(preview: &Outcome, finding: &Finding) -> Treatment {
+    let mut first_failure = None;
+    for planned in &preview.passes {
+        let Some(fix) = find_fix_for(planned, finding) else { continue };
+        let Some(failure) = find_failure_for(planned, finding.subject.name()) else { return Treatment::Applies(fix) };
+        first_failure.get_or_insert(failure);
+    }
+    match first_failure {
+        Some(failure) => Treatment::Fails(failure),
+        None if preview.is_whole() => Treatment::LeavesAlone,
+        None => Treatment::ComesLater,
+    }
+}
+
+/// Returns the fix that this pass of a repair applies, if the pass is meant for the finding.
+fn find_fix_for(planned: &Planned, finding: &Finding) -> Option<Fix> {
+    let Step::Repair(fix, subjects) = &planned.pass.step else { return None };
+    let has_same_subject = subjects.iter().any(|subject| subject == finding.subject.name());
+    if has_same_subject && *fix != Fix::Wait && finding.remedies.contains(&Remedy::Repair(*fix)) {
+        return Some(*fix);
+    }
+    None
+}
+
+/// Returns why a previewed pass does not help this host. A failure on another host counts only if this one gets no change.
+fn find_failure_for(planned: &Planned, host_name: &str) -> Option<String> {
+    if let Some(own_failure) = planned.failures.get(host_name) {
+        return Some(own_failure.clone());
+    }
+    match planned.failures.values().next() {
+        Some(_) if planned.plan.hosts().contains(&host_name) => None,
+        Some(other_failure) => Some(other_failure.clone()),
+        None => find_endless_wait(&planned.plan).map(|wait| line(&wait)),
+    }
+}
+
+/// Replaces the fixes among the finding's remedies by one sentence on what the previewed repair does.
+fn replace_fixes(finding: &mut Finding, treatment: Treatment) {
+    let is_fix = |remedy: &Remedy| matches!(remedy, Remedy::Repair(_));
+    let Some(position) = finding.remedies.iter().position(is_fix) else { return };
+    let action = finding.fix().map(Fix::describe).unwrap_or_default();
+    finding.remedies.retain(|remedy| !is_fix(remedy));
+    match treatment {
+        Treatment::Applies(fix) => finding.remedies.insert(position, Remedy::Repair(fix)),
+        Treatment::ComesLater => {
+            let lead = format!("after its other fixes, repair tries to {action}:");
+            finding.remedies.insert(position, Remedy::run(lead, Command::Repair));
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
+        }
+        Treatment::Fails(why) => {
+            finding.remedies.insert(position, Remedy::text(format!("`repair` would help, but is refused: {why}")));
+        }
+        Treatment::LeavesAlone => {}
+    }
+}
