@@ -35,6 +35,7 @@ mod mutants;
 mod network;
 mod observe;
 mod outvoted;
+mod previews;
 mod promises;
 mod quota;
 mod raft;
@@ -174,6 +175,13 @@ fn no_history_of_two_faults_gets_a_false_diagnosis() {
 #[test]
 fn no_history_of_a_refusal_advises_a_refused_command() {
     check("no_history_of_a_refusal", refusals::run_refusal, |histories| histories.div_ceil(25));
+}
+
+#[test]
+fn no_history_of_advice_differs_from_its_dry_run() {
+    check("no_history_of_advice", previews::run_comparison, |histories| {
+        covering(histories.div_ceil(50), || breakage::BREAKAGES.len() as u64)
+    });
 }
 
 /// Each edit is played, unless fewer histories are requested than that takes.

@@ -3,7 +3,7 @@
 use super::rescope::find_same_machine;
 use super::stand_ins::{is_fresh_host, make_up_backup, make_up_fresh_facts};
 use crate::planner::evidence::{Evidence, Need, Origin};
-use crate::request::{Intent, Request};
+use crate::request::{Data, Intent, Request};
 use model::cluster::own_writes::OwnWrites;
 use model::cluster::{Cluster, Fact, Needs};
 use model::host::{OtherHost, Stage};
@@ -114,7 +114,7 @@ fn answer_relayed_calls(known: &Evidence, hosts: Vec<OtherHost>, answers: &mut E
 /// Whether the command may be accepted only because a member has writes that the others lack. Its preview must not assume the
 /// opposite.
 fn is_advised_for_own_writes(request: &Request) -> bool {
-    request.discards_writes || matches!(request.intent, Intent::Restore { .. })
+    request.discards_writes || matches!(request.intent, Intent::Restore { data: Data::Survivor { from: Some(_) }, .. })
 }
 
 /// Whether the hosts record a restore that has not reached its last stage.

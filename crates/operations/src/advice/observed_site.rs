@@ -1,7 +1,7 @@
 //! An observation as the site of a dry run. It contacts no host and reads no file, so all its futures are ready at once.
 
 use super::answers::{Gap, Knowledge, answer_need};
-use super::rescope::{is_host_known, view_in_scope};
+use super::rescope::{infer_health_without_processes, is_host_known, view_in_scope};
 use super::stand_ins::{estimate_desired_files, make_up_fitting_pki};
 use crate::engine::World;
 use crate::planner::evidence::{Evidence, Need};
@@ -70,7 +70,8 @@ impl World for ObservedSite<'_> {
     async fn observe(&self, host: Option<&Host>, needs: Needs, _: Option<Instant>) -> Result<Cluster<'_>, TaskError> {
         let mut cluster = view_in_scope(self.known.cluster, &self.scope);
         if needs.members && cluster.members.is_none() {
-            return Err(self.interrupt_for(Gap::TooCostly));
+            let health = infer_health_without_processes(&cluster).ok_or_else(|| self.interrupt_for(Gap::TooCostly))?;
+            cluster.members = Some(Arc::new(health));
         }
         cluster.local.downgrade = self.request.intent.allows_downgrade();
         fill_in_controller_state(&mut cluster, needs);

@@ -88,8 +88,7 @@ impl DryRun {
             return find_refusal_of_repair(run.failures);
         }
         match run.failures.into_iter().next() {
-            // The command has done its job, and other faults remain.
-            Some(failure) if is_final_health_check(&failure) && !run.plan.is_empty() => None,
+            Some(failure) if only_reports_remaining_faults(&failure) && !run.plan.is_empty() => None,
             Some(failure) => Some(failure.source),
             None => find_endless_wait(&run.plan),
         }
@@ -106,8 +105,11 @@ fn find_refusal_of_repair(failures: Vec<Failure>) -> Option<TaskError> {
     Some(of_planner.source)
 }
 
-fn is_final_health_check(failure: &Failure) -> bool {
-    failure.task == ControllerTaskKind::health().name()
+/// Whether a run has done its own work, and fails only because the cluster has further faults.
+fn only_reports_remaining_faults(failure: &Failure) -> bool {
+    let follows_the_changes =
+        failure.raised_by == RaisedBy::Planner || failure.task == ControllerTaskKind::health().name();
+    follows_the_changes && failure.exit() == ExitStatus::Unhealthy
 }
 
 /// Returns an error if the plan waits before it changes a member. The preview has brought about all that comes by itself, so the

@@ -77,11 +77,24 @@ fn reassess_health(health: &ClusterHealth, observed_inventory: &Inventory, inven
         let observed_member = find_same_machine(observed_inventory, host).and_then(|same| health.member(&same.name));
         let answer = match observed_member {
             Some(member) => member.probe.report.clone(),
-            None => infer_answer_of_outsider(health, host).ok_or(CallError::Tcp("connection refused".to_owned())),
+            None => infer_answer_of_outsider(health, host).ok_or_else(refuse_connection),
         };
         probes.push(MemberProbe::new(host, answer));
     }
     carry_over_findings(health, ClusterHealth::assess(probes))
+}
+
+/// Infers the health of members that were not asked: none answers if no host runs etcd. `None` if a host does run it.
+pub(super) fn infer_health_without_processes(cluster: &Cluster<'_>) -> Option<ClusterHealth> {
+    if cluster.observed().any(|(_, facts)| facts.unit.runs()) {
+        return None;
+    }
+    let probes = cluster.inventory.hosts.iter().map(|host| MemberProbe::new(host, Err(refuse_connection())));
+    Some(ClusterHealth::assess(probes.collect()))
+}
+
+fn refuse_connection() -> CallError {
+    CallError::Tcp("connection refused".to_owned())
 }
 
 /// Infers the answer of a member that the inventory lacks. If it serves, it answers like any other serving member, with its own ID.

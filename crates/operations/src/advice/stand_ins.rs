@@ -9,7 +9,7 @@ use hosts::fleet::TaskError;
 use model::cluster::{Cluster, LocalPki};
 use model::desired::{CertificateFile, Desired, Membership, sha256};
 use model::host::facts::{Login, System};
-use model::host::{CertificateSource, HostFacts, UnitState};
+use model::host::{CertificateSource, HostFacts, UnitState, digest_of};
 use model::inventory::{Host, Inventory};
 use semver::Version;
 use std::net::Ipv6Addr;
@@ -88,7 +88,24 @@ pub(super) fn estimate_desired_files(
 ) -> Result<Desired, TaskError> {
     let certificates = estimate_certificates(cluster, host, facts)?;
     let archive = make_up_archive(&cluster.inventory.version, facts);
-    Ok(Desired::with_certificates(cluster.inventory, host, facts, membership, archive, certificates))
+    let desired = Desired::with_certificates(cluster.inventory, host, facts, membership, archive, certificates);
+    Ok(keep_digest_if_unchanged(desired, facts))
+}
+
+/// Gives the desired files the digest of the host's active files, if their version, options and unit are the same.
+///
+/// A new digest means a restart. The digest also covers the exact bytes of the CA file, which an observation does not have.
+fn keep_digest_if_unchanged(desired: Desired, facts: &HostFacts) -> Desired {
+    let Some(active_name) = &facts.config.active else { return desired };
+    let active_digest = digest_of(active_name);
+    let environment = desired.environment.replace(&desired.digest, active_digest);
+    let is_unchanged = facts.active_version().as_ref() == Some(&desired.archive.version)
+        && facts.config.environment.as_ref() == Some(&environment)
+        && facts.service.unit_text.as_ref() == Some(&desired.unit);
+    if !is_unchanged {
+        return desired;
+    }
+    Desired { environment, digest: active_digest.to_owned(), generation: active_name.clone(), ..desired }
 }
 
 /// Returns the certificates that a host has now. The list is empty if a real run would issue them. Fails if the host has none,

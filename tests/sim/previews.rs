@@ -1,0 +1,95 @@
+//! Advice previews a command on the observation at hand. That has to accept and refuse what `--dry-run` does on the hosts.
+
+use crate::breakage::BREAKAGES;
+use crate::command::Command;
+use crate::controller::Sim;
+use crate::host_files::{MAX_HOSTS, Variant, name};
+use crate::invariants::Violation;
+use crate::random::Random;
+use crate::runner::Runner;
+use crate::screens::Reader;
+use crate::sequence::{Sequence, take_backup};
+use common::error::{ExitStatus, Explain as _, line};
+use etcd_ha::diagnosis::cause::Cause;
+use etcd_ha::diagnosis::command::{Command as Printed, Source};
+use etcd_ha::diagnosis::finding::Finding;
+use etcd_ha::diagnosis::remedy::Remedy;
+use etcd_ha::operations::{Evidence, Request, verify};
+
+/// A host that no inventory and no fault uses.
+const FRESH_HOST: usize = MAX_HOSTS - 1;
+
+/// Consecutive seeds go through all faults.
+pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+    let mut random = Random::new(seed);
+    let size = random.pick(&[1, 3, 3, 3, 5]);
+    let broken_host = random.below(size);
+    let fault = usize::try_from(seed).unwrap() % BREAKAGES.len();
+    runner.on_cluster(size, random.next(), with_trace, async |sequence| {
+        sequence.pause(1000).await;
+        let hosts = sequence.hosts();
+        take_backup(&mut sequence.site.borrow_mut(), &hosts);
+        sequence.break_cluster(&[(fault, broken_host)]).await;
+        for printed in list_commands(&name(broken_host), &name((broken_host + 1) % size)) {
+            compare_verdicts(sequence, &printed, &Command::printed(&printed)).await;
+        }
+        let move_to_fresh_host = Command::Replace { host: broken_host, with: Some(FRESH_HOST) };
+        compare_verdicts(sequence, &Printed::ReplaceWithNew(name(broken_host)), &move_to_fresh_host).await;
+    })
+}
+
+fn list_commands(broken_host: &str, other_host: &str) -> Vec<Printed> {
+    vec![
+        Printed::DEPLOY,
+        Printed::Prune,
+        Printed::Stop(vec![other_host.to_owned()]),
+        Printed::Remove(other_host.to_owned()),
+        Printed::Remove(broken_host.to_owned()),
+        Printed::Replace(broken_host.to_owned()),
+        Printed::Restore(Source::Latest, Vec::new()),
+        Printed::Restore(Source::Survivor(None), Vec::new()),
+    ]
+}
+
+/// Reports a violation unless advice keeps the `printed` command exactly if the dry run of the `typed` one succeeds.
+async fn compare_verdicts(sequence: &Sequence<'_>, printed: &Printed, typed: &Command) {
+    if sequence.site.borrow().invariants.violation.is_some() {
+        return;
+    }
+    let remedy = check_as_advice(sequence, printed).await;
+    let is_advised = remedy.command() == Some(printed);
+    let failure = find_failure_of_dry_run(sequence, typed).await;
+    if is_advised != failure.is_none() {
+        let advice = remedy.line("prod.yaml");
+        let what = format!("for `{printed}`, the advice is \"{advice}\", but the dry run fails with {failure:?}");
+        sequence.site.borrow_mut().invariants.report(13, what);
+    }
+}
+
+/// Returns what becomes of a command when a finding advises it.
+async fn check_as_advice(sequence: &Sequence<'_>, command: &Printed) -> Remedy {
+    let twin = sequence.twin();
+    twin.site.borrow_mut().controller = Default::default();
+    let inventory = sequence.runner.cache.parsed(&twin.site.borrow().inventory);
+    let mut hosts = Sim::new(&twin.site, &sequence.runner.cache, &inventory, Variant::Base, 0, &twin.shared);
+    let finding = Finding::fault(Cause::Stopped).next([Remedy::run("", command.clone())]);
+    let checked_findings = verify(&mut hosts, Evidence::default(), &[finding]).await.expect("no simulated host hangs");
+    checked_findings[0].remedies[0].clone()
+}
+
+/// Returns why the dry run of a command fails or would wait. Faults that remain after its changes do not count.
+async fn find_failure_of_dry_run(sequence: &Sequence<'_>, command: &Command) -> Option<String> {
+    let twin = sequence.twin();
+    let inventory = sequence.runner.cache.parsed(&twin.site.borrow().inventory);
+    let request = Request { dry_run: true, ..command.request(inventory, 0) };
+    let ended = sequence.runner.execute(&twin.site, &request, Variant::Base, &Reader::default(), &twin.shared).await;
+    let run = match ended.expect("nothing kills the controller") {
+        Ok(outcome) => outcome.run,
+        Err(error) => return Some(line(&error)),
+    };
+    match run.failures.first() {
+        Some(failure) if failure.exit() == ExitStatus::Unhealthy && !run.plan.is_empty() => None,
+        Some(failure) => Some(line(failure)),
+        None => run.plan.rolling.into_iter().find(|member| !member.is_open).map(|member| member.gate),
+    }
+}
