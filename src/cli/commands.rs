@@ -230,6 +230,7 @@ mod tests {
             Source::Latest,
             Source::Backup("a.db".to_owned()),
             Source::Interrupted,
+            Source::File { again: true },
             Source::Before,
             Source::Survivor(None),
             Source::Survivor(Some(host())),
@@ -255,6 +256,9 @@ mod tests {
             Command::Rollback,
             Command::Remove("node04=10.0.0.4".to_owned()),
             Command::Replace(host()),
+            Command::ReplaceWithNew(host()),
+            Command::Restart(hosts()),
+            Command::DeployWithQuota(1 << 30),
         ];
         let rotations = [pki::Stage::Trust, pki::Stage::Clients, pki::Stage::Abort].map(Command::Rotate);
         for command in

@@ -185,6 +185,11 @@ impl Command {
             ["recover", ..] => Data::Survivor { from: value("--from").map(str::to_owned) },
             ["restore", "--undo", ..] => Data::Before { allow_outage: false },
             ["restore", "--continue", ..] => Data::Backup { name: None, again: false, other_cluster: false },
+            ["restore", "FILE", ..] => Data::Backup {
+                name: Some("latest".to_owned()),
+                again: words.contains(&"--again"),
+                other_cluster: false,
+            },
             ["restore", name, ..] if !name.starts_with("--") => {
                 Data::Backup { name: Some(name.to_owned()), again: words.contains(&"--again"), other_cluster: false }
             }

@@ -62,8 +62,8 @@ pub enum Source {
     Latest,
     /// The backup with this name.
     Backup(String),
-    /// A backup whose name the user fills in.
-    File,
+    /// A backup whose name the user fills in. With `again`, it takes the place of an unfinished restore.
+    File { again: bool },
     /// That of the interrupted restore.
     Interrupted,
     /// That from before the last restore.
@@ -76,6 +76,8 @@ impl Command {
     pub const DEPLOY: Self = Self::Deploy(Vec::new());
     pub const START: Self = Self::Start(Vec::new());
     pub const STOP: Self = Self::Stop(Vec::new());
+    pub const RESTORE_FILE: Self = Self::Restore(Source::File { again: false }, Vec::new());
+    pub const RESTORE_FILE_AGAIN: Self = Self::Restore(Source::File { again: true }, Vec::new());
     pub const UNDO: Self = Self::Restore(Source::Before, Vec::new());
 
     #[must_use]
@@ -123,7 +125,7 @@ impl Command {
     pub fn has_placeholder(&self) -> bool {
         match self {
             Self::TakingOver(command) => command.has_placeholder(),
-            command => matches!(command, Self::ReplaceWithNew(_) | Self::Restore(Source::File, _)),
+            command => matches!(command, Self::ReplaceWithNew(_) | Self::Restore(Source::File { .. }, _)),
         }
     }
 
@@ -167,7 +169,8 @@ impl Command {
                 let (name, arguments) = match source {
                     Source::Latest => ("restore", "latest --again".to_owned()),
                     Source::Backup(name) => ("restore", common::shell::quote(name)),
-                    Source::File => ("restore", "FILE".to_owned()),
+                    Source::File { again: false } => ("restore", "FILE".to_owned()),
+                    Source::File { again: true } => ("restore", "FILE --again".to_owned()),
                     Source::Interrupted => ("restore", "--continue".to_owned()),
                     Source::Before => ("restore", "--undo".to_owned()),
                     Source::Survivor(from) => ("recover", list("--from", from.as_slice())),

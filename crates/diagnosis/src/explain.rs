@@ -7,6 +7,7 @@ use super::observation::{Observation, Quorum};
 use super::remedy::Remedy;
 use crate::slow;
 use crate::slow::{Evidence, Timeline};
+use common::error::Explain as _;
 use common::text::{Style, one_line, wrap};
 use model::cluster::health::Verdict;
 use serde_json::json;
@@ -183,6 +184,7 @@ impl Explanation {
                     steps.push(Step::Text(text.clone()))
                 }
                 Remedy::Manual(step, text) => steps.push(Step::Manual(*step, text.clone())),
+                Remedy::Hint(refusal) => steps.extend(refusal.hint().map(Step::Text)),
                 Remedy::Shell(line) => steps.push(Step::Command(line.clone())),
                 Remedy::Template(lead, line) => steps.extend([Step::Text(lead.clone()), Step::Template(line.clone())]),
             }

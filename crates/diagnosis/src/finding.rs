@@ -105,7 +105,9 @@ impl Finding {
 
     /// Drops the fixes and the commands, since another finding has to be dealt with first.
     pub fn postpone(&mut self) {
-        self.remedies.retain(|remedy| matches!(remedy, Remedy::Manual(..) | Remedy::Outside(_) | Remedy::Shell(_)));
+        self.remedies.retain(|remedy| {
+            matches!(remedy, Remedy::Manual(..) | Remedy::Hint(_) | Remedy::Outside(_) | Remedy::Shell(_))
+        });
     }
 
     /// Marks the finding as the effect of another one, which has the remedy.

@@ -2,6 +2,8 @@
 
 use super::command::Command;
 use super::manual_step::ManualStep;
+use super::refusal::Refusal;
+use common::error::Explain as _;
 
 /// The loss of the choice `deploy`.
 pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
@@ -93,6 +95,8 @@ pub enum Remedy {
     Choose(Command, String),
     /// A step that only a person can take, and its words.
     Manual(ManualStep, String),
+    /// The hint of the refusal that a run would meet. Its commands are checked like the others.
+    Hint(Box<Refusal>),
     /// Any other advice in words.
     Outside(String),
     /// A command line with which a person looks at the cluster, or works on a host.
@@ -116,6 +120,12 @@ impl Remedy {
         Self::Run(command, lead.into())
     }
 
+    /// Advises what a run advises if it is refused for this reason.
+    #[must_use]
+    pub fn hint_of(reason: impl Into<Refusal>) -> Self {
+        Self::Hint(Box::new(reason.into()))
+    }
+
     /// This remedy with another command.
     #[must_use]
     pub fn with_command(self, command: Command) -> Self {
@@ -133,7 +143,12 @@ impl Remedy {
         match self {
             Self::Repair(_) => Some(&Command::Repair),
             Self::Run(command, _) | Self::Choose(command, _) => Some(command),
-            Self::Manual(..) | Self::Outside(_) | Self::Shell(_) | Self::Template(..) | Self::IfFixFails(_) => None,
+            Self::Manual(..)
+            | Self::Hint(_)
+            | Self::Outside(_)
+            | Self::Shell(_)
+            | Self::Template(..)
+            | Self::IfFixFails(_) => None,
         }
     }
 
@@ -146,6 +161,7 @@ impl Remedy {
             Self::Run(command, lead) => format!("{lead} `{}`", command.line(file)),
             Self::Choose(command, loss) => format!("choice: `{}` {loss}", command.line(file)),
             Self::Manual(_, step) | Self::Outside(step) | Self::IfFixFails(step) => format!("by hand: {step}"),
+            Self::Hint(refusal) => format!("by hand: {}", refusal.hint().unwrap_or_default()),
             Self::Shell(line) => format!("by hand: `{line}`"),
             Self::Template(lead, line) => format!("{lead} `{line}`"),
         }

@@ -82,10 +82,10 @@ async fn fall_back_to_database(
 
 /// Builds the error for a surviving member of which neither the write-ahead log nor the database can be used.
 fn explain_unusable_survivor(log_error: &TaskError, database_error: &TaskError) -> TaskError {
-    let problem = format!("{}; its database alone cannot be used either: {}", line(log_error), line(database_error));
-    let hint = "remove the cause, and run this again; `--from HOST` takes another survivor. Only if no database is \
-                intact: `etcd-ha restore latest` loses the writes since the last backup";
-    TaskError::problem(ExitStatus::Failed, problem, hint)
+    TaskError::refused(RestoreObstacle::SurvivorUnusable {
+        log_error: line(log_error),
+        database_error: line(database_error),
+    })
 }
 
 /// Attaches a warning to a database whose write-ahead log could not be applied. If the log is intact and has nothing to add, only

@@ -103,7 +103,7 @@ impl From<BackupObstacle> for Refusal {
             ),
             BackupObstacle::NoSource { .. } => refusal.with_exit(Unhealthy).text(
                 Also,
-                "`etcd-ha explain` says what to repair, and whether `etcd-ha recover` is needed; \
+                "`etcd-ha explain` says what to repair, and whether a recovery is needed; \
                  `etcd-ha backup --unconfirmed` saves a copy of the best data folder",
             ),
             BackupObstacle::Unseen { is_fixable: true, .. } => {

@@ -95,7 +95,8 @@ impl From<ChangeObstacle> for Refusal {
                  the inventory's `etcd.settings`",
             ),
             ChangeObstacle::StopsSeveral { .. } => refusal
-                .text(Also, "while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster"),
+                .text(Also, "while one member is down, the others have to run")
+                .command(Command::STOP, " stops the whole cluster"),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::ChangeObstacle;
 use super::steps::{
-    Joint::{Also, And, Or, OrElse, Sentence},
+    Joint::{self, Also, And, Or, OrElse, Sentence},
     Refusal,
 };
 use crate::cause::Cause;
@@ -11,10 +11,11 @@ use crate::fitness::Objection;
 use common::error::ExitStatus;
 use common::words::ValueProblem;
 use model::cluster::gate::{Closed, FirstStep};
+use model::cluster::health::AccessDenial;
 use model::cluster::left_out::{KEEP_RIVAL, retirement};
 use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
-use model::cluster::space::setting_for;
+use model::cluster::space::{choose_quota_for, setting_for};
 use model::cluster::{ExpiredCa, Restriction};
 use model::desired::stopovers::NoStopovers;
 use model::host::HostFacts;
@@ -50,6 +51,20 @@ impl Refusal {
         }
     }
 
+    /// Adds the step that gives a full database of `size` bytes a higher quota.
+    pub(super) fn raise_quota(self, joint: Joint, size: u64) -> Self {
+        let edit = format!("write `{}` into the inventory's `etcd.settings` and run ", setting_for(size));
+        self.run(joint, &edit, Command::DeployWithQuota(choose_quota_for(size)), "")
+    }
+
+    /// Adds the step after which etcd accepts this machine's credentials.
+    fn log_in(self, denial: &AccessDenial) -> Self {
+        if matches!(denial, AccessDenial::Admin { has_ca_key: true, .. }) {
+            return self.command(Command::Repair, " issues a new one");
+        }
+        self.text(Also, denial.remedy())
+    }
+
     pub(super) fn first(self, step: FirstStep) -> Self {
         match step {
             FirstStep::Start(host) => self.command(Command::Start(vec![host]), " starts it"),
@@ -64,15 +79,10 @@ impl Refusal {
                 " stops both members, and clients with them; `etcd-ha deploy` then changes and starts \
                      them",
             ),
-            FirstStep::LogIn(denial) => self.text(Also, denial.remedy()),
-            FirstStep::RaiseQuota(full) => self.text(
-                Also,
-                format!(
-                    "write `{}` into the inventory's `etcd.settings` and run `etcd-ha deploy`; `etcd-ha \
-                     explain` says how to free space instead",
-                    setting_for(full.size)
-                ),
-            ),
+            FirstStep::LogIn(denial) => self.log_in(&denial),
+            FirstStep::RaiseQuota(full) => {
+                self.raise_quota(Also, full.size).text(Also, "`etcd-ha explain` says how to free space instead")
+            }
             FirstStep::Explain => self.text(Also, "`etcd-ha explain` says what to do"),
             FirstStep::RemoveRival(host) => self
                 .command(Command::remove(&host), " stops its etcd permanently, and keeps its data")
@@ -84,6 +94,12 @@ impl Refusal {
                 self.text(Also, "`etcd-ha explain` compares the members, and names the next step")
             }
         }
+    }
+}
+
+impl From<AccessDenial> for Refusal {
+    fn from(denial: AccessDenial) -> Self {
+        Self::of(Cause::Credentials { refusal: denial.clone(), has_quorum: false }).log_in(&denial)
     }
 }
 
@@ -118,7 +134,7 @@ impl From<Unfinished> for Refusal {
                 " returns to the data from before",
             )
         };
-        refusal.text(Also, "if that fails, `etcd-ha restore FILE --again` begins another restore")
+        refusal.run(Also, "if that fails, ", Command::RESTORE_FILE_AGAIN, " begins another restore")
     }
 }
 

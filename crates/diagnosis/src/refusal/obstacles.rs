@@ -8,7 +8,6 @@ use crate::cause::{Cause, Obstacle, RightFolder};
 use crate::command::Command;
 use common::error::ExitStatus::{Failed, Unhealthy};
 use model::cluster::bootstrap::STALE_INVENTORY;
-use model::cluster::space::setting_for;
 use model::host::OLD_DATA;
 use pki::Stage;
 
@@ -19,7 +18,7 @@ impl From<Obstacle> for Refusal {
             Obstacle::DataDiffers => {
                 refusal.text(Also, "`etcd-ha explain` compares them, and `--from HOST` names the one to keep")
             }
-            Obstacle::HasQuorum => refusal.text(Also, "`etcd-ha replace HOST` brings back a lost member"),
+            Obstacle::HasQuorum => refusal.command(Command::Repair, " brings back a lost member"),
             Obstacle::OnlyRemovedHosts => refusal.text(Also, STALE_INVENTORY),
             Obstacle::NoSurvivor | Obstacle::NoDataOn { .. } => refusal
                 .text(Also, "mount the data disks if they are missing")
@@ -49,35 +48,30 @@ impl From<Obstacle> for Refusal {
                 " first",
             ),
             Obstacle::QuorumIsBack => refusal.command(Command::UNDO, " takes back what was begun"),
-            Obstacle::NothingToUndo => refusal.text(Also, "`etcd-ha restore FILE` begins one"),
+            Obstacle::NothingToUndo => refusal.command(Command::RESTORE_FILE, " begins one"),
             Obstacle::NothingToContinue => refusal
-                .text(Also, "`etcd-ha restore FILE` begins one, and goes on with one that has stopped no member yet"),
-            Obstacle::RestoreStranded { .. } => refusal.text(
-                Also,
-                "bring them back, or begin a new restore on the hosts that are left: `etcd-ha restore \
-                     FILE`, with the same `--without`",
+                .command(Command::RESTORE_FILE, " begins one, and goes on with one that has stopped no member yet"),
+            Obstacle::RestoreStranded { .. } => refusal.text(Also, "bring them back").run(
+                OrElse,
+                "begin a new restore on the hosts that are left: ",
+                Command::RESTORE_FILE,
+                "",
             ),
             Obstacle::NoneServedBefore { .. } => {
                 refusal.text(Also, "if the lost hosts are back, put them into the inventory, and add `--allow-outage`")
             }
-            Obstacle::TooFewFromBefore { .. } => refusal.text(
-                Also,
-                "put their hosts back into the inventory; or `etcd-ha restore FILE` restores the \
-                     snapshot from before, which `etcd-ha backup list` shows",
-            ),
+            Obstacle::TooFewFromBefore { .. } => {
+                refusal.text(Also, "put their hosts back into the inventory").or_restore_snapshot_from_before()
+            }
             Obstacle::OutsiderWouldServe { outsider } => refusal.text(Also, "add it to the inventory").run(
                 OrElse,
                 "remove it first: ",
                 Command::Remove(outsider),
                 "",
             ),
-            Obstacle::RestoredDataMissing { host } => refusal.text(
-                Also,
-                format!(
-                    "mount its disks. If they are lost, add `--without {host}`, or begin anew: `etcd-ha \
-                     restore FILE --again`"
-                ),
-            ),
+            Obstacle::RestoredDataMissing { host } => refusal
+                .text(Also, format!("mount its disks. If they are lost, add `--without {host}`"))
+                .run(OrElse, "begin anew: ", Command::RESTORE_FILE_AGAIN, ""),
             Obstacle::UnlikeBackup { .. } => unseen(refusal),
             Obstacle::RestoredDataDiffers { .. } => unseen(refusal).with_exit(Unhealthy),
             Obstacle::DownWithData { host, data_dir, other_unit } => {
@@ -121,15 +115,11 @@ impl From<Obstacle> for Refusal {
             Obstacle::StillFull { size, of_live_keys, .. } => {
                 let refusal = refusal.with_exit(Unhealthy);
                 if of_live_keys {
-                    refusal.text(
-                        Also,
-                        format!(
-                            "live keys fill it. Write `{}` into the inventory's `etcd.settings` and run `etcd-ha \
-                     deploy`; or delete keys, and run `etcd-ha maintain` again. `etcd-ha usage` shows the \
-                     largest prefixes",
-                            setting_for(size)
-                        ),
-                    )
+                    refusal
+                        .text(Also, "live keys fill it")
+                        .raise_quota(Sentence, size)
+                        .text(Or, "delete keys, and run `etcd-ha maintain` again")
+                        .text(Sentence, "`etcd-ha usage` shows the largest prefixes")
                 } else {
                     refusal.command(Command::Maintain, " without `--limit` defragments all members")
                 }
@@ -233,6 +223,12 @@ fn deploy_first(refusal: Refusal) -> Refusal {
 }
 
 impl Refusal {
+    /// Adds the alternative to the undo of a restore: the snapshot that the restore has taken first.
+    pub(super) fn or_restore_snapshot_from_before(self) -> Self {
+        let effect = " restores the snapshot from before, which `etcd-ha backup list` shows";
+        self.run(Or, "", Command::RESTORE_FILE, effect)
+    }
+
     fn get_folder(self, folder: RightFolder) -> Self {
         match folder {
             RightFolder::Rotating => self

@@ -1,15 +1,21 @@
 //! Why the cluster's data must not be replaced or deleted.
 
-use super::steps::Joint::Also;
+use super::steps::Joint::{Also, Sentence};
 use super::steps::Refusal;
 use crate::cause::Cause;
+use crate::command::Command;
 use crate::remedy::CHECK_CREDENTIALS;
+use common::error::ExitStatus;
 use common::text::human_bytes;
 use model::cluster::space::setting_for;
 use semver::Version;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreObstacle {
+    #[error("{log_error}; its database alone cannot be used either: {database_error}")]
+    SurvivorUnusable { log_error: String, database_error: String },
+    #[error("{why}")]
+    OldDataUnusable { why: String },
     #[error("`{name}` has data of etcd {series}, which {desired} may not understand")]
     NewerData { name: String, series: String, desired: Version },
     #[error("an earlier verification of `{backup}` found: {reason}")]
@@ -84,10 +90,19 @@ impl From<RestoreObstacle> for Refusal {
                 refusal.text(Also, if is_named { NOT_GONE } else { NOT_IN_INVENTORY })
             }
             RestoreObstacle::UnseenQuorum { .. } => refusal.text(Also, CHECK_CREDENTIALS),
-            RestoreObstacle::NewerBackup { name, .. } => refusal.text(
-                Also,
-                format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless"),
-            ),
+            RestoreObstacle::NewerBackup { name, .. } => refusal
+                .command(Command::RESTORE_FILE, " with that backup loses less")
+                .text(Also, format!("`--from {name}` recovers nevertheless")),
+            RestoreObstacle::SurvivorUnusable { .. } => refusal
+                .with_exit(ExitStatus::Failed)
+                .text(Also, "remove the cause, and run this again; `--from HOST` takes another survivor")
+                .run(
+                    Sentence,
+                    "only if no database is intact: ",
+                    Command::restore_latest(),
+                    " loses the writes since the last backup",
+                ),
+            RestoreObstacle::OldDataUnusable { .. } => refusal.or_restore_snapshot_from_before(),
             RestoreObstacle::NotGone { name, service } => refusal.text(
                 Also,
                 format!(

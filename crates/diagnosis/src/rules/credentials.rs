@@ -4,9 +4,7 @@ use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::{Finding, Subject};
 use crate::observation::{Observation, Quorum};
-use crate::refusal;
 use crate::remedy::{Fix, NEW_CA, Remedy};
-use common::error::Explain as _;
 use model::cluster::health::AccessDenial;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
@@ -37,8 +35,7 @@ fn finding(observation: &Observation<'_>, refusal: &AccessDenial) -> Finding {
 pub(super) fn missing(observation: &Observation<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for error in observation.cluster.membership.iter().filter_map(|membership| membership.as_ref().err()).flatten() {
-        let finding = Finding::fault(Cause::UnclearData(error.problem.clone()))
-            .next(refusal::Refusal::from(error.clone()).hint().map(Remedy::text));
+        let finding = Finding::fault(Cause::UnclearData(error.problem.clone())).next([Remedy::hint_of(error.clone())]);
         findings.push(Finding { subject: Subject::Host(error.host.clone()), ..finding });
     }
     let why = observation.details.not_asked.as_deref().unwrap_or("this machine has no valid certificates for them");

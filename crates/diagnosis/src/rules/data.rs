@@ -7,11 +7,9 @@ use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
 use crate::observation::{Observation, has_no_unit};
-use crate::refusal::Refusal;
-use crate::remedy::{Fix, SEE_ATTEMPT};
+use crate::remedy::{Fix, Remedy, SEE_ATTEMPT};
 use crate::unusable_data::member_with_unusable_data;
 use crate::why::crash_cause;
-use common::error::Explain as _;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{forced_out, strays};
 use model::cluster::bootstrap::{Damage, DataProblem, Found};
@@ -210,7 +208,5 @@ pub(super) fn unclear(node: &HostNode<'_>) -> Option<Finding> {
     let errors = node.cluster.membership.as_ref()?.as_ref().err()?;
     let mut own = errors.iter().filter(|error| error.host == node.host.name);
     let error = own.find(|error| matches!(error.problem, Foreign(_) | SameMember { .. } | Unrecorded { .. }))?;
-    Some(
-        Finding::of(node.host, Cause::UnclearData(error.problem.clone())).outside(Refusal::from(error.clone()).hint()?),
-    )
+    Some(Finding::of(node.host, Cause::UnclearData(error.problem.clone())).next([Remedy::hint_of(error.clone())]))
 }

@@ -3,12 +3,11 @@
 use crate::backups::BackupStatus;
 use crate::cause::Cause;
 use crate::certificates::{EXPIRES_SOON, expired_source, first_expiry};
+use crate::command::Command;
 use crate::drift::{drift, is_comparable};
 use crate::finding::Finding;
 use crate::observation::{Observation, Upkeep};
-use crate::refusal::Refusal;
 use crate::remedy::Remedy;
-use common::error::Explain as _;
 use model::cluster::space::{has_room, quota_in_use};
 use model::cluster::{ExpiredCa, HostNode, Reach, endpoints};
 use model::desired::former::with_former_names;
@@ -23,8 +22,8 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         upkeep.pki_warnings.iter().map(|warning| Finding::notice(Cause::PkiFolder { warning: warning.clone() })),
     );
     if let Some(expired) = observation.nodes().find_map(|node| ExpiredCa::on(node.host, node.facts, now)) {
-        let hint = Refusal::from(expired.clone()).hint().map(Remedy::text);
-        findings.push(Finding::notice(Cause::CaExpired(expired)).next(hint));
+        let hint = Remedy::hint_of(expired.clone());
+        findings.push(Finding::notice(Cause::CaExpired(expired)).next([hint]));
     }
     if upkeep.reach == Some(Reach::Nothing) {
         findings.push(
@@ -103,7 +102,7 @@ fn no_time_marks(node: &HostNode<'_>) -> Option<Finding> {
     {
         return None;
     }
-    Some(Finding::notice(Cause::NoTimeMarks).outside("`etcd-ha deploy` sets that up"))
+    Some(Finding::notice(Cause::NoTimeMarks).next([Remedy::run("this sets that up:", Command::DEPLOY)]))
 }
 
 /// One notice for all databases that have reached 80 % of their quota.

@@ -6,6 +6,7 @@ use crate::cause::Cause;
 use crate::finding::{Finding, Severity, Subject};
 use crate::observation::{Observation, Quorum};
 use crate::remedy::Remedy;
+use common::error::Explain as _;
 use common::text::{one_line, whole_seconds};
 use model::cluster::Reach;
 use model::cluster::health::{ClusterHealth, Verdict, quorum};
@@ -53,7 +54,14 @@ pub struct ClusterStatus {
 /// Whether `status` prints the commands of this finding, which then have to be checked. `explain` has those of the others.
 #[must_use]
 pub fn shows_commands(finding: &Finding) -> bool {
-    matches!(finding.cause, Cause::Rotation(_) | Cause::LeftOut { .. } | Cause::Unretired { .. } | Cause::UnitRewritten)
+    matches!(
+        finding.cause,
+        Cause::Rotation(_)
+            | Cause::LeftOut { .. }
+            | Cause::Unretired { .. }
+            | Cause::UnitRewritten
+            | Cause::NoTimeMarks
+    )
 }
 
 fn is_about_value_in_row(cause: &Cause) -> bool {
@@ -81,6 +89,7 @@ fn line(finding: &Finding, file: &str) -> String {
             (Remedy::Manual(_, text) | Remedy::Outside(text), _) if !finding.is_fault() => {
                 parts.push(text.trim_end_matches(':').to_owned())
             }
+            (Remedy::Hint(refusal), _) if !finding.is_fault() => parts.extend(refusal.hint()),
             (Remedy::Shell(line), _) if !finding.is_fault() => parts.push(format!("`{line}`")),
             _ => {}
         }

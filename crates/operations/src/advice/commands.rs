@@ -74,6 +74,10 @@ pub(crate) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidenc
     }
     let mut refused = None;
     for remedy in std::mem::take(&mut finding.remedies) {
+        if let Remedy::Hint(refusal) = &remedy {
+            finding.remedies.push(Remedy::hint_of(checked(refusal, cluster, evidence)?));
+            continue;
+        }
         let Some(command) = remedy.command() else {
             finding.remedies.push(remedy);
             continue;

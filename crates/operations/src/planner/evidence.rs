@@ -66,8 +66,8 @@ fn in_words(error: impl Explain) -> TaskError {
     TaskError::explained(&error)
 }
 
-halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused);
-halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost, health::AccessDenial);
+halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused, health::AccessDenial);
+halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost);
 
 /// The question behind each field of [`Evidence`].
 #[derive(Debug, Clone, PartialEq)]

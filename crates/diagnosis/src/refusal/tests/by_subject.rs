@@ -61,6 +61,8 @@ fn backups() {
 #[test]
 fn restores() {
     let examples = [
+        RestoreObstacle::SurvivorUnusable { log_error: "WHY".into(), database_error: "WHY".into() },
+        RestoreObstacle::OldDataUnusable { why: "WHY".into() },
         RestoreObstacle::NewerData { name: "node02".into(), series: "SERIES".into(), desired: Version::new(3, 5, 16) },
         RestoreObstacle::MarkedDamaged { backup: "prod-1.db.gz".into(), reason: "REASON".into() },
         RestoreObstacle::NoEarlierLog,

@@ -2,7 +2,6 @@
 
 use super::suspects::find_own_writes;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
 use crate::planner::guards::found_certificates::stays_without_certificates;
 use common::text::some_of;
@@ -89,10 +88,6 @@ fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Eviden
             "loses the writes since the last backup".to_owned(),
         ));
     }
-    let mut restore = Command::Restore(Source::Backup("FILE".to_owned()), without);
-    if !find_adopted_hosts(cluster).is_empty() {
-        restore = Command::TakingOver(restore.into());
-    }
     let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let unread: Vec<String> = unread.map(|host| host.name.clone()).collect();
     let lead = if unread.is_empty() {
@@ -100,7 +95,7 @@ fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Eviden
     } else {
         format!("no backup was found, but {} could not be searched; if you have one:", some_of(&unread))
     };
-    Ok(Remedy::Template(lead, restore.line(&cluster.inventory.shell_path())))
+    Ok(Remedy::run(lead, Command::Restore(Source::File { again: false }, without)))
 }
 
 /// A sentence for each side with writes that another side lacks.

@@ -12,6 +12,7 @@ use backup::restore::{
 };
 use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
+use diagnosis::refusal::{Refusal, RestoreObstacle};
 use futures::future::join_all;
 use hosts::fleet::{
     Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_v2_keys, is_pki_older_than_backup, list_connected_clients,
@@ -181,8 +182,10 @@ impl Remote<'_> {
             }
             Origin::Survivor(host) => self.unless_stopped(salvage_survivor(&self.fleet, &workspace, host)).await,
             Origin::Before(record, holders) => {
-                let hint = "`etcd-ha restore FILE` restores the snapshot from before instead, which `etcd-ha backup list` shows";
-                let with_other_way = |error: TaskError| TaskError::problem(error.exit(), line(&error), hint);
+                let with_other_way = |error: TaskError| {
+                    let refusal = Refusal::from(RestoreObstacle::OldDataUnusable { why: line(&error) });
+                    TaskError::from(refusal.with_exit(error.exit()))
+                };
                 let inventory = &self.fleet.inventory;
                 let connections = &self.fleet.connections;
                 self.unless_stopped(async {
