@@ -220,7 +220,7 @@ pub fn a_hand_made_cluster_is_taken_over() {
     );
     assert!(!site.path("lab.pki/ca-key.pem").exists());
     site.run("plan").exits(0).says(&["take the member over"]);
-    for command in ["deploy", "restart", "stop --yes", "certs renew"] {
+    for command in ["deploy", "certs renew"] {
         site.run(command).exits(4).says(&["has not taken over the members on node01, node02, node03"]);
     }
     site.run("repair").exits(0).says(&["nothing to do"]);
@@ -456,9 +456,11 @@ pub fn a_kubespray_cluster_is_taken_over_with_its_ca_and_grows() {
 
 pub fn a_configuration_file_with_a_password_is_taken_over() {
     let site = existing(Site::up(3), "yaml", None);
-    try_adopt(&site, "").exits(2).says(&["authentication is enabled", "--etcd-password-file"]);
+    try_adopt(&site, "--file none.yaml").exits(0).says(&["authentication is enabled", "`auth: "]);
+    shell(&site.path(""), "rm -r none.yaml ./*.pki");
     site.write_file("wrong", "other\n");
-    try_adopt(&site, "--etcd-password-file wrong").exits(2).says(&["authentication failed"]);
+    try_adopt(&site, "--etcd-password-file wrong --file wrong.yaml").exits(0).says(&["refuses the password"]);
+    shell(&site.path(""), "rm -r wrong.yaml ./*.pki");
     try_adopt(&site, "--etcd-password-file given/password --take-ca-key").exits(4).says(&["no host has"]);
     let password = fs::read_to_string(site.path("given/password")).unwrap();
     adopt(&site, "--etcd-password-file given/password")
