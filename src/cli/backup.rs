@@ -22,6 +22,9 @@ use etcd_ha::backup::take::{NewBackup, SourceOptions};
 use etcd_ha::backup::verify::ManifestUpdates;
 use etcd_ha::inventory::Place;
 
+const AUTH_IS_OFF: &str = "after a restore of this backup, every client can read and write all keys, until you run \
+    `etcd-ha etcdctl user passwd root` and `etcd-ha etcdctl auth enable`";
+
 /// Take a verified backup, or look into backups.
 ///
 /// The backup comes from a follower, and two other members confirm its data. It goes to the inventory's `backup.targets` or, without
@@ -42,6 +45,11 @@ pub(super) struct Backup {
     /// If no member can give a backup, as without a quorum, save a copy of the best data folder. This is the default before a takeover.
     #[arg(long)]
     unconfirmed: bool,
+    /// For a lost root password: turn etcd's authentication off in this backup, and keep its users and roles. Run `stop` first, so
+    /// that the backup has all writes; then `restore` it, set the password, and enable authentication again. Implies
+    /// `--unconfirmed`.
+    #[arg(long)]
+    without_auth: bool,
     #[command(flatten)]
     change: ChangeFlags,
 }
@@ -100,7 +108,8 @@ impl Backup {
         change_backups("backup", self.query, context, inventory, async |backups| {
             backups.check_identity().await?;
             let targets = backups.catalog.places.named_or_targets(&self.to);
-            let options = SourceOptions { from: self.from.as_deref(), allows_unconfirmed: self.unconfirmed };
+            let allows_unconfirmed = self.unconfirmed || self.without_auth;
+            let options = SourceOptions { from: self.from.as_deref(), allows_unconfirmed };
             if is_plain {
                 stored::warn_of_work_trees(context, &targets);
             }
@@ -113,12 +122,16 @@ impl Backup {
                 for place in &targets {
                     would(context, &format!("store {source} in `{place}`"))?;
                 }
-                if prunes && member.is_some() {
+                if prunes && member.is_some() && !self.without_auth {
                     would(context, "then delete the backups that `backup.keep` does not keep")?;
                 }
                 return Ok(ExitStatus::Done);
             }
-            let NewBackup { snapshot, is_copy } = backups.take_backup_or_copy(&options).await?;
+            let NewBackup { mut snapshot, is_copy } = backups.take_backup_or_copy(&options).await?;
+            if self.without_auth {
+                backups.turn_auth_off(&mut snapshot).await?;
+                context.output.warn(AUTH_IS_OFF);
+            }
             let mut exit = ExitStatus::Done;
             for copy in backups.store_backup(&snapshot, &targets).await? {
                 match copy {
@@ -126,7 +139,7 @@ impl Backup {
                     Err(error) => exit = stored::report(context, error),
                 }
             }
-            if !self.to.is_empty() || is_copy {
+            if !self.to.is_empty() || is_copy || self.without_auth {
                 return Ok(exit);
             }
             let expired = backups.find_expired(ManifestUpdates::Write).await;

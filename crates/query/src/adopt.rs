@@ -16,7 +16,7 @@ mod survey_tests;
 mod tests;
 
 use crate::handle::Hosts;
-use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
+use access::{Answer, Credentials, ca_key, key_paths, untried};
 pub use again::Completion;
 pub use census::ListSource;
 use census::{Census, List};
@@ -77,6 +77,8 @@ pub struct Adoption {
     pub read_only: Option<String>,
     /// Whether the members have certificates, and the PKI folder lacks the key of their CA.
     pub lacks_ca_key: bool,
+    /// Whether etcd's authentication keeps this machine from the keys.
+    pub is_denied: bool,
     /// The host and the path of a CA key that was not copied.
     pub ca_key: Option<(String, String)>,
     pub risks: Vec<String>,
@@ -161,7 +163,7 @@ impl Hosts {
         };
         let list = census.list(Visit::of(self.fleet.connection(host).await?, &host.address).await?).await?;
         let has_login = self.fleet.inventory.auth.is_some();
-        census.answer.as_ref().map_or(Ok(()), |answer| require_login(answer, has_login))?;
+        let is_denied = census.answer.as_ref().is_some_and(|answer| answer.report.denied);
         let found = census.members(&list)?;
         let mut credentials = credentials(census.answer.as_ref(), &found).await?;
         let key_on_host = take_ca_key(search, &found, &mut credentials).await?;
@@ -228,7 +230,8 @@ impl Hosts {
             && members.iter().all(|member| !member.options.contains_key("enable-v2"));
         let text = inventory_text(&members, &Given { enables_v2, ..draft });
         let inventory = search.parse(&text)?;
-        let mut risks = assessment::risks(&members, &runs, v2_keys.as_ref(), has_login, OffsetDateTime::now_utc());
+        let has_auth = has_login || is_denied;
+        let mut risks = assessment::risks(&members, &runs, v2_keys.as_ref(), has_auth, OffsetDateTime::now_utc());
         if list.source == ListSource::Options {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());
         }
@@ -252,6 +255,7 @@ impl Hosts {
             list_source: list.source,
             read_only,
             lacks_ca_key,
+            is_denied,
             ca_key: key_on_host,
             risks,
             changes,
@@ -339,22 +343,12 @@ fn require_same_tls(members: &[Member]) -> Result<(), TaskError> {
     }
 }
 
-/// Without a leader, no login succeeds.
-fn require_login(Answer { report, .. }: &Answer, has_login: bool) -> Result<(), TaskError> {
-    match &report.members {
-        Err(error) if error.is_denied() && (!has_login || report.status.leader.is_some()) => Err(needs_password(error)),
-        _ => Ok(()),
-    }
-}
-
 /// Fails unless the member that has answered before does so at the inventory's address.
 fn require_answer(health: &ClusterHealth, name: &str, has_login: bool) -> Result<(), TaskError> {
     let can_tell = !has_login || health.leader().is_some();
-    if let Some(denial) = health.denial().filter(|_| can_tell) {
-        return Err(needs_password(&denial));
-    }
     match health.member(name).map(|member| &member.probe.report) {
-        Some(Err(error)) if error.is_denied() && can_tell => Err(needs_password(error)),
+        // A refused login is an answer, too. The diagnosis reports it.
+        Some(Err(error)) if error.is_denied() => Ok(()),
         Some(Err(source)) if can_tell => Err(TaskError::Member { member: name.to_owned(), source: source.clone() }),
         _ => Ok(()),
     }

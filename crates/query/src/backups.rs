@@ -48,6 +48,10 @@ impl<'a> BackupCommands<'a> {
         take::take_backup_or_copy(self.fleet, self.workspace, options).await
     }
 
+    pub async fn turn_auth_off(&self, new_backup: &mut Opened) -> Result<(), TaskError> {
+        take::turn_auth_off_in_backup(self.workspace.notifier, new_backup).await
+    }
+
     pub async fn store_backup(
         &self,
         snapshot: &Opened,

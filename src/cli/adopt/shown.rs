@@ -78,6 +78,11 @@ pub(super) fn next_steps(context: &Context, adoption: &Adoption, is_broken: bool
     if adoption.lacks_ca_key && adoption.read_only.is_none() {
         text += "the CA key is needed for a new or reinstalled host, and for new clients; `adopt` with `--take-ca-key` can add it later\n";
     }
+    if adoption.is_denied && inventory.auth.is_none() {
+        text += &format!(
+            "etcd's authentication is enabled: if you have root's password, add `auth: {{ password: {{ file: FILE }} }}` to {file}\n"
+        );
+    }
     if adoption.list_source == ListSource::Options && is_broken {
         // No database can be read, so there is nothing to back up.
         return text;

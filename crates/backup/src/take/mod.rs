@@ -4,9 +4,11 @@ pub(crate) mod keep;
 pub(crate) mod rescue;
 pub(crate) mod salvage;
 mod sources;
+mod without_auth;
 
 pub use keep::store_backup;
 pub use rescue::{NewBackup, SourceOptions, preview_source, take_backup_or_copy};
+pub use without_auth::turn_auth_off_in_backup;
 
 use crate::snapshot::{LocalFile, Opened, open_checked_snapshot};
 use crate::verify::proof::{MemberCheck, Revisions};

@@ -47,6 +47,9 @@ pub async fn take_backup_or_copy(
         Err(error) => error,
     };
     let Some(cluster) = observe_if_copy_is_allowed(fleet, &last_error, options).await? else { return Err(last_error) };
+    if is_login_refused(&cluster, &last_error) {
+        notifier.warn(line(&last_error));
+    }
     for host in rank_hosts_to_copy(&fleet.connections, &fleet.facts_cache, notifier, &cluster, options.from).await {
         match copy_member_data(fleet, workspace, &host).await {
             Ok(snapshot) => {
@@ -86,16 +89,21 @@ fn is_copy_worth_considering(inventory: &Inventory, error: &TaskError, options: 
         // A copy is no remedy for other errors, such as wrong usage.
         return matches!(error.exit(), ExitStatus::Unhealthy | ExitStatus::Failed);
     }
-    // Without `--unconfirmed`, only an unhealthy cluster that other tools have installed can qualify.
+    // Without `--unconfirmed`, only a cluster that other tools have installed can qualify.
     let may_be_installed_by_others = inventory.adopted().is_some();
-    may_be_installed_by_others && matches!(error.exit(), ExitStatus::Unhealthy)
+    may_be_installed_by_others && (error.exit() == ExitStatus::Unhealthy || is_call_denied(error))
+}
+
+/// Whether etcd's authentication has refused a call. A user who may read all keys still gets no snapshot without the role `root`.
+fn is_call_denied(error: &TaskError) -> bool {
+    matches!(error, TaskError::Member { source, .. } if source.is_denied())
 }
 
 /// Decides whether a copy of a data folder may replace the backup that has failed with `error`.
 /// Returns the cluster's state if so, and `None` if the failure stands.
 ///
 /// The user must allow the copy with `--unconfirmed`, since scripts expect an error when no member can give a backup.
-/// The flag is not needed for a cluster that other tools have installed, and that has lost its quorum.
+/// The flag is not needed for a cluster that other tools have installed, and that has lost its quorum or refuses the login.
 async fn observe_if_copy_is_allowed<'a>(
     fleet: &'a Fleet,
     error: &TaskError,
@@ -108,17 +116,22 @@ async fn observe_if_copy_is_allowed<'a>(
     let on_all_hosts = None;
     let of_any_age = None;
     let cluster = fleet.observe(on_all_hosts, Needs::default(), of_any_age).await?;
-    if options.allows_unconfirmed || is_unmanaged_without_quorum(&cluster) {
+    if options.allows_unconfirmed || is_unmanaged_and_inaccessible(&cluster, error) {
         return Ok(Some(cluster));
     }
     Ok(None)
 }
 
-/// Whether other tools have installed etcd on one of the hosts, and no quorum of members is known to work.
-fn is_unmanaged_without_quorum(cluster: &Cluster<'_>) -> bool {
+/// Whether other tools have installed etcd on one of the hosts, and the members have no quorum or refuse this machine's login.
+fn is_unmanaged_and_inaccessible(cluster: &Cluster<'_>, backup_error: &TaskError) -> bool {
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
     let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
-    is_installed_by_others && !has_quorum
+    is_installed_by_others && (!has_quorum || is_login_refused(cluster, backup_error))
+}
+
+/// Whether etcd's authentication has refused this machine, in the health check or in the backup that has failed.
+fn is_login_refused(cluster: &Cluster<'_>, backup_error: &TaskError) -> bool {
+    is_call_denied(backup_error) || cluster.members.as_ref().is_some_and(|members| members.denial().is_some())
 }
 
 /// Returns the hosts whose data folder may be copied, the one with the newest data first.

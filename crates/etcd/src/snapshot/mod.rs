@@ -22,6 +22,7 @@ mod tests;
 mod unpack;
 mod unshared;
 mod usage;
+mod without_auth;
 mod writeback;
 
 pub use auth::Auth;
@@ -38,3 +39,4 @@ pub use store::{NewSnapshot, SnapshotStore, file_name, timestamp};
 pub use unpack::{UnpackError, Unpacked, database_in, needs_unpacking, unpack};
 pub use unshared::Unshared;
 pub use usage::Usage;
+pub use without_auth::turn_auth_off;

@@ -81,10 +81,10 @@ fn authorities(member: &Member) -> Vec<String> {
 }
 
 /// Calls a member with each CA and each certificate on its host, until it serves a read. If it serves none, any answer counts.
-/// `None` if it does not answer, or has certificates that have expired.
+/// `None` if it does not answer, tells nothing without a login, or has certificates that have expired.
 ///
 /// # Errors
-/// It asks for a password, or has a certificate that no call can verify.
+/// It has a certificate that no call can verify.
 pub async fn call(
     connection: &Connection,
     member: &Member,
@@ -117,9 +117,6 @@ pub async fn call(
         };
         let client = first_that_answers(ways, |way| MemberClient::through(connection.session(), way, &access, limit));
         match async { client.await?.report().await }.await {
-            Ok(report) if report.wrong_password => {
-                return Err(needs_password(&"authentication failed: wrong user or password"));
-            }
             Ok(report) => {
                 let is_denied = report.denied;
                 let answer = Answer {
@@ -145,7 +142,7 @@ pub async fn call(
         member.process.files.iter().any(|(option, file)| !option.ends_with("key-file") && file.certificates.is_empty());
     Err(match failure {
         _ if denied.is_some() => return Ok(denied),
-        Some(error) if error.is_denied() => needs_password(&error),
+        Some(error) if error.is_denied() => return Ok(None),
         Some(CallError::Tcp(_)) => return Ok(None),
         _ if has_expired || lacks_file => return Ok(None),
         failure => {
@@ -204,12 +201,6 @@ pub async fn untried(connection: &Connection, member: &Member) -> Result<Option<
     let ca = authorities.first();
     let only_ca = Credentials { files: files(connection, ca, None).await?, ca: ca.cloned() };
     Ok(expired.or(Some(only_ca).filter(|own| !own.files.ca.is_empty())))
-}
-
-pub fn needs_password(error: &impl std::fmt::Display) -> TaskError {
-    let hint = "give the password of a user with the role root: `--etcd-password-file FILE` or `--etcd-password-command CMD`, and \
-                `--etcd-user NAME`";
-    TaskError::problem(ExitStatus::Usage, format!("etcd's authentication is enabled: {error}"), hint)
 }
 
 /// The key of the CA, from the first of these files on any of the hosts that has it.

@@ -162,7 +162,12 @@ impl Census<'_> {
             Some(List {
                 members: report.members.clone().ok()?,
                 source: ListSource::Answer,
-                cluster: Some(status.cluster),
+                // Without a login, the status may lack the cluster's ID.
+                cluster: if status.cluster == ClusterId(0) {
+                    identity.map(|own| own.cluster)
+                } else {
+                    Some(status.cluster)
+                },
                 version: status.version.parse().ok(),
                 has_leader: status.leader.is_some() && !status.learner,
                 index: status.applied_index,

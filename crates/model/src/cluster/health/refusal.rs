@@ -23,9 +23,13 @@ impl AccessDenial {
         match self {
             Self::Admin { has_ca_key: true, .. } => "`etcd-ha repair` issues a new one",
             Self::Admin { .. } => "replace it and its key with a new client certificate",
-            Self::Password => "correct the password; if the inventory is an old copy, get the current one",
+            Self::Password => {
+                "correct the password; if the inventory is an old copy, get the current one. \
+                 For a lost password, see `--without-auth` in `etcd-ha backup --help`"
+            }
             Self::Rights => {
-                "name such a user and the password in the inventory's `auth`, or use the PKI folder that has the members' CA"
+                "name such a user and the password in the inventory's `auth`, or use the PKI folder that has the members' CA. \
+                 For a lost password, see `--without-auth` in `etcd-ha backup --help`"
             }
         }
     }
