@@ -5,6 +5,7 @@ use super::steps::Refusal;
 use crate::cause::Cause;
 use crate::command::Command;
 use etcd::identity::ClusterId;
+use model::cluster::start_hazard::StartHazard;
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +53,8 @@ pub enum AdoptionObstacle {
     NotRead { host: String, adopt_command: String },
     #[error("the drop-in `{path}` on `{name}` would change etcd-ha's unit, too")]
     SharedDropIn { path: String, name: String, own: String },
+    #[error("{hazard}")]
+    UnsafeStart { hazard: StartHazard },
 }
 
 impl From<AdoptionObstacle> for Refusal {
@@ -109,6 +112,7 @@ impl From<AdoptionObstacle> for Refusal {
                 "in the inventory's `log-outputs`, name a folder of its own below /var/log, or delete \
                  that setting",
             ),
+            AdoptionObstacle::UnsafeStart { hazard } => refusal.text(Also, hazard.describe_correction()),
             AdoptionObstacle::TwoMembers => refusal.text(
                 Also,
                 "`--take-over --allow-outage` restarts them nevertheless, and no client is served for \

@@ -57,7 +57,7 @@ impl From<BootstrapError> for Refusal {
                     Sentence,
                     "if that was a mistake, ",
                     Command::Stop(vec![other.clone()]),
-                    " lets them form their cluster again",
+                    " lets them form their cluster again, without the writes that it has acknowledged since",
                 )
                 .text(Sentence, format!("replace them only if `{other}` has the right data")),
             DataProblem::Removed { .. } => refusal

@@ -1,5 +1,6 @@
 //! Hosts that need a new member: their data is lost, damaged, wrong, or not a voter's.
 
+use super::adopted_units::offer_stop_of_forced_member;
 use super::host::unit_state;
 use super::logged;
 use super::running_process::should_save_open_files;
@@ -11,7 +12,7 @@ use crate::remedy::{Fix, Remedy, SEE_ATTEMPT};
 use crate::unusable_data::member_with_unusable_data;
 use crate::why::crash_cause;
 use model::cluster::bootstrap::split::Split;
-use model::cluster::bootstrap::strays::{forced_out, strays};
+use model::cluster::bootstrap::strays::strays;
 use model::cluster::bootstrap::{Damage, DataProblem, Found};
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::problem::Problem;
@@ -179,7 +180,7 @@ fn with_new_member(
     let is_removed =
         |other: &HostNode<'_>| matches!(other.member_state(), MemberState::Removed(_)) && other.facts.has_data();
     if members.list().len() == 1 && observation.nodes().any(|other| is_removed(&other)) {
-        let finding = forced_out(&cluster.found(), members).into_iter().fold(finding, Finding::outside);
+        let finding = offer_stop_of_forced_member(cluster, members, finding);
         return if is_removed(node) { replace(finding) } else { finding };
     }
     // The inventory may be from before this host was replaced by another one.

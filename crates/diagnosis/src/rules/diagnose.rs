@@ -1,5 +1,6 @@
 //! Applies all rules, and decides which findings come first.
 
+use super::adopted_units::replace_unsafe_starts;
 use super::{
     access, adopted_certificates, alarms, clients, credentials, data, host, journals, member_list, notices, ports,
     process, quorum, root_causes, upkeep,
@@ -18,6 +19,7 @@ pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
     let mut of_hosts: Vec<Finding> = hosts.flat_map(|host| of_host(observation, host)).collect();
     let mut findings = root_causes::findings(observation);
     if findings.is_empty() {
+        replace_unsafe_starts(observation, &mut of_hosts);
         findings = with_faults_of_cluster(observation, of_hosts);
     } else {
         // A restore gives the members the inventory's addresses.

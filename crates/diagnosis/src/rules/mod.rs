@@ -2,6 +2,7 @@
 
 mod access;
 mod adopted_certificates;
+mod adopted_units;
 mod alarms;
 mod clients;
 mod credentials;

@@ -245,7 +245,11 @@ impl<'a, W: World> Steps<'a, W> {
             decided = task.check(&observed.node(host))?;
         }
         let node = observed.node(host);
-        self.engine.require_allowed(&decided, Some(node.facts))?;
+        let is_exempt_from_restriction = matches!(task, HostTaskKind::Stop(_) | HostTaskKind::Restart(_))
+            && self.engine.restriction.is_some_and(|restriction| restriction.allows_stop_and_restart(node.facts));
+        if !is_exempt_from_restriction {
+            self.engine.require_allowed(&decided, Some(node.facts))?;
+        }
         let Decision::Do(change, parts) = decided else { return Ok(Vec::new()) };
         let is_for_good = matches!(task, HostTaskKind::RemoveMemberFiles(_) | HostTaskKind::RetireData(_));
         if change.takes_down() && !is_for_good {

@@ -53,6 +53,8 @@ fn adopted_members_change_only_by_a_takeover() {
         ("no consent", found(TLS), allowing(TakeOver::No), not_ours),
         ("a replacement", found(TLS), (replace("node01", ""), TakeOver::No), not_ours),
         ("a destroy", found(TLS), (Intent::Destroy { data: true }, TakeOver::No), not_ours),
+        ("a stop", found(TLS), (Intent::Stop, TakeOver::No), "stop"),
+        ("the stop of a pod", read_only(), (Intent::Stop, TakeOver::No), "the cluster is adopted for reading only"),
         ("maintenance", found(TLS), (Intent::Maintain, TakeOver::No), "maintain"),
         ("the same for a pod", read_only(), (Intent::Maintain, TakeOver::No), "maintain"),
         ("the takeover of a pod", read_only(), rolling(), "the cluster is adopted for reading only"),

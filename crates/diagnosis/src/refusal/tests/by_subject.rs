@@ -25,6 +25,7 @@ fn adoption() {
         AdoptionObstacle::TwoMembers,
         AdoptionObstacle::NotRead { host: "node02".into(), adopt_command: "ADOPT_COMMAND".into() },
         AdoptionObstacle::SharedDropIn { path: "/etc/ssl/etcd.pem".into(), name: "node02".into(), own: "OWN".into() },
+        AdoptionObstacle::UnsafeStart { hazard: model::cluster::start_hazard::StartHazard::NoData },
     ];
     assert_complete(include_str!("../adoption.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());

@@ -230,8 +230,9 @@ pub fn explain_missing_certificates(host: &Host, facts: &HostFacts) -> TaskError
 /// Whether the run might start an etcd that is older than its data: one that another tool installed, or one that a rollback
 /// brings back. Other tools' installations count only when all hosts are observed, that is without `only_host`.
 fn may_start_outdated_etcd(cluster: &Cluster<'_>, only_host: Option<&Host>, needs: Needs) -> bool {
+    let is_concerned = |host: &Host| only_host.is_none_or(|only_host| only_host.name == host.name);
     let has_etcd_of_other_tool =
-        only_host.is_none() && cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+        cluster.observed().any(|(host, facts)| is_concerned(host) && facts.installation().is_foreign());
     let may_roll_back_to_earlier_minor = needs.stored_version && cluster.keeps_earlier_minor();
     has_etcd_of_other_tool || may_roll_back_to_earlier_minor
 }

@@ -88,17 +88,6 @@ pub fn forced_by(found: &[Found], members: &ClusterHealth) -> Option<String> {
     (removed >= quorum(found.len())).then_some(host)
 }
 
-/// What to do about the member of [`forced_by`].
-#[must_use]
-pub fn forced_out(found: &[Found], members: &ClusterHealth) -> Option<String> {
-    forced_by(found, members).map(|host| {
-        format!(
-            "leave every data dir as it is: `{host}` turns most members away, as after `--force-new-cluster`. If that was a \
-             mistake, `etcd-ha stop --limit {host}` lets them form their cluster again. Replace them only if `{host}` has the right data"
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -114,8 +114,9 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
     };
     facts.service.start_blocks.clear();
     facts.runtime = Runtime::default();
+    let generation = if facts.installation().is_foreign() { Some(FOUND) } else { facts.config.active.as_deref() };
     facts.process = Some(Process {
-        generation: facts.config.active.as_deref().map(|active| digest_of(active).to_owned()),
+        generation: generation.map(|name| digest_of(name).to_owned()),
         variables: options_in(facts.config.environment.as_deref().unwrap_or_default()),
     });
     facts.service.work = None;

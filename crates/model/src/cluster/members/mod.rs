@@ -6,3 +6,4 @@ pub(super) mod member_state;
 pub(super) mod node;
 pub mod replacement;
 pub(super) mod restriction;
+pub mod start_hazard;

@@ -1,7 +1,7 @@
 //! The changes that a cluster allows as long as something else manages its members.
 
 use crate::cluster::changes::change::Change;
-use crate::host::HostFacts;
+use crate::host::{HostFacts, Installation};
 
 /// Why most changes are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +17,14 @@ pub enum Restriction {
 }
 
 impl Restriction {
+    /// Whether the tasks `stop` and `restart` may run on a host with these facts. They change no file of another tool's installation,
+    /// unlike the other tasks that take a member down.
+    #[must_use]
+    pub fn allows_stop_and_restart(&self, facts: &HostFacts) -> bool {
+        let has_member_of_this_cluster = facts.installation() != Installation::None;
+        matches!(self, Self::NotTakenOver { .. }) && has_member_of_this_cluster
+    }
+
     /// Whether the change may be made on a host with these facts or, without facts, from the controller.
     #[must_use]
     pub fn allows(&self, change: Change, facts: Option<&HostFacts>) -> bool {

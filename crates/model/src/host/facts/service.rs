@@ -15,6 +15,8 @@ pub struct Service {
     pub drop_ins: DropIns,
     /// How the process of an adopted member was started, or else how its unit would start one, unless that is ours.
     pub started: Option<Started>,
+    /// How the unit of a running adopted member would start the next process. Its files may have changed since the last start.
+    pub next_start: Option<Started>,
     /// The units that ran until a command stopped the member, and that were not seen active since.
     pub stopped_dependents: BTreeSet<String>,
     /// What keeps systemd from starting the member.

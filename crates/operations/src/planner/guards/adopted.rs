@@ -86,6 +86,7 @@ fn can_run_under_restriction(intent: &Intent, restriction: &Restriction) -> bool
         Intent::Playbook(playbook) => !has_forbidden_purpose(playbook, restriction),
         // These work on the data, and leave the other tool's unit alone.
         Intent::Maintain | Intent::PutBack(_) => true,
+        Intent::Stop => matches!(restriction, Restriction::NotTakenOver { .. }),
         Intent::Rollback { .. } => is_allowed_on_every_host(Change::RollBack, restriction),
         _ => false,
     }

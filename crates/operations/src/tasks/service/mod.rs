@@ -1,5 +1,6 @@
 //! A member's process, its leadership and its alarms.
 
+pub(super) mod adopted_unit;
 pub(super) mod await_members;
 pub(super) mod compact;
 pub(super) mod crash;

@@ -1,5 +1,6 @@
 //! `restart`: restarts the member if its process was not started with the active files, no matter which run changed them.
 
+use super::adopted_unit::{build_data_folder_probe, reload_and_check_edited_unit, require_safe_start};
 use super::start::{fit, start};
 use super::wait_healthy::{STEADY, crashed, readiness};
 use crate::tasks::check::preflight::refuse;
@@ -92,15 +93,24 @@ fn inherited(node: &HostNode<'_>) -> Option<String> {
 }
 
 impl HostTask for Restart {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        build_data_folder_probe(node)
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         // systemd is about to start a member that was killed.
         if node.facts.unit.is_down() && !node.facts.unit.comes_up() {
             fit(node)?;
+            require_safe_start(node)?;
             return Ok(Decision::one(Change::Restart, "start etcd, which is down"));
         }
+        if self.always {
+            require_safe_start(node)?;
+            return Ok(Decision::one(Change::Restart, "restart etcd"));
+        }
         Ok(match outdated(node) {
-            _ if self.always => Decision::one(Change::Restart, "restart etcd"),
             Some(why) => {
+                require_safe_start(node)?;
                 require_no_new_override(node.facts)?;
                 Decision::one(Change::Restart, format!("restart etcd: {why}"))
             }
@@ -124,6 +134,7 @@ impl HostTask for Restart {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        reload_and_check_edited_unit(node, context).await?;
         if node.turn.is_some_and(|turn| turn.without_quorum) {
             // The member becomes ready only with a quorum, which may need members that are changed later.
             return start(node, context).await.map(drop);

@@ -3,6 +3,7 @@
 //! A member becomes ready only with a quorum, so the task cannot wait until the first member of a new cluster is healthy. It ends
 //! once the process listens on its peer port. The play ends once the member is healthy.
 
+use super::adopted_unit::{build_data_folder_probe, reload_and_check_edited_unit, require_safe_start};
 use super::wait_healthy::readiness;
 use crate::tasks::install::rollback::renewed;
 use crate::tasks::scripts::{StartScript, UnblockStartScript};
@@ -41,6 +42,10 @@ impl Start {
 }
 
 impl HostTask for Start {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        build_data_folder_probe(node)
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if self.new && node.is_to_be_added() {
             return Ok(Decision::Nothing);
@@ -65,8 +70,10 @@ impl HostTask for Start {
             return Ok(Decision::all(Change::Harmless, changes));
         }
         if unit.is_down() {
+            require_safe_start(node)?;
             changes.push(Summary::new("start etcd"));
         } else if !unit.ready() && !member && !node.facts.runs_active() {
+            require_safe_start(node)?;
             // It does not serve yet, so restarting it needs no gate.
             changes.push(Summary::new("restart etcd, which is still starting with an older configuration"));
         }
@@ -93,6 +100,7 @@ impl HostTask for Start {
             text += &format!("systemctl enable --quiet {}\n", node.layout().unit);
             return context.run(Script::new("enable etcd", &text)).await;
         }
+        reload_and_check_edited_unit(node, context).await?;
         let listens = start(node, context).await?;
         context.look_now.set(!listens);
         Ok(())

@@ -6,6 +6,7 @@ use crate::tasks::scripts::{StopScript, WouldBeStartedScript};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use hosts::fleet::TaskError;
 use hosts::host::{Script, member_script};
+use model::cluster::start_hazard::find_start_hazard;
 use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 use std::time::Duration;
@@ -54,6 +55,13 @@ impl HostTask for Stop {
             changes.push(Summary::new(format!("block its start, since {reason}")));
         }
         Ok(Decision::all(Change::Stop, changes))
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        match find_start_hazard(node) {
+            Some(hazard) => vec![format!("`start` will refuse this member, and its host should not reboot: {hazard}")],
+            None => Vec::new(),
+        }
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

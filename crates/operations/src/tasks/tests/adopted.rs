@@ -101,3 +101,65 @@ fn only_data_of_the_adopted_cluster_is_recognized() {
     );
     assert!(!other.installation().awaits_takeover() && other.service.started.is_none());
 }
+
+/// Changes the facts of a host.
+type Edit = fn(&mut HostFacts);
+
+fn next_start(facts: &mut HostFacts) -> &mut Started {
+    let started = facts.service.started.clone().unwrap();
+    facts.service.next_start.get_or_insert(started)
+}
+
+fn use_config_file(facts: &mut HostFacts, text: Option<&str>) {
+    next_start(facts).arguments = vec!["--config-file=/c".to_owned()];
+    next_start(facts).file = text.map(str::to_owned);
+}
+
+#[test]
+fn a_restart_is_judged_by_the_next_start_and_not_by_the_last_one() {
+    use model::cluster::HostNode;
+    use model::cluster::start_hazard::StartHazard::{ForcesNewCluster, NoData, OtherMinorVersion, UnreadableFiles};
+    use model::cluster::start_hazard::find_start_hazard;
+    let other_minor = |version: &str| Some(OtherMinorVersion { program: version.parse().unwrap(), cluster_minor: 5 });
+    let table: &[(&str, Edit, _)] = &[
+        ("nothing has changed", |_| {}, None),
+        ("deleted data", |facts| facts.data = None, Some(NoData)),
+        ("a flag", |facts| next_start(facts).arguments.push("-force-new-cluster".into()), Some(ForcesNewCluster)),
+        ("a flag that is off", |facts| next_start(facts).arguments.push("--force-new-cluster=false".into()), None),
+        (
+            "a variable",
+            |facts| next_start(facts).variables.push("ETCD_FORCE_NEW_CLUSTER=1".into()),
+            Some(ForcesNewCluster),
+        ),
+        ("a key in the file", |facts| use_config_file(facts, Some("force-new-cluster: true")), Some(ForcesNewCluster)),
+        (
+            "a variable that the file overrides",
+            |facts| {
+                use_config_file(facts, Some("name: a"));
+                next_start(facts).variables.push("ETCD_FORCE_NEW_CLUSTER=true".into());
+            },
+            None,
+        ),
+        (
+            "a flag that only the last start had",
+            |facts| {
+                next_start(facts);
+                facts.service.started.as_mut().unwrap().arguments.push("--force-new-cluster".into());
+            },
+            None,
+        ),
+        ("a lost file", |facts| use_config_file(facts, None), Some(UnreadableFiles)),
+        ("a lost program", |facts| next_start(facts).program = None, Some(UnreadableFiles)),
+        ("a masked unit", |facts| facts.unit.load = "masked".into(), Some(UnreadableFiles)),
+        ("a later patch", |facts| next_start(facts).version = "3.5.30".parse().ok(), None),
+        ("a later minor", |facts| next_start(facts).version = "3.6.1".parse().ok(), other_minor("3.6.1")),
+        ("an earlier minor", |facts| next_start(facts).version = "3.4.30".parse().ok(), other_minor("3.4.30")),
+    ];
+    for (what, edit, expected) in table {
+        let scene = found("--name=a").facts(*edit);
+        let cluster = &scene.cluster();
+        let host = &scene.inventory.hosts[0];
+        let node = HostNode { cluster, host, facts: &scene.facts["node01"], turn: None, probe: None };
+        assert_eq!(find_start_hazard(&node), *expected, "{what}");
+    }
+}
