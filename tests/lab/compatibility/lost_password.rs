@@ -1,0 +1,81 @@
+//! A cluster that another tool has set up, and whose root password nobody knows. The steps are those of `docs/lost-password.md`.
+
+use crate::adoption::{adopt, existing, inventory};
+use crate::site::{Site, shell};
+use crate::versions::default_version;
+
+/// Runs node01's own etcdctl as this `USER:PASSWORD`. Returns the output, or `None` if the command fails.
+fn run_etcdctl_as(site: &Site, login: &str, words: &str) -> Option<String> {
+    let script = format!("sed 's/ ETCDCTL_USER=.*//' /root/ctl | ETCDCTL_USER={login} sh -s -- {words}");
+    let output = site.lab.exec("node01", &script);
+    if !output.status.success() {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// Adds the user `app`, who may use the keys below `app/`, and the user `reader`, who may read all keys.
+fn add_users(site: &Site) {
+    for words in [
+        "put app/first 1",
+        "user add app:secret",
+        "role add app",
+        "role grant-permission app readwrite app/ --prefix",
+        "user grant-role app app",
+        "user add reader:secret",
+        "role add reader",
+        "role grant-permission reader read '' --prefix",
+        "user grant-role reader reader",
+    ] {
+        site.lab.read("node01", &format!("/root/ctl {words}"));
+    }
+    site.write_file("secret", "secret\n");
+}
+
+/// Adopts the cluster anew with these flags, and checks that a backup has its keys.
+fn adopt_and_back_up(site: &Site, flags: &str) {
+    shell(&site.path(""), "rm -rf lab.yaml lab.pki lab-*.db*");
+    adopt(site, flags);
+    assert_eq!(inventory(site).matches("  - name: ").count(), site.pids().len());
+    site.run("backup").exits(0).says(&["unconfirmed copy"]);
+    assert_eq!(site.run("backup get latest app/first").exits(0).stdout, "1");
+}
+
+fn adopt_without_root_password(site: &Site) {
+    adopt_and_back_up(site, "--etcd-user reader --etcd-password-file secret");
+    for flags in ["--etcd-user app --etcd-password-file secret", "--etcd-password-file secret", ""] {
+        adopt_and_back_up(site, flags);
+        site.run("explain").exits(3).says(&["--without-auth"]).never_says(&["no quorum"]);
+    }
+}
+
+fn set_new_root_password(site: &Site) {
+    run_etcdctl_as(site, "app:secret", "put app/last 2").unwrap();
+    site.run("stop --yes").exits(0);
+    site.run("backup --without-auth").exits(0).says(&["auth enable"]);
+    site.run("restore latest --take-over --yes-restore lab").exits(0).says(&["has authentication off"]);
+    site.write_file("password", "new\n");
+    site.run_printed_line("etcdctl -i lab.yaml user passwd root --interactive=false <password").exits(0);
+    site.run_with("etcdctl -i lab.yaml auth enable").exits(0);
+    site.write_file("lab.yaml", &(inventory(site) + "auth: { password: { file: password } }\n"));
+    site.run("status").exits(0);
+
+    assert_eq!(run_etcdctl_as(site, "root:new", "user list").unwrap(), "app\nreader\nroot");
+    assert_eq!(run_etcdctl_as(site, "app:secret", "get app/ --prefix --print-value-only").unwrap(), "1\n2");
+    assert_eq!(run_etcdctl_as(site, "app:secret", "put other 1"), None);
+}
+
+pub fn three_members_with_tls_keep_their_keys_and_users() {
+    let site = existing(Site::up(3).with_release(), "yaml", Some(&default_version()));
+    add_users(&site);
+    adopt_without_root_password(&site);
+    set_new_root_password(&site);
+}
+
+pub fn one_member_without_tls_keeps_its_keys_and_users() {
+    let site = existing(Site::up(1), "debian", None);
+    add_users(&site);
+    site.lab.read("node01", "/root/ctl user add root:forgotten && /root/ctl auth enable");
+    adopt_without_root_password(&site);
+    set_new_root_password(&site);
+}
