@@ -36,7 +36,6 @@ fn add_users(site: &Site) {
 fn adopt_and_back_up(site: &Site, flags: &str) {
     shell(&site.path(""), "rm -rf lab.yaml lab.pki lab-*.db*");
     adopt(site, flags);
-    assert_eq!(inventory(site).matches("  - name: ").count(), site.pids().len());
     site.run("backup").exits(0).says(&["unconfirmed copy"]);
     assert_eq!(site.run("backup get latest app/first").exits(0).stdout, "1");
 }
@@ -69,6 +68,7 @@ pub fn three_members_with_tls_keep_their_keys_and_users() {
     let site = existing(Site::up(3).with_release(), "yaml", Some(&default_version()));
     add_users(&site);
     adopt_without_root_password(&site);
+    assert_eq!(inventory(&site).matches("  - name: ").count(), 3);
     set_new_root_password(&site);
 }
 

@@ -24,7 +24,7 @@ pub(super) fn replace_unsafe_starts(observation: &Observation<'_>, findings: &mu
 }
 
 fn starts_present_unit(remedy: &Remedy) -> bool {
-    matches!(remedy, Remedy::Repair(Fix::Start | Fix::Restart))
+    matches!(remedy, Remedy::Repair(Fix::Start | Fix::Restart | Fix::SaveOpenFiles))
 }
 
 /// Gives the finding the ways around a `hazard` in its member's adopted unit: a correction by hand, or a command that does not
@@ -38,15 +38,27 @@ fn replace_unsafe_start(
     finding.evidence.insert(0, hazard.to_string());
     // This drops all fixes and commands.
     finding.postpone();
-    if !may_have_forced_others_out(node) || list_majority_without_hazard(observation).is_none() {
-        // The fix installs etcd-ha's own unit and program.
-        finding.remedies.push(Remedy::Repair(Fix::RestoreFiles));
-    } else if has_quorum(node.cluster) {
-        let loss = "gives it the data of the others, and loses the writes that only this member has";
-        finding.remedies.push(Remedy::Choose(Command::Replace(node.host.name.clone()), loss.to_owned()));
-    }
+    finding.remedies.extend(choose_remedy_without_unit(observation, node));
     let correction = format!("{}; then run `repair` again", hazard.describe_correction());
     finding.remedies.push(Remedy::Manual(ManualStep::RemoveObstacle, correction));
+}
+
+/// Chooses how etcd-ha can bring back a member whose adopted unit must not start. `None` if another step has to come first.
+fn choose_remedy_without_unit(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Remedy> {
+    if !node.facts.has_data() {
+        return None;
+    }
+    let would_turn_majority_away =
+        may_have_forced_others_out(node) && list_majority_without_hazard(observation).is_some();
+    if !would_turn_majority_away {
+        // This fix starts the same data with etcd-ha's own unit and program.
+        return Some(Remedy::Repair(Fix::RestoreFiles));
+    }
+    if !has_quorum(node.cluster) {
+        return None;
+    }
+    let loss = "gives it the data of the others, and loses the writes that only this member has";
+    Some(Remedy::Choose(Command::Replace(node.host.name.clone()), loss.to_owned()))
 }
 
 fn has_quorum(cluster: &Cluster<'_>) -> bool {

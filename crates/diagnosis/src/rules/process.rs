@@ -121,15 +121,10 @@ fn crashing(node: &HostNode<'_>) -> Finding {
 }
 
 fn stopped(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
-    let HostNode { host, facts, cluster, .. } = *node;
+    let HostNode { host, facts, .. } = *node;
     let since = observation.close_up(host).and_then(|close_up| close_up.inactive_for);
     let since = since.map_or_else(String::new, |since| format!(" for {}", whole_seconds(since)));
     let enabled = if facts.unit.is_enabled() { "" } else { "; a reboot would not start it either" };
     let finding = Finding::of(host, Cause::Stopped).because([format!("{}{since}{enabled}", unit_state(facts))]);
-    let finding = if facts.installation().is_foreign() && cluster.start_would_upgrade() {
-        finding.because(["its program would upgrade the cluster".to_owned()]).run([Fix::RestoreFiles])
-    } else {
-        finding.run([Fix::Start])
-    };
-    finding.if_fix_fails(see_logs(node))
+    finding.run([Fix::Start]).if_fix_fails(see_logs(node))
 }

@@ -54,14 +54,6 @@ impl Cluster<'_> {
         let written = &self.inventory.version;
         Some(if written.minor == newest_patch.minor { written } else { newest_patch }.clone())
     }
-
-    /// Whether the cluster would go to a later minor version, if the members started with the programs on their hosts.
-    #[must_use]
-    pub fn start_would_upgrade(&self) -> bool {
-        let Some(kept) = self.found_version() else { return false };
-        let is_later = |host: &Host| self.program_version(host).is_some_and(|runs| runs.version.minor > kept.minor);
-        self.inventory.hosts.iter().all(is_later)
-    }
 }
 
 #[cfg(test)]

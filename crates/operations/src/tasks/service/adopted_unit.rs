@@ -8,8 +8,10 @@ use diagnosis::refusal::{AdoptionObstacle, Joint, Refusal};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::HostNode;
+use model::cluster::adopted::recognized;
 use model::cluster::start_hazard::{
-    StartHazard, find_start_hazard, find_unconfirmed_data_folder, is_run_by_adopted_unit, may_have_forced_others_out,
+    StartHazard, find_hazard_in_unit, find_start_hazard, find_unconfirmed_data_folder, is_run_by_adopted_unit,
+    may_have_forced_others_out,
 };
 
 /// Builds a shell command that fails if an adopted unit's `data-dir` does not lead to the member's data. `None` if there is no doubt.
@@ -19,16 +21,25 @@ pub(crate) fn build_data_folder_probe(node: &HostNode<'_>) -> Option<String> {
 }
 
 /// Refuses to start or restart an adopted unit if that would harm the cluster, or if the member would not come back.
-/// `node.probe` is the exit status of [`build_data_folder_probe`], if that has run.
 pub(crate) fn require_safe_start(node: &HostNode<'_>) -> Result<(), TaskError> {
     if let Some(hazard) = find_start_hazard(node) {
+        return Err(refuse_unsafe_start(node, hazard));
+    }
+    require_safe_unit(node)?;
+    refuse_restart_with_expired_certificate(node)
+}
+
+/// Refuses to start an adopted unit with harmful options or a harmful program. The caller has to ensure that the member has data.
+/// `node.probe` is the exit status of [`build_data_folder_probe`], if that has run.
+pub(crate) fn require_safe_unit(node: &HostNode<'_>) -> Result<(), TaskError> {
+    if let Some(hazard) = find_hazard_in_unit(node) {
         return Err(refuse_unsafe_start(node, hazard));
     }
     let has_probe_failed = node.probe.is_some_and(|exit_status| exit_status != 0);
     if has_probe_failed && let Some(folder) = find_unconfirmed_data_folder(node) {
         return Err(refuse_unsafe_start(node, StartHazard::OtherDataFolder { folder }));
     }
-    refuse_restart_with_expired_certificate(node)
+    Ok(())
 }
 
 /// Refuses to restart an adopted member whose certificate has expired. It works only through the connections that it has open.
@@ -45,7 +56,7 @@ fn refuse_restart_with_expired_certificate(node: &HostNode<'_>) -> Result<(), Ta
 }
 
 /// Builds the refusal to start an adopted unit. Its hint has the correction by hand, and a way that needs none.
-pub(crate) fn refuse_unsafe_start(node: &HostNode<'_>, hazard: StartHazard) -> TaskError {
+fn refuse_unsafe_start(node: &HostNode<'_>, hazard: StartHazard) -> TaskError {
     let is_data_in_doubt = hazard == StartHazard::NoData || may_have_forced_others_out(node);
     let refusal = Refusal::from(AdoptionObstacle::UnsafeStart { hazard });
     if is_data_in_doubt {
@@ -68,12 +79,13 @@ pub(crate) async fn reload_and_check_edited_unit(
         return Ok(());
     }
     context.run(Script::new("read the edited unit", "systemctl daemon-reload\n")).await?;
-    let Some(new_facts) = context.facts.take() else { return Err(TaskError::unobserved(node.host)) };
+    let Some(raw_facts) = context.facts.take() else { return Err(TaskError::unobserved(node.host)) };
+    let new_facts = recognized(node.host, &node.cluster.inventory.cluster, raw_facts);
     let mut reloaded_node = HostNode { facts: &new_facts, probe: None, ..*node };
     if let Some(probe) = build_data_folder_probe(&reloaded_node) {
         let print_status = format!("if {probe}; then echo 0; else echo 1; fi\n");
         let exit_status = context.output(Script::new("compare the data folders", &print_status)).await?;
         reloaded_node.probe = exit_status.trim().parse().ok();
     }
-    require_safe_start(&reloaded_node)
+    require_safe_unit(&reloaded_node)
 }

@@ -2,6 +2,9 @@
 //!
 //! An orderly stop would only wait for a process that hangs. etcd syncs each write before it confirms it, so a kill loses none.
 
+use super::adopted_unit::{
+    build_data_folder_probe, reload_and_check_edited_unit, require_safe_start, require_safe_unit,
+};
 use super::save_open_files::save_files_and_kill_member;
 use super::start::{require_not_retired, start};
 use super::wait_healthy::readiness;
@@ -17,10 +20,15 @@ use model::cluster::{Change, HostNode};
 pub struct ForceRestart;
 
 impl HostTask for ForceRestart {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        build_data_folder_probe(node)
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let runtime = &node.facts.runtime;
         require_not_retired(node)?;
         if runtime.holds_deleted_files {
+            require_safe_unit(node)?;
             let summary = "write the deleted data files back from etcd's process, and restart etcd";
             return Ok(Decision::one(Change::ForceRestart, summary));
         }
@@ -28,6 +36,7 @@ impl HostTask for ForceRestart {
         if answers || runtime.is_defragmenting || !node.facts.unit.runs() {
             return Ok(Decision::Nothing);
         }
+        require_safe_start(node)?;
         Ok(Decision::one(Change::ForceRestart, "kill etcd, which does not answer, and start it again"))
     }
 
@@ -36,6 +45,7 @@ impl HostTask for ForceRestart {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        reload_and_check_edited_unit(node, context).await?;
         let others_have_quorum = node.cluster.members.as_ref().is_some_and(|members| members.has_quorum());
         if !others_have_quorum && !node.facts.runtime.holds_deleted_files {
             context.progress("checking that it makes no progress, and that its data is intact");
