@@ -83,6 +83,10 @@ pub enum Step {
     /// Replaces the list of the hosts that restores have left out.
     NoteLeftOut(Vec<OtherHost>),
     Defragment,
+    /// Sends SIGCONT.
+    Resume,
+    /// Writes the deleted files that the process has open back to the disk.
+    SaveOpenFiles,
     /// Replaces the routes to former addresses.
     SetRoutes(BTreeMap<IpAddr, Option<IpAddr>>),
     Restore(RestoreStep),
@@ -114,7 +118,9 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
             let queue = (!node.facts.unit.dependents.is_empty()).then_some(Step::QueueDependents);
             renew(node).into_iter().chain([Step::Reload, Step::Restart]).chain(queue).collect()
         }
-        HostTaskKind::ForceRestart(_) => vec![Step::Stop, Step::Start],
+        HostTaskKind::Resume(_) => vec![Step::Resume],
+        HostTaskKind::SaveOpenFiles(_) => vec![Step::SaveOpenFiles, Step::Stop],
+        HostTaskKind::ForceRestart(_) => vec![Step::SaveOpenFiles, Step::Stop, Step::Start],
         HostTaskKind::StopDependents(_) => vec![Step::StopDependents],
         HostTaskKind::StartDependents(_) => vec![Step::StartDependents],
         HostTaskKind::RetireData(_) => {
@@ -327,6 +333,8 @@ impl Site {
                 machine.served &= disk.data.is_some();
             }
             Step::NoteLeftOut(hosts) => disk.left_out.clone_from(hosts),
+            Step::Resume => machine.resume_process(),
+            Step::SaveOpenFiles => disk.is_data_unlinked = false,
             Step::Defragment => defragment(self, place)?,
             Step::SetRoutes(routes) => {
                 machine.interface.as_mut().ok_or("ip: not found")?.former_routes.clone_from(routes)

@@ -7,7 +7,7 @@ use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd::identity::WalHead;
 use etcd_ha::desired::config::fence_address;
-use etcd_ha::host::facts::{ConfigFolder, Login, Mounts, Restores, Retirement, Service, System, TlsFiles};
+use etcd_ha::host::facts::{ConfigFolder, Login, Mounts, Restores, Retirement, Service, Suspension, System, TlsFiles};
 use etcd_ha::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,
     Process, Release, Space, UnitState,
@@ -95,6 +95,9 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         let mut variables = process.environment.options.clone();
         variables.extend(process.fenced.then(|| format!("ETCD_LISTEN_CLIENT_URLS={}", fence_address(host).url())));
         facts.process = Some(Process { generation, variables });
+        facts.runtime.pid = process.pid;
+        facts.runtime.suspension = process.is_stopped_by_signal.then_some(Suspension::Signal);
+        facts.runtime.holds_deleted_files = disk.is_data_unlinked;
         if process.stage >= Stage::Peers {
             facts.network.listening.insert(host.peer_port);
         }

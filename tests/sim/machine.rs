@@ -218,6 +218,17 @@ impl Machine {
         }
     }
 
+    /// Continues the process if a signal has stopped it. One that hangs stays as it is.
+    pub fn resume_process(&mut self) {
+        if let Some(process) = &mut self.process
+            && process.is_stopped_by_signal
+        {
+            process.is_stopped_by_signal = false;
+            process.frozen = false;
+            process.coming = false;
+        }
+    }
+
     pub fn is_frozen(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.frozen)
     }

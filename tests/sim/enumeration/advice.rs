@@ -61,9 +61,13 @@ fn find_subject(headline: &str) -> Option<usize> {
     (0..MAX_HOSTS).find(|place| headline.starts_with(&format!("{}:", name(*place))))
 }
 
-/// Reads the typed remedies of `explain`. The commands of notices count only if there is no fault.
+/// Reads the typed remedies of `explain`. The commands of notices count only if no fault has one.
 pub fn read_findings(findings: &[Finding]) -> Advice {
-    let has_fault = findings.iter().any(Finding::is_fault);
+    let has_command_for_fault = findings
+        .iter()
+        .filter(|finding| finding.is_fault())
+        .flat_map(Finding::steps)
+        .any(|remedy| remedy.command().is_some());
     let mut advice = Advice::default();
     for finding in findings {
         let place = find_subject(&finding.headline());
@@ -72,7 +76,7 @@ pub fn read_findings(findings: &[Finding]) -> Advice {
             if let Remedy::Manual(step, _) = remedy {
                 advice.manual_steps.push(AdvisedStep { step: *step, place, is_fallback: has_named_command });
             } else if let Some(command) = remedy.command()
-                && (finding.is_fault() || !has_fault)
+                && (finding.is_fault() || !has_command_for_fault)
             {
                 let line = command.line(INVENTORY);
                 let is_choice = matches!(remedy, Remedy::Choose(..));
