@@ -10,6 +10,7 @@ use crate::outvoted::with_hashes;
 use crate::shared::Decided;
 use etcd::api::{CallError, Listed, MemberUrl, Report};
 use etcd::identity::ClusterId;
+use etcd_ha::cluster::bootstrap::misplaced::set_apart_misplaced;
 use etcd_ha::cluster::bootstrap::strays::{set_apart, strays};
 use etcd_ha::cluster::bootstrap::{Found, membership_of_some};
 use etcd_ha::cluster::health::{ClusterHealth, Findings, HealthIssue, MemberProbe};
@@ -141,7 +142,8 @@ impl Sim<'_> {
         };
         let probes = self.places().map(|(place, host)| MemberProbe::new(host, self.report(place))).collect();
         let strays = if several && self.scope.restore.is_none() { strays(&self.found()) } else { BTreeMap::new() };
-        let mut health = ClusterHealth::assess(set_apart(probes, &strays));
+        let data_dirs = if self.scope.restore.is_none() { self.found() } else { Vec::new() };
+        let mut health = ClusterHealth::assess(set_apart_misplaced(set_apart(probes, &strays), &data_dirs));
         if let Some(host) = &self.scope.leaving {
             health = health.after_leaving(host);
         }

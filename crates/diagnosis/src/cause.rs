@@ -1,8 +1,10 @@
 //! Everything that can be wrong with a cluster. Each cause gets its words and its name for programs here.
 
+mod misplacement;
 mod obstacle;
 mod process;
 
+pub use misplacement::Misplacement;
 pub use obstacle::{Obstacle, RightFolder};
 pub use process::ProcessFault;
 
@@ -24,6 +26,7 @@ use model::cluster::restore::Unfinished;
 use model::cluster::{ExpiredCa, Restriction};
 use model::host::USER;
 use pki::{ExpiringClient, Stage};
+use std::net::IpAddr;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Cause {
@@ -85,6 +88,8 @@ pub enum Cause {
     /// The inventory has another name, address, port or folder for the member.
     #[error("{0}")]
     Moved(DataProblem),
+    #[error("the host has a new address, but its member is still set up for {old_address}")]
+    AddressLost { old_address: IpAddr },
 
     // The process.
     #[error("etcd was stopped, and does not start again by itself")]
@@ -105,6 +110,8 @@ pub enum Cause {
     NotReady,
     #[error("the member does not serve: {0}")]
     NotServing(HealthIssue),
+    #[error("a quorum serves, but this member does not join it")]
+    OutsideQuorum,
     #[error("the state of the member is unknown, since this machine cannot call it: {0}")]
     NotAsked(CallError),
     /// A known message of etcd or systemd.
@@ -130,6 +137,10 @@ pub enum Cause {
     BlamedByAlarm,
     #[error("{}", HealthIssue::Stray(*.0))]
     OtherCluster(ClusterId),
+    #[error("it has the data of cluster {actual}, but was set up for cluster {expected}")]
+    DataReplaced { expected: ClusterId, actual: ClusterId },
+    #[error("{0}")]
+    Misplaced(Misplacement),
     #[error("its data dir {0}")]
     UnclearData(DataProblem),
     #[error("its data may have writes that the other members lack")]
@@ -170,6 +181,8 @@ pub enum Cause {
     OldInventory { unlisted: Vec<String>, outsiders: Vec<String> },
     #[error("{0}")]
     RegisteredElsewhere(Problem),
+    #[error("the member list has the client URL of {other} for this member, since that host has run with its data")]
+    ListedAsOther { other: String },
     #[error("{0}")]
     Rival(Problem),
     #[error("the members disagree; if this lasts longer than a few seconds, they cannot reach each other")]
@@ -367,7 +380,7 @@ impl Cause {
             Self::FilesMissing | Self::ServesWithoutFiles => "files-missing",
             Self::NoPermission { .. } => "no-permission",
             Self::NotEnabled => "not-enabled",
-            Self::Moved(_) | Self::RegisteredElsewhere(_) => "moved",
+            Self::Moved(_) | Self::AddressLost { .. } | Self::RegisteredElsewhere(_) => "moved",
             Self::Stopped => "stopped",
             Self::NotManaged => "not-running",
             Self::Crashing | Self::NotServing(_) | Self::NotAsked(_) | Self::Unexplained { .. } => "unknown",
@@ -383,7 +396,9 @@ impl Cause {
             Self::DataDeleted => "files-gone",
             Self::WrongData => "wrong-data",
             Self::BlamedByAlarm | Self::Corrupt => "corrupt",
-            Self::OtherCluster(_) => "other-cluster",
+            Self::OtherCluster(_) | Self::DataReplaced { .. } => "other-cluster",
+            Self::Misplaced(_) => "other-member",
+            Self::ListedAsOther { .. } => "listed-as-other",
             Self::UnclearData(_) => "unclear-data",
             Self::OwnWrites => "own-writes",
             Self::DifferentData => "different-data",
@@ -401,7 +416,7 @@ impl Cause {
             Self::Disagreement => "disagreement",
             Self::NotDeployed | Self::NotFounded => "not-deployed",
             Self::Restoring(_) => "restoring",
-            Self::NoQuorum { .. } | Self::NoLeader => "no-quorum",
+            Self::NoQuorum { .. } | Self::NoLeader | Self::OutsideQuorum => "no-quorum",
             Self::QuorumUnknown => "quorum-unknown",
             Self::TooFewServe { .. } => "too-few-serve",
             Self::Credentials { .. } | Self::NoCredentials => "credentials",

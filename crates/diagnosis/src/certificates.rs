@@ -66,7 +66,11 @@ impl PortProblem {
             }
             Self::NoAnswer(CallError::Tls(_)) => "check which program listens on this port of the host",
             Self::NoAnswer(
-                CallError::Timeout { .. } | CallError::Broken { .. } | CallError::Refused { .. } | CallError::Stray(_),
+                CallError::Timeout { .. }
+                | CallError::Broken { .. }
+                | CallError::Refused { .. }
+                | CallError::Stray(_)
+                | CallError::Misplaced(_),
             )
             | Self::Untested(_) => "`etcd-ha health` shows the state of the member; `--timeout` waits longer",
             Self::Certificate(flaw) => flaw.hint(),

@@ -142,6 +142,7 @@ impl<'a> Observation<'a> {
         let name = &member.probe.host;
         let error = match &member.issue {
             Some(HealthIssue::NoLeader | HealthIssue::Learner | HealthIssue::Stray(_)) => return false,
+            Some(HealthIssue::Misplaced(_)) => return false,
             Some(HealthIssue::Unreachable(error)) => error,
             None | Some(HealthIssue::Alarm(_) | HealthIssue::Call(_) | HealthIssue::Diverged) => return true,
         };

@@ -23,6 +23,8 @@ pub enum Fix {
     /// Signs the certificates of adopted members again.
     RenewFound,
     RenewCertificates,
+    /// Stops an etcd that runs with the data of another member.
+    StopMisplaced,
     OpenPorts,
     Start,
     RollBack,
@@ -32,9 +34,13 @@ pub enum Fix {
     /// Removes a member that the inventory lacks and that never started.
     CancelJoin,
     Remove,
+    /// Moves a member to the new address of its host.
+    Move,
     Disarm,
     Rebuild,
     FreeSpace,
+    /// Restarts a member that serves, which writes its name and client URLs into the member list again.
+    Republish,
     /// Restarts members that serve, so it needs all others.
     Revoke,
 }
@@ -55,6 +61,7 @@ impl Fix {
             | Self::Restart
             | Self::Wait => false,
             Self::CancelJoin | Self::Remove | Self::Disarm | Self::Rebuild | Self::FreeSpace | Self::Revoke => true,
+            Self::StopMisplaced | Self::Move | Self::Republish => true,
         }
     }
 
@@ -79,6 +86,9 @@ impl Fix {
                 "remove the member, and put its data aside; a new member follows once all other voters serve"
             }
             Self::FreeSpace => "compact and defragment the database, and disarm the alarm if that makes room",
+            Self::StopMisplaced => "stop its etcd, which runs as another member",
+            Self::Move => "move the member to the host's new address",
+            Self::Republish => "restart the member, which corrects its entry",
             Self::Disarm => "disarm the alarm",
             Self::Rebuild => "rebuild the member from the other members; its old data is kept",
         }

@@ -120,6 +120,12 @@ impl From<BootstrapError> for Refusal {
                      aside and run again, or restore the inventory"
                 ),
             ),
+            DataProblem::OtherMember { .. } => refusal.text(
+                Also,
+                format!(
+                    "leave `{data_dir}` on `{host}` as it is; `etcd-ha explain` says whether that is the only copy"
+                ),
+            ),
             DataProblem::SameMember { .. } => refusal.text(
                 Also,
                 format!(

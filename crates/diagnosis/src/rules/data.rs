@@ -3,10 +3,12 @@
 use super::adopted_units::offer_stop_of_forced_member;
 use super::host::unit_state;
 use super::logged;
+use super::misplaced::diagnose_misplaced_data;
 use super::running_process::should_save_open_files;
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
+use crate::fitness::data_problems;
 use crate::observation::{Observation, has_no_unit};
 use crate::remedy::{Fix, Remedy, SEE_ATTEMPT};
 use crate::unusable_data::member_with_unusable_data;
@@ -21,7 +23,7 @@ use model::desired::config::{has_place_of, peer_url};
 use model::host::DataFile;
 use model::inventory::Host;
 
-const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";
+pub(super) const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";
 
 /// Whether the host has no voter with usable data.
 pub fn needs_new_member(node: &HostNode<'_>) -> bool {
@@ -55,6 +57,9 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     if Split::of(node.cluster).is_some_and(|split| split.side_of(&node.host.name).is_some()) {
         return None;
     }
+    if let Some(finding) = diagnose_misplaced_data(observation, node) {
+        return Some(finding);
+    }
     let mut finding =
         contradicted(node).or_else(|| not_joined(node)).unwrap_or_else(|| unusable_data(observation, node));
     if matches!(finding.cause, Cause::LogLost { .. } | Cause::DatabaseLost { .. } | Cause::DataTooOld { .. }) {
@@ -65,8 +70,10 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     }
     let Some(members) = node.cluster.members.as_deref() else { return Some(finding) };
     if finding.cause == Cause::DataDeleted && members.voters() == 1 {
-        let step = "its process has the only copy. Save the keys before you restore a backup:";
-        return Some(finding.outside(step).next([observation.line("etcdctl", "get '' --from-key -w json")]));
+        let finding = finding
+            .outside("its process has the only copy, so first save that:")
+            .next([observation.line("backup", "")]);
+        return Some(finding.choose(Command::restore_latest(), "loses the writes since the last backup"));
     }
     if members.has_undisputed_quorum() {
         finding = with_new_member(observation, node, members, finding);
@@ -163,7 +170,7 @@ fn unusable_data(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding 
 }
 
 /// Adds how the host gets a new member. That loses nothing only if a majority has all data without it.
-fn with_new_member(
+pub(super) fn with_new_member(
     observation: &Observation<'_>,
     node: &HostNode<'_>,
     members: &ClusterHealth,
@@ -206,7 +213,7 @@ fn with_new_member(
 /// The finding if the host has data that no command moves aside.
 pub(super) fn unclear(node: &HostNode<'_>) -> Option<Finding> {
     use DataProblem::{Foreign, SameMember, Unrecorded};
-    let errors = node.cluster.membership.as_ref()?.as_ref().err()?;
+    let errors = data_problems(node);
     let mut own = errors.iter().filter(|error| error.host == node.host.name);
     let error = own.find(|error| matches!(error.problem, Foreign(_) | SameMember { .. } | Unrecorded { .. }))?;
     Some(Finding::of(node.host, Cause::UnclearData(error.problem.clone())).next([Remedy::hint_of(error.clone())]))

@@ -2,8 +2,8 @@
 
 use super::adopted_units::replace_unsafe_starts;
 use super::{
-    access, adopted_certificates, alarms, clients, credentials, data, host, journals, member_list, notices, ports,
-    process, quorum, root_causes, upkeep,
+    access, addresses, adopted_certificates, alarms, clients, credentials, data, host, journals, logged, member_list,
+    misplaced, notices, ports, process, quorum, root_causes, upkeep,
 };
 use crate::cause::Cause;
 use crate::finding::{Finding, Severity};
@@ -29,6 +29,7 @@ pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
         findings.extend(member_list::rivals(observation));
     }
     settle_moves_first(&mut findings);
+    misplaced::put_return_of_data_first(&mut findings);
     findings.extend(clients::findings(observation));
     findings.extend(notices::findings(observation));
     findings.extend(upkeep::findings(observation));
@@ -86,12 +87,11 @@ fn of_host(observation: &Observation<'_>, host: &Host) -> Vec<Finding> {
         return vec![finding];
     }
     let mut findings = of_member(observation, node);
-    // Such a member looks lost, since the inventory looks for it in the wrong place.
-    let moved = member_list::moved(node);
-    if moved.is_some() || member_list::is_registered_elsewhere(node) {
-        findings.iter_mut().for_each(Finding::demote);
+    add_changes_of_identity(observation, node, &mut findings);
+    if misplaced::runs_on_other_host(observation, node) && !data::needs_new_member(node) {
+        findings.iter_mut().for_each(Finding::postpone);
     }
-    findings.extend(moved);
+    findings.extend(misplaced::diagnose_overwritten_entry(node));
     if !findings.iter().any(Finding::is_fault) {
         findings.extend(journals::of_healthy_member(observation, node));
     }
@@ -104,6 +104,25 @@ fn of_host(observation: &Observation<'_>, host: &Host) -> Vec<Finding> {
     findings
 }
 
+/// Adds a finding if the host's member has another name, address, port or folder than the inventory. Either the host has changed,
+/// or the inventory has.
+fn add_changes_of_identity(observation: &Observation<'_>, node: &HostNode<'_>, findings: &mut Vec<Finding>) {
+    // The options of a clone were never those of this host, and its new member gets others.
+    if misplaced::is_clone(node) && data::needs_new_member(node) {
+        return;
+    }
+    if let Some(old_address) = addresses::find_old_address(node) {
+        addresses::add_lost_address(observation, node, old_address, findings);
+        return;
+    }
+    // Such a member looks lost, since the inventory looks for it in the wrong place.
+    let moved = member_list::moved(node);
+    if moved.is_some() || member_list::is_registered_elsewhere(node) {
+        findings.iter_mut().for_each(Finding::demote);
+    }
+    findings.extend(moved);
+}
+
 /// The faults of a member, in the order in which they have to be dealt with. Only the first one has fixes.
 fn of_member(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding> {
     let mut findings = host::obstacles(observation, node);
@@ -113,6 +132,9 @@ fn of_member(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding>
     let mut of_data = data::finding(observation, node);
     if is_data_unknown {
         of_data.iter_mut().for_each(Finding::demote);
+    }
+    if of_data.is_some() {
+        findings.extend(logged::diagnose_port_of_new_member(observation, node));
     }
     findings.extend(of_data);
     findings.extend(member_list::retired(node));

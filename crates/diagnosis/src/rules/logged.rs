@@ -5,7 +5,8 @@ use crate::cause::Cause;
 use crate::command::Command;
 use crate::drift::starts_as_desired;
 use crate::finding::Finding;
-use crate::fitness::taken_ports::is_in_the_way;
+use crate::fitness::taken_ports::{self, is_in_the_way};
+use crate::manual_step::ManualStep;
 use crate::observation::Observation;
 use crate::remedy::Remedy;
 use crate::why::{Why, crash_cause};
@@ -92,6 +93,10 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
             }
             finding.next(new_files(signature.next))
         }
+        // A member also waits in vain if the leader has another history, or cannot reach it.
+        Message::NoQuorum | Message::StartTimeout if observation.can_change_members() => of(Cause::OutsideQuorum)
+            .outside("leave its data dir as it is, and check the network between the hosts:")
+            .next([observation.line("check", "")]),
         Message::PeerRefuses
         | Message::PeerSilent
         | Message::NoAnswerOfOthers
@@ -113,8 +118,30 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
     }
 }
 
+/// Returns the finding if another program has a port that a new member on this host would need.
+pub(super) fn diagnose_port_of_new_member(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
+    let HostNode { host, facts, .. } = *node;
+    // An etcd that crashes for another reason has the ports itself now and then.
+    let crashes_for_port = crash_cause(facts).is_some_and(|cause| cause.message == Message::PortTaken);
+    if !(facts.unit.stopped() || crashes_for_port) || facts.neighbours.process.is_some() {
+        return None;
+    }
+    let no_hint = "";
+    // While systemd tries another start, it is unknown whose the sockets are.
+    if !facts.unit.runs() && taken_ports::objections(host, facts, no_hint).is_empty() {
+        return None;
+    }
+    let port = *facts.network.listening.first()?;
+    let finding = Finding::of(host, Cause::PortTaken { port });
+    let step = "stop that program or its unit, and run `etcd-ha explain` again. This names the program:";
+    Some(finding.by_hand(ManualStep::RemoveObstacle, step).next([observation.exec(host, "ss -ltnp")]))
+}
+
 fn port_taken(observation: &Observation<'_>, node: &HostNode<'_>, finding: Finding) -> Finding {
-    let finding = finding.outside("stop that program or its unit, or choose other ports; etcd then starts by itself");
+    let finding = finding.by_hand(
+        ManualStep::RemoveObstacle,
+        "stop that program or its unit, or choose other ports; etcd then starts by itself",
+    );
     let mut holders = observation.close_up(node.host).into_iter().flat_map(|close_up| &close_up.holders);
     let blocks = |holder: &&Holder| holder.pid != node.facts.unit.main_pid && is_in_the_way(node.facts, holder.socket);
     let Some(Holder { socket, pid, name }) = holders.find(blocks) else {

@@ -1,5 +1,6 @@
 //! Differences between the inventory and the member list, and between the members.
 
+use super::addresses::find_old_address;
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::{Finding, Severity, Subject};
@@ -120,7 +121,11 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         members.outside().iter().map(|(id, host)| outsider(members, *id, host, may_be_old_copy)).collect();
     findings.extend(rivals(observation));
     for problem in &members.problems {
-        if matches!(problem, Problem::Moved { .. }) {
+        if let Problem::Moved { name, .. } = problem {
+            // A host that has lost its address has a finding of its own.
+            if observation.nodes().any(|node| node.host.name == *name && find_old_address(&node).is_some()) {
+                continue;
+            }
             let finding = Finding::fault(Cause::RegisteredElsewhere(problem.clone()));
             findings.push(finding.outside(GET_CURRENT).choose(Command::DEPLOY, APPLIES_CHANGES));
         } else if problem.settles() {

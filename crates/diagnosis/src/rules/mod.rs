@@ -1,6 +1,7 @@
 //! The rules of the diagnosis, one file for each subject. All are pure functions of an observation.
 
 mod access;
+mod addresses;
 mod adopted_certificates;
 mod adopted_units;
 mod alarms;
@@ -13,6 +14,7 @@ mod journals;
 mod limits;
 mod logged;
 mod member_list;
+mod misplaced;
 mod notices;
 mod ports;
 mod process;

@@ -3,13 +3,15 @@
 use super::adopted_certificates::{self, expired_certificates_hide_quorum};
 use super::host::{obstacles, unit_state};
 use super::process::CHECK_NETWORK;
-use super::{access, credentials, member_list};
+use super::{access, credentials, logged, member_list};
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::{Finding, Severity};
+use crate::manual_step::ManualStep;
 use crate::observation::{Observation, has_no_unit};
 use crate::split;
-use model::cluster::bootstrap::STALE_INVENTORY;
+use model::cluster::bootstrap::{Found, STALE_INVENTORY};
+use model::cluster::health::Verdict;
 use model::cluster::left_out::outside;
 use model::desired::Membership;
 use model::host::HostFacts;
@@ -37,6 +39,10 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     if let Some(finding) = split::finding(observation) {
         return vec![finding];
     }
+    let of_replaced_data = diagnose_replaced_data_of_only_member(observation);
+    if !of_replaced_data.is_empty() {
+        return of_replaced_data;
+    }
     if expired_certificates_hide_quorum(cluster) {
         return Vec::from_iter(adopted_certificates::finding(cluster));
     }
@@ -47,6 +53,37 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
             None => findings.extend(credentials::missing(observation)),
         }
     }
+    findings
+}
+
+/// Returns the findings if the only member is not healthy, and has the data of another cluster than it was set up for. No majority
+/// can say whether that data is wanted, as after a restore by hand, so the user chooses.
+fn diagnose_replaced_data_of_only_member(observation: &Observation<'_>) -> Vec<Finding> {
+    let is_healthy = observation.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
+    if is_healthy || observation.cluster.inventory.hosts.len() != 1 {
+        return Vec::new();
+    }
+    let Some(node) = observation.nodes().next() else { return Vec::new() };
+    let found = Found::on(node.host, node.facts);
+    let Some(expected) = found.recorded() else { return Vec::new() };
+    let Some(actual) = found.cluster() else { return Vec::new() };
+    if actual == expected || found.first_start {
+        return Vec::new();
+    }
+    let finding = Finding::of(node.host, Cause::DataReplaced { expected, actual });
+    let finding = if found.adopted.is_some() {
+        let step = format!(
+            "before you restore a backup, stop etcd, move {}/member to another folder, and run `etcd-ha explain` again",
+            found.data_dir
+        );
+        let finding = finding.by_hand(ManualStep::PutDataAside, step);
+        finding.outside(format!("to keep that data instead, set `adopted.cluster_id` to \"{actual}\""))
+    } else {
+        finding.choose(Command::DEPLOY, format!("keeps that data, and loses all of cluster {expected}"))
+    };
+    let mut findings = obstacles(observation, &node);
+    findings.extend(logged::diagnose_port_of_new_member(observation, &node));
+    findings.push(finding);
     findings
 }
 

@@ -56,7 +56,7 @@ impl MemberState {
             Self::Unhealthy(HealthIssue::Learner) => "learner",
             Self::Unhealthy(HealthIssue::Call(_)) => "unhealthy",
             Self::Unhealthy(HealthIssue::Unreachable(_)) => "no answer",
-            Self::Unhealthy(HealthIssue::Diverged) => "wrong data",
+            Self::Unhealthy(HealthIssue::Diverged | HealthIssue::Misplaced(_)) => "wrong data",
             Self::Unhealthy(HealthIssue::Stray(_)) => "other cluster",
             Self::Removed => "removed",
             Self::Starting => "starting",

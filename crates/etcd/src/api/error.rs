@@ -24,6 +24,9 @@ pub enum CallError {
     /// The member is not part of the cluster in question, so its answers do not count.
     #[error("it belongs to a separate cluster ({0})")]
     Stray(crate::identity::ClusterId),
+    /// The host has the data of this other member, so its answers do not count.
+    #[error("it has the data of another member ({0})")]
+    Misplaced(crate::identity::MemberId),
 }
 
 impl CallError {
@@ -34,7 +37,7 @@ impl CallError {
             Self::Ssh(_) | Self::Forbidden(_) | Self::Tcp(_) | Self::Timeout { .. } | Self::Broken { .. } => Some(
                 "`etcd-ha status` shows the state of the members, `etcd-ha explain` the cause; then run the same command again",
             ),
-            Self::Tls(_) | Self::Refused { .. } | Self::Stray(_) => None,
+            Self::Tls(_) | Self::Refused { .. } | Self::Stray(_) | Self::Misplaced(_) => None,
         }
     }
 

@@ -8,12 +8,15 @@ use crate::desired::{Founding, Membership};
 use crate::host::HostFacts;
 use etcd::identity::WalHead;
 
+mod address;
 mod error;
 mod found;
+pub mod misplaced;
 mod owner;
 pub mod split;
 pub mod strays;
 
+pub use address::find_lost_address;
 pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};
 pub use found::{Found, moved, wal_head};
 pub use owner::of_others;
@@ -46,6 +49,13 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
         problems.extend(
             found.iter().filter(|host| !host.first_start || host.data || host.may_write()).copied().flat_map(moved),
         );
+        // A member whose files were deleted still has the cluster's data, for as long as it runs.
+        let mut ready_members = found.iter().filter(|host| host.is_ready && !host.first_start);
+        if problems.is_empty()
+            && let Some(cluster) = ready_members.find_map(|host| host.recorded())
+        {
+            return Ok(Membership::Standing(cluster));
+        }
         if problems.is_empty() {
             let gone = found.iter().filter(|host| host.is_lost()).filter_map(|host| Some((host, host.recorded()?)));
             problems.extend(gone.map(|(host, cluster)| {
@@ -59,15 +69,10 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
     let restored = members.len() == found.len();
     let ours =
         |(host, wal): &&(&Found, WalHead)| host.recorded().is_some_and(|recorded| recorded == wal.cluster || restored);
-    for (index, member @ (host, wal)) in members.iter().enumerate() {
-        // Every etcd that was started without options has the same IDs.
-        let is_copy = |other: &&(&Found, WalHead)| other.1.member == wal.member && (ours(&member) || ours(other));
+    for (host, wal) in &members {
         if wal.cluster != head.cluster {
             let (cluster, other_host, other) = (wal.cluster, first.host.clone(), head.cluster);
             problems.push(host.error(DataProblem::Different { cluster, other_host, other }));
-        } else if let Some((twin, _)) = members[..index].iter().find(is_copy) {
-            let (member, other_host) = (wal.member, twin.host.clone());
-            problems.push(host.error(DataProblem::SameMember { member, other_host }));
         }
     }
     let of_ours = members.iter().find(ours);

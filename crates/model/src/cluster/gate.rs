@@ -8,6 +8,7 @@ mod forced_restart;
 
 pub use closed::{Closed, Consequence, FirstStep, Margin};
 
+use super::bootstrap::misplaced::can_stop_misplaced_member;
 use super::changes::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
@@ -91,6 +92,9 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     if scene.change == Change::ForceRestart && forced_restart::may_kill_member(health, host) {
         return Gate::Go(margin);
     }
+    if scene.change == Change::Stop && can_stop_misplaced_member(health, host) {
+        return Gate::Go(margin);
+    }
     let wrong_data = || would_spread_wrong_data(scene, host);
     match scene.change.risk() {
         // A turn may take its member down, whatever it begins with.
@@ -153,8 +157,14 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             None => {}
             // A member with a full database votes, and can wait.
             Some(issue) if issue.is_full() => {}
+            // Neither that host nor the one to be repaired is a part of the quorum.
+            Some(HealthIssue::Stray(_) | HealthIssue::Misplaced(_)) if !target_healthy && margin.has_quorum() => {}
             Some(
-                issue @ (HealthIssue::Alarm(_) | HealthIssue::Learner | HealthIssue::Diverged | HealthIssue::Stray(_)),
+                issue @ (HealthIssue::Alarm(_)
+                | HealthIssue::Learner
+                | HealthIssue::Diverged
+                | HealthIssue::Stray(_)
+                | HealthIssue::Misplaced(_)),
             ) => {
                 return Gate::refuse(Closed::Unhealthy(name.clone(), issue.clone(), margin));
             }
@@ -332,7 +342,9 @@ fn may_free_space(scene: &GateInput<'_>, margin: Margin) -> Gate {
                 wait = wait.or(Some(format!("member `{name}`: {issue}")));
                 continue;
             }
-            HealthIssue::Diverged | HealthIssue::Stray(_) => Some(FirstStep::for_data(health)),
+            HealthIssue::Diverged | HealthIssue::Stray(_) | HealthIssue::Misplaced(_) => {
+                Some(FirstStep::for_data(health))
+            }
             HealthIssue::Alarm(_) | HealthIssue::Learner => None,
         };
         return Gate::Refuse { reason: Closed::NotAllServe(name.clone(), issue.clone()), fix };

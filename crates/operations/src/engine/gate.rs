@@ -13,6 +13,7 @@ use common::boxed;
 use common::error::ExitStatus;
 use diagnosis::refusal::Refusal;
 use hosts::fleet::{LONGEST, TaskError};
+use model::cluster::bootstrap::find_lost_address;
 use model::cluster::gate::{Gate, GateInput, Margin, Process, RECENT, why_not_pause};
 use model::cluster::health::{Verdict, quorum};
 use model::cluster::space::{quota_in_file, quota_in_settings};
@@ -191,6 +192,12 @@ impl<W: World> Steps<'_, W> {
             let able = cluster
                 .observed()
                 .filter(|(host, facts)| facts.unit.ready() || (facts.can_start() && !crashing.contains(&host.name)));
+            // A member with wrong data, or at an address that its host has lost, may never become ready.
+            let able = able.filter(|(host, facts)| {
+                let has_wrong_data = cluster.members.as_ref().is_some_and(|health| health.has_wrong_data(&host.name));
+                let is_cut_off = facts.network.former_routes.is_empty() && find_lost_address(host, facts).is_some();
+                !has_wrong_data && !is_cut_off
+            });
             let units = able.map(|(host, facts)| (host.name.as_str(), &facts.unit));
             let coming = worth_waiting(units, hosts.len());
             let Some(first) = coming.first() else { return };

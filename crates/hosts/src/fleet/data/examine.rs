@@ -5,8 +5,9 @@ use crate::fleet::scripts::ExamineDatabaseScript;
 use crate::fleet::{Connections, FactsCache, HealthCache, TaskError, read_cluster_from_database, read_wal_in_folder};
 use crate::host::Script;
 use diagnosis::why::crash_cause;
-use etcd::signature::Specificity;
+use etcd::signature::{Message, Specificity};
 use etcd::snapshot::reports_damage;
+use etcd::wal::Wal;
 use futures::future::join_all;
 use model::cluster::bootstrap::wal_head;
 use model::host::{DataFile, HostFacts, HostLayout};
@@ -43,7 +44,9 @@ async fn needs_examination(health_cache: &HealthCache, facts: &HostFacts) -> boo
     if is_data_known_to_be_unusable {
         return false;
     }
-    let is_root_cause_unknown = logged_error.specificity != Specificity::Cause;
+    // etcd also replays an older version's entries if it has cut a damaged log before its newest raft snapshot.
+    let is_root_cause_unknown =
+        logged_error.specificity != Specificity::Cause || logged_error.message == Message::OldWal;
     if is_root_cause_unknown {
         return true;
     }
@@ -87,10 +90,15 @@ async fn find_damaged_file(
         return Ok(Some(DataFile::Database));
     }
     let wal = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
-    if wal.is_some_and(|wal| wal.is_damaged()) {
+    if wal.is_some_and(|wal| wal.is_damaged() || is_log_cut(&wal, facts)) {
         return Ok(Some(DataFile::Log));
     }
     Ok(None)
+}
+
+/// Whether the log ends before the member's newest raft snapshot. etcd cuts its log at a damaged record, and the rest looks intact.
+fn is_log_cut(log: &Wal, facts: &HostFacts) -> bool {
+    facts.data.as_ref().is_some_and(|data| log.end.last().index < data.raft_snapshot)
 }
 
 /// Tries to read the member list from the database file on the host, and returns true if the file yields none.

@@ -4,8 +4,10 @@ use super::verdict::ComparisonHistory;
 use crate::fleet::{FactsCache, FleetOptions, MemberClients, MemberCredentials, TaskError};
 use common::boxed;
 use etcd::api::CallError;
-use etcd::identity::{ClusterId, MemberId};
+use etcd::identity::MemberId;
 use futures::future::join_all;
+use model::cluster::bootstrap::Found;
+use model::cluster::bootstrap::misplaced::set_apart_misplaced;
 use model::cluster::bootstrap::strays::{set_apart, strays};
 use model::cluster::health::{ClusterHealth, Findings, MemberProbe};
 use model::cluster::problem::Problem;
@@ -125,8 +127,10 @@ impl HealthCache {
 
     /// Turns the members' answers into the health of the cluster.
     async fn assess_answers(&self, probes: Vec<MemberProbe>, access: &Access) -> ClusterHealth {
-        // A member of another cluster must not count for this one.
-        let probes = set_apart(probes, &self.find_hosts_of_other_clusters().await);
+        // A member of another cluster must not count for this one, nor a host with another member's data.
+        let data_dirs = self.list_data_dirs_to_check().await;
+        let probes = set_apart(probes, &strays(&data_dirs));
+        let probes = set_apart_misplaced(probes, &data_dirs);
         let mut health = ClusterHealth::assess(probes);
         if let Some(leaving_host) = &self.options.leaving {
             health = health.after_leaving(leaving_host);
@@ -147,12 +151,31 @@ impl HealthCache {
         }
     }
 
-    /// Returns the observed hosts with data of another cluster, and its ID. Empty during a restore, when that is expected.
-    async fn find_hosts_of_other_clusters(&self) -> BTreeMap<String, ClusterId> {
+    /// Returns the observed data directories, which show whose data each host has. Empty during a restore, when the hosts are
+    /// expected to have the data of two clusters.
+    async fn list_data_dirs_to_check(&self) -> Vec<Found> {
         if self.options.restore.is_some() {
-            return BTreeMap::new();
+            return Vec::new();
         }
-        strays(&self.facts_cache.observed_data_dirs().await)
+        self.facts_cache.observed_data_dirs().await
+    }
+
+    /// Returns the health of all members. If hosts that were observed after the members had answered turn out to have other
+    /// members' data, judges those answers again.
+    pub(super) async fn get_health_without_misplaced_members(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        let health = self.get().await?;
+        let probes: Vec<MemberProbe> = health.members.iter().map(|member| member.probe.clone()).collect();
+        let corrected_probes = set_apart_misplaced(probes.clone(), &self.list_data_dirs_to_check().await);
+        if corrected_probes == probes {
+            return Ok(health);
+        }
+        let access = self.credentials.get_even_if_invalid().await?;
+        let corrected_health = self.assess_answers(corrected_probes, &access).await;
+        let health = Arc::new(ClusterHealth { refused_admin: health.refused_admin.clone(), ..corrected_health });
+        if let Some(cached) = &mut *self.answers.lock().await {
+            cached.health = health.clone();
+        }
+        Ok(health)
     }
 
     /// Whether a member seems to have moved only because the inventory has a new `peer_port` that is not deployed yet.

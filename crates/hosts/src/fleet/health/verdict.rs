@@ -68,8 +68,11 @@ impl HealthCache {
     #[boxed(?Send)]
     pub async fn compare_data_and_assess_health(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
         self.facts_cache.refuse_hosts_of_newer_etcd_ha()?;
-        let health =
-            if self.has_several_clusters().await { self.reassess_without_strays().await? } else { self.get().await? };
+        let health = if self.has_several_clusters().await {
+            self.reassess_without_strays().await?
+        } else {
+            self.get_health_without_misplaced_members().await?
+        };
 
         let method = choose_comparison_method(depth, &health);
         let scope = ComparisonScope { hosts: find_readable_hosts(&health), method };

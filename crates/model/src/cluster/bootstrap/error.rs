@@ -54,6 +54,9 @@ pub enum DataProblem {
     Different { cluster: ClusterId, other_host: String, other: ClusterId },
     #[error("holds the data of member {member}, as that of `{other_host}` does")]
     SameMember { member: MemberId, other_host: String },
+    /// The member list shows that the data belongs elsewhere: on the host `owner`, if the inventory has that host.
+    #[error("holds the data of member {member}, which belongs on {}", .owner.as_deref().unwrap_or("another host"))]
+    OtherMember { member: MemberId, owner: Option<String> },
     /// The inventory has other members now. Contains those of the first deploy.
     #[error("is left from a bootstrap that never had a quorum, with other members ({0})")]
     Abandoned(String),
@@ -92,7 +95,12 @@ impl BootstrapError {
     /// Whether the problem is about the host `name`.
     #[must_use]
     pub fn concerns(&self, name: &str) -> bool {
-        self.host == name || matches!(&self.problem, DataProblem::SameMember { other_host, .. } if other_host == name)
+        match &self.problem {
+            _ if self.host == name => true,
+            DataProblem::SameMember { other_host, .. } => other_host == name,
+            DataProblem::OtherMember { owner, .. } => owner.as_deref() == Some(name),
+            _ => false,
+        }
     }
 }
 

@@ -1,11 +1,13 @@
 //! What a host shows about the cluster to which its member belongs.
 
+use super::address::{find_lost_address, read_configured_peer_url};
 use super::error::{BootstrapError, DATA_DIR, Damage, DataProblem, WAL_DIR};
 use crate::desired::Founding;
 use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, advertised_url, value_of};
 use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
 use etcd::identity::{ClusterId, WalHead, read_wal_head};
+use std::net::IpAddr;
 
 /// The beginning of the write-ahead log on the host, if it has one that can be read.
 pub fn wal_head(facts: &HostFacts) -> Option<WalHead> {
@@ -19,12 +21,18 @@ pub struct Found {
     pub address: String,
     pub data_dir: String,
     pub client_url: String,
+    /// The peer URL in the member's options.
+    pub configured_peer_url: Option<String>,
+    /// The address in that URL, if the host has the inventory's address instead.
+    pub lost_address: Option<IpAddr>,
     /// The folder with the write-ahead log.
     pub wal_dir: String,
     /// Whether the data directory has any content.
     pub data: bool,
     /// Whether etcd runs.
     pub runs: bool,
+    /// Whether its process has finished its start.
+    pub is_ready: bool,
     /// Whether its process fails again and again.
     pub crashes: bool,
     /// Whether there is a write-ahead log, readable or not.
@@ -77,6 +85,9 @@ impl Found {
             adopted: host.adopted.filter(|_| facts.installation().is_foreign()).map(|adopted| adopted.cluster_id),
             wal_dir: HostLayout::of(host).wal,
             data: facts.data.is_some(),
+            configured_peer_url: read_configured_peer_url(facts).map(str::to_owned),
+            lost_address: find_lost_address(host, facts),
+            is_ready: facts.unit.ready(),
             runs: facts.unit.runs(),
             crashes: facts.unit.keeps_crashing(),
             has_wal: facts.has_wal(),
@@ -104,8 +115,8 @@ impl Found {
         self.data && (self.wal.is_some() || !self.runs)
     }
 
-    /// Whether etcd may be about to write its first data.
-    pub(super) fn may_write(&self) -> bool {
+    /// Whether etcd runs without crashing, so that it may write data at any moment.
+    pub fn may_write(&self) -> bool {
         self.runs && !self.crashes
     }
 
@@ -122,7 +133,8 @@ impl Found {
     pub fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
         let runs_ours = facts.login.uid == Some(0) && (facts.runs_active() || facts.installation().is_foreign());
         let lacks_files = !facts.can_start() || facts.runtime.holds_deleted_files;
-        runs_ours && facts.unit.ready() && lacks_files && moved(&Self::on(host, facts)).is_empty()
+        let is_data_elsewhere = || moved(&Self::on(host, facts)).iter().any(|error| error.problem.moves_data());
+        runs_ours && facts.unit.ready() && lacks_files && !is_data_elsewhere()
     }
 
     /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it, nor does the empty
@@ -134,6 +146,12 @@ impl Found {
     /// The cluster to which its data belongs or, without data, its configuration.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.wal.map(|wal| wal.cluster).or_else(|| self.recorded())
+    }
+
+    /// The member's name in its options.
+    #[must_use]
+    pub fn configured_name(&self) -> Option<&str> {
+        value_of(self.environment.as_deref()?, "ETCD_NAME")
     }
 
     /// The cluster's name in the environment file. Layout 1 has it only in the token: `prod-0123456789abcdef`.
@@ -176,7 +194,7 @@ pub fn moved(found: &Found) -> Vec<BootstrapError> {
         (was != now).then(|| found.error(DataProblem::Moved { what, was: was.to_owned(), now: now.clone() }))
     });
     let mut moved: Vec<_> = differs.collect();
-    if moved.is_empty()
+    if !moved.iter().any(|error| error.problem.moves_data())
         && let Some(data) = value_of(environment, "ETCD_DATA_DIR")
     {
         let was = value_of(environment, "ETCD_WAL_DIR").map_or_else(|| format!("{data}/member/wal"), str::to_owned);

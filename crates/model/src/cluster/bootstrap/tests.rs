@@ -173,10 +173,9 @@ fn a_restored_cluster_is_accepted_if_every_host_has_its_data() {
 fn data_that_does_not_belong_together_is_refused() {
     let (ours, other) = (|n| member(n, "t1", true, true), |n| member(n, "t2", true, true));
     let without_files = |n| Found { environment: None, ..ours(n) };
-    let (other_files, copy) =
-        (Found { environment: other(1).environment, ..ours(1) }, Found { wal: ours(1).wal, ..ours(2) });
+    let other_files = Found { environment: other(1).environment, ..ours(1) };
     let (t1, t2) = (founding("t1").cluster_id(), founding("t2").cluster_id());
-    let (member, other_host) = (founding("t1").member_id("node01").unwrap(), "node01".to_owned());
+    let other_host = "node01".to_owned();
     for (what, hosts, host, problem) in [
         (
             "another cluster",
@@ -192,12 +191,26 @@ fn data_that_does_not_belong_together_is_refused() {
             DataProblem::Unrecorded { cluster: t1, other_host: other_host.clone() },
         ),
         ("files of a later cluster", [other_files, empty(2), empty(3)], "node01", DataProblem::Mismatch(t1)),
-        ("a copied data dir", [ours(1), copy, ours(3)], "node02", DataProblem::SameMember { member, other_host }),
         ("no data of etcd", [empty(1), Found { data: true, ..empty(2) }, empty(3)], "node02", DataProblem::NotEtcd),
     ] {
         let found = problems(&hosts);
         assert!(found.iter().any(|error| error.host == host && error.problem == problem), "{what}: {found:?}");
     }
+}
+
+#[test]
+fn a_copied_data_dir_is_refused_without_a_member_list() {
+    let ours = |n| member(n, "t1", true, true);
+    let copy = Found { wal: ours(1).wal, ..ours(2) };
+    let member = founding("t1").member_id("node01").unwrap();
+    let expected = copy.error(DataProblem::SameMember { member, other_host: "node01".to_owned() });
+    assert_eq!(misplaced::list_misplaced_data(&[ours(1), copy, ours(3)], None), [expected]);
+}
+
+#[test]
+fn a_member_that_serves_from_deleted_files_has_formed_its_cluster() {
+    let without_log = Found { runs: true, is_ready: true, ..without_data(member(1, "t1", true, true)) };
+    assert_eq!(membership(&[without_log], fresh()), standing("t1"));
 }
 
 #[test]

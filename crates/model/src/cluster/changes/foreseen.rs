@@ -3,6 +3,7 @@
 //! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
 
 use super::after::after;
+use crate::cluster::bootstrap::misplaced::set_apart_misplaced;
 use crate::cluster::bootstrap::{BootstrapError, Found, membership, membership_of_some, wal_head};
 use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
 use crate::cluster::problem::Problem;
@@ -46,7 +47,14 @@ impl Foreseen {
             let member = |(host, facts)| {
                 let found = Found::on(host, facts);
                 let lost = || (found.is_lost() && !found.retired).then(|| member_id(&[peer_url(host)], "lost"));
-                Some(Listed { id: found.wal.map(|wal| wal.member).or_else(lost)?, ..listed(host) })
+                let mut entry = Listed { id: found.wal.map(|wal| wal.member).or_else(lost)?, ..listed(host) };
+                // New files do not change the peer URL in the member list.
+                if let Some(known) = self.list.iter().flatten().find(|known| known.id == entry.id) {
+                    entry.peer_urls.clone_from(&known.peer_urls);
+                } else if found.lost_address.is_some() {
+                    entry.peer_urls = Vec::from_iter(found.configured_peer_url);
+                }
+                Some(entry)
             };
             self.list = Some(cluster.observed().filter_map(member).collect());
             return;
@@ -225,7 +233,8 @@ impl Foreseen {
             (status.leader, status.raft_index, status.applied_index) = (leader, front, front);
             (report.members, report.alarms, report.read) = (Ok(list.to_vec()), Ok(alarms.clone()), Ok(()));
         }
-        let mut health = ClusterHealth::assess(probes.into_iter().map(|(probe, _)| probe).collect());
+        let probes = probes.into_iter().map(|(probe, _)| probe).collect();
+        let mut health = ClusterHealth::assess(set_apart_misplaced(probes, &cluster.found()));
         if let Some(host) = cluster.local.leaving {
             health = health.after_leaving(host);
         }

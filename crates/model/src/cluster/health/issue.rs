@@ -1,7 +1,7 @@
 //! What is wrong with one member.
 
 use etcd::api::{CallError, NOSPACE, Report};
-use etcd::identity::ClusterId;
+use etcd::identity::{ClusterId, MemberId};
 
 /// Why a member is not healthy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -23,6 +23,8 @@ pub enum HealthIssue {
     Diverged,
     #[error("{}", CallError::Stray(*.0))]
     Stray(ClusterId),
+    #[error("{}", CallError::Misplaced(*.0))]
+    Misplaced(MemberId),
 }
 
 impl HealthIssue {
@@ -57,7 +59,7 @@ impl HealthIssue {
     /// Whether only a new member can take its place.
     #[must_use]
     pub fn is_wrong_data(&self) -> bool {
-        matches!(self, Self::Diverged | Self::Stray(_))
+        matches!(self, Self::Diverged | Self::Stray(_) | Self::Misplaced(_))
     }
 
     /// Whether only the database is full. The member votes, serves reads, and can be restarted.

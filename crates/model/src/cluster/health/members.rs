@@ -44,6 +44,7 @@ impl MemberProbe {
         match &self.report {
             Ok(report) => HealthIssue::of(report),
             Err(CallError::Stray(cluster)) => Some(HealthIssue::Stray(*cluster)),
+            Err(CallError::Misplaced(member)) => Some(HealthIssue::Misplaced(*member)),
             Err(error) => Some(HealthIssue::Unreachable(error.clone())),
         }
     }

@@ -48,7 +48,9 @@ fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) ->
             None => return None,
         };
         let urls: Vec<String> = urls.split(',').map(str::to_owned).collect();
-        Some(has_place_of(&urls, &peer_url(host)) && options.get("name") == Some(&host.name))
+        let mut addresses = urls.iter().filter_map(|url| url.parse::<etcd::api::MemberUrl>().ok()?.host().parse().ok());
+        let has_new_address = addresses.any(|address| facts.lacks_address(address));
+        Some((has_place_of(&urls, &peer_url(host)) || has_new_address) && options.get("name") == Some(&host.name))
     };
     let is_recorded = facts.config.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));
     wal_head(facts).map_or(adopted.read_only, |wal| wal.cluster == adopted.cluster_id)

@@ -1,7 +1,8 @@
 //! The relation between a host and the cluster's member list.
 
 use crate::cluster::bootstrap::Found;
-use crate::cluster::health::{ClusterHealth, HealthIssue};
+use crate::cluster::bootstrap::misplaced::find_misplaced_member;
+use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, HostNode};
 use crate::desired::Membership;
@@ -30,11 +31,11 @@ pub enum MemberState {
     Removed(MemberId),
 }
 
-/// Matches a host with the member list: by the ID in its member's answer or in its `wal`, otherwise by its peer URL, and at last
+/// Matches a host with the member list: by the ID in its member's answer or in its log, otherwise by its peer URL, and at last
 /// by its name. Returns that ID and the list's entry, or `None` if the list is unknown.
 pub(in crate::cluster) fn entry<'m>(
     host: &Host,
-    wal: Option<MemberId>,
+    found: Option<&Found>,
     members: &'m ClusterHealth,
 ) -> Option<(Option<MemberId>, Option<&'m Listed>)> {
     let list = members.list();
@@ -43,15 +44,38 @@ pub(in crate::cluster) fn entry<'m>(
         return None;
     }
     let answer = members.member(&host.name).and_then(|member| member.probe.report.as_ref().ok());
-    let url = peer_url(host);
-    let by_url = list.iter().find(|member| has_place_of(&member.peer_urls, &url));
+    let by_url = find_entry_by_peer_url(host, found, members);
     let strays = members.member(&host.name).is_some_and(|member| matches!(member.issue, Some(HealthIssue::Stray(_))));
+    let wal = found.and_then(|found| found.wal).map(|wal| wal.member);
     let own = answer.map(|report| report.status.member).or(wal);
     let listed = match own {
-        Some(id) => list.iter().find(|member| member.id == id).or(by_url.filter(|_| strays)),
+        Some(id) if find_misplaced_member(members, &host.name) == Some(id) => by_url,
+        Some(id) => {
+            // The data of a former member may have replaced that of the host's present one.
+            let lost_member = by_url.filter(|member| strays || (answer.is_none() && member.name == host.name));
+            list.iter().find(|member| member.id == id).or(lost_member)
+        }
         None => by_url.or_else(|| list.iter().find(|member| member.name == host.name)),
     };
     Some((own, listed))
+}
+
+/// Finds the host's entry in the member list by its peer URL. A host with a new address is still listed with the old one, and its
+/// new address may still be listed for the member of another host.
+fn find_entry_by_peer_url<'m>(host: &Host, found: Option<&Found>, health: &'m ClusterHealth) -> Option<&'m Listed> {
+    let entry_at = |url: &str| health.list().iter().find(|member| has_place_of(&member.peer_urls, url));
+    if let Some(Found { lost_address: Some(_), configured_peer_url: Some(old_url), .. }) = found
+        && let Some(old_entry) = entry_at(old_url)
+        && old_entry.name == host.name
+    {
+        return Some(old_entry);
+    }
+    let entry = entry_at(&peer_url(host))?;
+    let is_other_owner = |other: &MemberHealth| other.probe.host != host.name && other.id == Some(entry.id);
+    if health.members.iter().any(is_other_owner) {
+        return None;
+    }
+    Some(entry)
 }
 
 /// The relation of an observed host to the member list.
@@ -59,7 +83,7 @@ pub(in crate::cluster) fn entry<'m>(
 pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> MemberState {
     let found = Found::on(host, facts);
     let is_intact = found.damage.is_none();
-    match entry(host, found.wal.map(|wal| wal.member), members) {
+    match entry(host, Some(&found), members) {
         None => MemberState::Unknown,
         Some((None, None)) => MemberState::New,
         Some((Some(id), None)) => MemberState::Removed(id),

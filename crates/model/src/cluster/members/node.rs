@@ -97,14 +97,14 @@ impl<'a> Node<'a> {
             Place::Outside(id, _) => return Fact::Known(Some(id)),
         };
         // Without the ID in its data, its answer, its address or its name identifies it.
-        let wal = self.facts().required().ok().and_then(|facts| Found::on(host, facts).wal).map(|wal| wal.member);
+        let found = self.facts().required().ok().map(|facts| Found::on(host, facts));
         let Some(members) = self.cluster.members.as_deref() else { return Fact::Unknown(Reason::NoMemberList) };
         // The host of a member that never started may still have the data of a former one. Commands name such a member by its ID.
         let awaited = members.list().iter().find(|member| {
             member.name.is_empty()
                 && (has_place_of(&member.peer_urls, &peer_url(host)) || member.id.to_string() == host.name)
         });
-        match entry(host, wal, members) {
+        match entry(host, found.as_ref(), members) {
             Some((_, listed)) => Fact::Known(listed.or(awaited).map(|member| member.id)),
             None => Fact::Unknown(Reason::NoMemberList),
         }

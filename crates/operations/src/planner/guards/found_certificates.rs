@@ -9,16 +9,29 @@ use diagnosis::refusal::CertificateObstacle;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::key_on_host;
 use model::cluster::Cluster;
+use model::cluster::bootstrap::find_lost_address;
+use model::host::HostFacts;
 use model::inventory::{Host, Inventory, without_certificates};
 use std::sync::Arc;
 
 /// Whether the host answers, and lacks the certificates for a member: the files that the inventory names, or any for a new host.
 fn lacks_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     let Some(files) = host.tls.files.as_ref().filter(|_| host.adopted.is_some()) else { return false };
-    cluster
-        .node(host)
-        .facts()
-        .is_known_and(|facts| files.by_name().iter().any(|(name, _)| !facts.tls.sources.contains_key(*name)))
+    let Ok(facts) = cluster.node(host).facts().required() else { return false };
+    let lacks_file = files.by_name().iter().any(|(name, _)| !facts.tls.sources.contains_key(*name));
+    lacks_file || has_certificate_only_for_lost_address(host, facts)
+}
+
+/// Whether the host has got a new address that its own certificate files do not name. Peers or clients would refuse them.
+fn has_certificate_only_for_lost_address(host: &Host, facts: &HostFacts) -> bool {
+    if find_lost_address(host, facts).is_none() {
+        return false;
+    }
+    let lacks_name = |file: &str, name: &str| {
+        let certificate = facts.tls.sources.get(file).and_then(|source| pki::Profile::of(&source.certificates));
+        certificate.is_some_and(|certificate| !certificate.covers(name))
+    };
+    lacks_name("peer.pem", host.peer_address()) || lacks_name("server.pem", &host.address)
 }
 
 pub(crate) fn can_issue_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
@@ -33,16 +46,22 @@ fn suggest_command_to_fetch_ca_key(cluster: &Cluster<'_>, host: &Host) -> Option
 /// The finding without the remedies that need certificates which nothing can issue.
 pub(crate) fn drop_fixes_needing_certificates(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {
     let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return finding };
-    let needs_them = |remedy: &Remedy| matches!(remedy, Remedy::Repair(Fix::RestoreFiles | Fix::Remove | Fix::Rebuild));
+    let needs_them =
+        |remedy: &Remedy| matches!(remedy, Remedy::Repair(Fix::RestoreFiles | Fix::Remove | Fix::Move | Fix::Rebuild));
     if !finding.remedies.iter().any(needs_them)
         || !lacks_certificates(cluster, host)
         || can_issue_certificates(cluster, host)
     {
         return finding;
     }
-    finding.remedies = vec![Remedy::text(
-        "it lacks the files of its `certificates`: put them back, or let etcd-ha issue new ones with the CA key",
-    )];
+    let has_new_address =
+        cluster.node(host).facts().is_known_and(|facts| has_certificate_only_for_lost_address(host, facts));
+    finding.remedies.retain(|remedy| matches!(remedy, Remedy::Manual(..)));
+    finding = finding.outside(if has_new_address {
+        "its `certificates` do not name its new address: replace them, or let etcd-ha issue new ones with the CA key"
+    } else {
+        "it lacks the files of its `certificates`: put them back, or let etcd-ha issue new ones with the CA key"
+    });
     if let Some(line) = suggest_command_to_fetch_ca_key(cluster, host) {
         return finding.next([Remedy::Shell(line)]);
     }

@@ -2,6 +2,7 @@
 
 use super::suspects::find_own_writes;
 use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
 use crate::planner::guards::found_certificates::stays_without_certificates;
 use common::text::some_of;
@@ -9,11 +10,13 @@ use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::kubeadm::is_of_kubeadm;
+use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::needs_new_member;
 use diagnosis::survivors::best;
 use hosts::fleet::survivors;
 use model::cluster::bootstrap::split::Split;
+use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::OwnWrites;
 use model::cluster::restore::Unfinished;
@@ -23,7 +26,7 @@ use model::inventory::Host;
 
 /// Adds the choices to the findings that no fix ends.
 pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {
-    let has_move = findings.iter().any(|finding| matches!(finding.cause, Cause::Moved(_)));
+    let has_move = findings.iter().any(is_member_only_elsewhere);
     let lacks_data = too_few_have_data(cluster);
     if lacks_data {
         for finding in findings.iter_mut().filter(|finding| finding.fix() == Some(Fix::Wait)) {
@@ -32,6 +35,12 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
         }
     }
     let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none());
+    if !is_stuck && findings.iter().filter_map(Finding::fix).any(|fix| fix != Fix::Wait) {
+        // The repair may lead to a quorum, with which a member can stay at its new address.
+        for finding in findings.iter_mut() {
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Manual(ManualStep::RestoreAddress, _)));
+        }
+    }
     let is_corrupt = findings.iter().any(|finding| finding.cause == Cause::Corrupt);
     for finding in findings {
         match &finding.cause {
@@ -39,6 +48,9 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             Cause::NotDeployed | Cause::NotFounded => {
                 let place = if evidence.ask_whether_backup_exists()? { 0 } else { finding.remedies.len() };
                 finding.remedies.insert(place, restore_latest(cluster, Vec::new(), evidence)?);
+            }
+            Cause::DataReplaced { .. } if find_adopted_hosts(cluster).is_empty() => {
+                finding.remedies.insert(0, restore_latest(cluster, Vec::new(), evidence)?)
             }
             Cause::DifferentData | Cause::DifferentClusters if !has_move => {
                 finding.remedies.extend(for_recovery(cluster, evidence)?)
@@ -62,6 +74,16 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
         }
     }
     Ok(())
+}
+
+/// Whether the finding says that a member or its data is in another place than the inventory expects. Correcting that comes before
+/// any command that replaces the data.
+fn is_member_only_elsewhere(finding: &Finding) -> bool {
+    match finding.cause {
+        Cause::Moved(_) => true,
+        Cause::AddressLost { .. } => finding.remedies.iter().any(|remedy| remedy.command().is_some()),
+        _ => finding.remedies.iter().any(|remedy| matches!(remedy, Remedy::Manual(ManualStep::ReturnData, _))),
+    }
 }
 
 /// The hosts that do not answer, which a restore has to leave out. `None` if none answers, or the member of one answers the others: a restore would
@@ -170,6 +192,7 @@ fn for_recovery(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Remedy
         Remedy::Choose(Command::Restore(Source::Survivor(from.cloned()), without.clone()), loss)
     };
     let survivors = survivors(cluster, evidence.ask_for_readable_raft_logs()?);
+    let mut last_choices = Vec::new();
     let has_intact = survivors.iter().any(|survivor| survivor.damage.is_none());
     if has_intact && best(cluster, &survivors, 0, None).is_ok() {
         choices.push(recover(None, "loses the writes that only the lost members had".to_owned()));
@@ -178,10 +201,17 @@ fn for_recovery(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Remedy
         let usable = survivors
             .iter()
             .filter(|survivor| if has_intact { survivor.damage.is_none() } else { survivor.has_database });
+        let hosts_of_other_clusters = strays(&cluster.found());
         for name in usable.map(|survivor| &survivor.host.name) {
-            choices.push(recover(Some(name), format!("loses the writes that {name} lacks")));
+            if let Some(other_cluster) = hosts_of_other_clusters.get(name) {
+                let loss = format!("replaces this cluster's data with that of cluster {other_cluster}");
+                last_choices.push(recover(Some(name), loss));
+            } else {
+                choices.push(recover(Some(name), format!("loses the writes that {name} lacks")));
+            }
         }
     }
     choices.push(restore_latest(cluster, without, evidence)?);
+    choices.extend(last_choices);
     Ok(choices)
 }

@@ -22,7 +22,7 @@ pub(super) fn drop_fixes_needing_credentials(cluster: &Cluster<'_>, mut finding:
     }
     let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return finding };
     if needs_unobtainable_certificates(cluster, host)
-        && without(&mut finding, |fix| matches!(fix, Fix::RestoreFiles | Fix::Remove | Fix::Rebuild))
+        && without(&mut finding, |fix| matches!(fix, Fix::RestoreFiles | Fix::Remove | Fix::Move | Fix::Rebuild))
     {
         finding.remedies.retain(|remedy| matches!(remedy, Remedy::Repair(_)));
         finding = finding.outside("it needs new certificates: get the current PKI folder");

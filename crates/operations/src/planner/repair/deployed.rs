@@ -1,6 +1,8 @@
 //! The cluster as it was deployed. A repair leaves the inventory's other changes to `deploy`.
 
 use model::cluster::Cluster;
+use model::cluster::bootstrap::Found;
+use model::cluster::bootstrap::misplaced::find_original_of_clone;
 use model::desired::deployed::as_deployed;
 use model::inventory::{Host, Inventory, MemberSpec};
 use semver::Version;
@@ -71,9 +73,11 @@ fn find_version_of_managed_member(cluster: &Cluster<'_>, host_name: &str) -> Opt
     None
 }
 
-/// The inventory with its hosts as they were deployed. Those without files, and the host `anew`, are like the others.
+/// The inventory with its hosts as they were deployed. Those without files, clones, and the host `anew`, are like the others.
 pub(crate) fn with_deployed_hosts(cluster: &Cluster<'_>, mut inventory: Inventory, anew: Option<&str>) -> Inventory {
     let known = cluster.observed().filter(|(host, _)| Some(host.name.as_str()) != anew);
+    let known =
+        known.filter(|(host, facts)| find_original_of_clone(&Found::on(host, facts), cluster.inventory).is_none());
     let known: Vec<(&Host, Host)> = known.filter_map(|(host, facts)| Some((host, as_deployed(host, facts)?))).collect();
     let like_others = |host: &Host| {
         let spec = |host: &Host| MemberSpec::of(cluster.inventory, host);

@@ -216,7 +216,7 @@ fn check_adopted_hosts_in_fix(
     host_names: &[String],
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let changes_files = matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild);
+    let changes_files = matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Move | Fix::Rebuild);
     if !changes_files {
         return Ok(());
     }
@@ -346,6 +346,9 @@ fn choose_playbook_for_fix(
         Fix::Remove if has_wrong_data => "repair-remove-wrong",
         Fix::Remove => "repair-remove",
         Fix::Disarm => "repair-alarm",
+        Fix::StopMisplaced => "stop-some",
+        Fix::Move => "repair-address",
+        Fix::Republish => "restart",
         Fix::Rebuild => "replace",
         Fix::FreeSpace => "maintain",
     };

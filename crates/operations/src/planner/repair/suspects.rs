@@ -6,6 +6,7 @@ use crate::planner::evidence::{Evidence, Halt};
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
+use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::unusable_data::member_with_unusable_data;
 use etcd::identity::ClusterId;
@@ -265,7 +266,8 @@ fn build_choice_between_histories(
     finding = offer_to_keep_data_of_host(cluster, evidence, host, finding)?;
     finding = offer_to_discard_data_of_host(cluster, host, finding);
     // A single differing key is more likely damage than another history, so the offer to discard comes first.
-    if histories.unshared_keys == 1 {
+    // The same holds for the data of another cluster.
+    if histories.unshared_keys == 1 || has_log_of_other_cluster(cluster, host) {
         finding.remedies.reverse();
     }
     Ok(finding)
@@ -299,7 +301,17 @@ fn offer_to_discard_data_of_host(cluster: &Cluster<'_>, host: &Host, finding: Fi
     }
     let name = &host.name;
     let loss = format!("keeps the data of the others, and loses the writes that only {name} has");
-    finding.choose(Command::ReplaceDiscarding(name.clone()), loss)
+    let finding = finding.choose(Command::ReplaceDiscarding(name.clone()), loss);
+    // etcd adds no member while another voter is missing, so `replace` cannot finish then.
+    let hosts_of_other_clusters = strays(&cluster.found());
+    if hosts_of_other_clusters.contains_key(name) && hosts_of_other_clusters.len() > 1 {
+        let step = format!(
+            "to keep the data of the others, stop etcd on {name}, move {}/member to another folder, and run `etcd-ha explain` again",
+            host.paths.data
+        );
+        return finding.by_hand(ManualStep::PutDataAside, step);
+    }
+    finding
 }
 
 /// Whether the fix drops the member's data, or starts a member that others may have outvoted.
@@ -320,7 +332,8 @@ pub(super) fn leave_own_writes_to_user(
         let is_outvoted = cluster.members.as_ref().is_some_and(|members| members.has_wrong_data(&host.name));
         let is_at_risk = |finding: &Finding| {
             let has_command = finding.remedies.iter().any(|remedy| remedy.command().is_some());
-            !matches!(finding.cause, Cause::Moved(_)) && (has_command || (is_outvoted && finding.is_fault()))
+            let keeps_data = matches!(finding.cause, Cause::Moved(_)) || finding.fix() == Some(Fix::StopMisplaced);
+            !keeps_data && (has_command || (is_outvoted && finding.is_fault()))
         };
         let Some(first) = findings.iter().position(|finding| is_own(finding) && is_at_risk(finding)) else { continue };
         if let Some(dispute) = diagnose_own_writes(cluster, evidence, host)? {
@@ -338,6 +351,9 @@ pub(super) fn leave_own_writes_to_user(
                     finding
                         .remedies
                         .push(Remedy::run("repair first looks for writes that only this member has:", command));
+                } else if finding.fix() == Some(Fix::Wait) {
+                    let lead = "its data was not compared; repair looks for writes that only this member has:";
+                    finding.remedies.insert(0, Remedy::run(lead, Command::Repair));
                 }
             }
         }

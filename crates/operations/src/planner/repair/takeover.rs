@@ -10,7 +10,7 @@ pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
     let mut foreign = cluster.observed().filter(|(_, facts)| facts.installation().is_foreign());
     match finding.fix() {
         Some(Fix::RenewFound) => foreign.next().is_some(),
-        Some(Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild) => {
+        Some(Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Move | Fix::Rebuild) => {
             foreign.any(|(host, _)| finding.host() == Some(&host.name))
         }
         _ => false,

@@ -60,6 +60,7 @@ impl HostTask for Preflight {
                         DataProblem::Lost { quorum: true, .. }
                             | DataProblem::Removed { .. }
                             | DataProblem::Stray { .. }
+                            | DataProblem::OtherMember { .. }
                     )
             });
             intact(node)?;

@@ -12,7 +12,7 @@ use common::error::ExitStatus;
 use diagnosis::fitness::{overrides, quota_below_database};
 use hosts::fleet::TaskError;
 use hosts::host::{MemberSection, Script, member_script};
-use model::cluster::bootstrap::has_member;
+use model::cluster::bootstrap::{find_lost_address, has_member};
 use model::cluster::health::HealthIssue;
 use model::cluster::{Change, HostNode, MemberState, Needs};
 use model::desired::next_record::{Occasion, next_spec, present_state};
@@ -33,6 +33,14 @@ pub struct Activate {
 }
 
 impl Activate {
+    /// Whether a repair replaces files with an address that the host has lost. They are replaced outside of a turn, without a
+    /// rollback: the member cannot run with them, and that failure would hide any other one.
+    fn repairs_lost_address(&self, node: &HostNode<'_>) -> bool {
+        self.occasion == Occasion::Maintenance
+            && node.facts.has_data()
+            && find_lost_address(node.host, node.facts).is_some()
+    }
+
     /// Whether the member's files stay as they are, and only its spec is new.
     #[must_use]
     pub fn only_stores_spec(&self, node: &HostNode<'_>) -> bool {
@@ -164,7 +172,7 @@ impl HostTask for Activate {
         // The member has run with these files, and must not start with the other unit.
         let is_urgent =
             (same && facts.installation() == Installation::Rewritten) || heals(node, desired, facts.generation());
-        if node.turn.is_none() && (member || node.is_to_be_added()) && !is_urgent {
+        if node.turn.is_none() && (member || node.is_to_be_added()) && !is_urgent && !self.repairs_lost_address(node) {
             return Ok(Decision::Nothing);
         }
         if !same {

@@ -1,0 +1,95 @@
+//! Hosts that have got a new address, which the inventory has already.
+
+use super::data::needs_new_member;
+use crate::cause::Cause;
+use crate::command::Command;
+use crate::finding::Finding;
+use crate::manual_step::ManualStep;
+use crate::observation::Observation;
+use crate::remedy::{APPLIES_CHANGES, Fix, Remedy};
+use model::cluster::HostNode;
+use model::cluster::bootstrap::{Found, moved};
+use model::desired::config::{has_place_of, peer_url, value_of};
+use model::inventory::Host;
+use std::net::IpAddr;
+
+/// Returns the address for which the host's member is set up, if the host has lost it and the inventory has changed nothing else
+/// about that member's identity.
+pub(super) fn find_old_address(node: &HostNode<'_>) -> Option<IpAddr> {
+    let found = Found::on(node.host, node.facts);
+    let old_address = found.lost_address?;
+    let is_renamed = found.adopted.is_none() && found.configured_name() != Some(&node.host.name);
+    if is_renamed || moved(&found).iter().any(|error| error.problem.moves_data()) {
+        return None;
+    }
+    // A member that listens on all addresses may still be reached at the old one, through NAT.
+    let listeners = value_of(found.environment.as_deref()?, "ETCD_LISTEN_PEER_URLS")?;
+    let listens_on_old_address = listeners.contains(found.configured_peer_url.as_deref()?);
+    let is_healthy = node.member().is_some_and(|member| member.issue.is_none());
+    if is_healthy && !listens_on_old_address {
+        return None;
+    }
+    Some(old_address)
+}
+
+/// Adds the finding about the host's lost address to its other `findings`, and marks those as effects that follow from it.
+pub(super) fn add_lost_address(
+    observation: &Observation<'_>,
+    node: &HostNode<'_>,
+    old_address: IpAddr,
+    findings: &mut Vec<Finding>,
+) {
+    let mut finding = Finding::of(node.host, Cause::AddressLost { old_address });
+    findings.iter_mut().filter(|other| is_ended_by_move(&other.cause)).for_each(Finding::demote);
+    // A member that is rebuilt gets the new address anyway.
+    if !findings.iter().any(Finding::is_fault) {
+        finding = finding.next(choose_way_to_move(observation, node));
+    }
+    let step =
+        format!("give the host {old_address} back, write that into the inventory, and run `etcd-ha explain` again");
+    findings.push(finding.by_hand(ManualStep::RestoreAddress, step));
+}
+
+/// Whether a member with a lost address has this fault until it is started at its new address, and no other fix ends it.
+fn is_ended_by_move(cause: &Cause) -> bool {
+    match cause {
+        Cause::Logged(signature) => !signature.needs_new_member,
+        Cause::Stopped | Cause::Crashing | Cause::Frozen | Cause::NotEnabled => true,
+        Cause::NotServing(_) | Cause::OutsideQuorum | Cause::NotAsked(_) | Cause::Loading => true,
+        Cause::NoTls | Cause::NameNotCertified { .. } | Cause::CertificateExpired => true,
+        _ => false,
+    }
+}
+
+/// Returns the command that moves the host's member to its new address, if one can do that now.
+fn choose_way_to_move(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Remedy> {
+    let hosts = &node.cluster.inventory.hosts;
+    if is_new_address_listed_for_other_member(node) || hosts.iter().any(|other| has_old_address_unseen(node, other)) {
+        return None;
+    }
+    let is_only_member = node.cluster.members.as_ref().is_some_and(|health| health.voters() == 1);
+    if is_only_member || observation.can_change_members() {
+        return Some(Remedy::Repair(Fix::Move));
+    }
+    // The member list changes only with a quorum. For that, a deploy lets the members meet at their old addresses.
+    let members_with_data = observation.nodes().filter(|other| !needs_new_member(other)).count();
+    if members_with_data == hosts.len() && !observation.has_foreign_members() {
+        return Some(Remedy::Choose(Command::DEPLOY, APPLIES_CHANGES.to_owned()));
+    }
+    None
+}
+
+/// Whether another member is still listed with the host's new peer URL. etcd refuses a URL that is in use, so that one moves first.
+fn is_new_address_listed_for_other_member(node: &HostNode<'_>) -> bool {
+    let Some(health) = node.cluster.members.as_deref() else { return false };
+    let own_member = node.member().and_then(|member| member.id);
+    let new_url = peer_url(node.host);
+    health.list().iter().any(|member| Some(member.id) != own_member && has_place_of(&member.peer_urls, &new_url))
+}
+
+/// Whether `other` cannot be observed, and the inventory gives it the old peer URL of `node`. It is then unclear to which of the two
+/// hosts the member with that URL belongs.
+fn has_old_address_unseen(node: &HostNode<'_>, other: &Host) -> bool {
+    let old_url = Found::on(node.host, node.facts).configured_peer_url;
+    !node.cluster.node(other).is_observed() && has_place_of(old_url.as_slice(), &peer_url(other))
+}
