@@ -5,6 +5,7 @@ mod credentials;
 mod deployed;
 mod findings;
 mod passes;
+mod start_order;
 mod suspects;
 mod takeover;
 mod waits;

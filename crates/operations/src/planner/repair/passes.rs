@@ -2,6 +2,7 @@
 
 use super::deployed::{build_deployed_inventory, build_deployed_inventory_for_host};
 use super::findings::{blocks_success, findings};
+use super::start_order::keep_running_members_in_election;
 use super::takeover::{leave_takeover_fixes_to_user, needs_takeover};
 use super::waits::{build_waiting_playbook, can_fix_bring_quorum};
 use crate::advice::commands::drop_refused;
@@ -232,7 +233,8 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
     let mut host_names: Vec<String> = findings_with_fix.map(|finding| finding.subject.name().to_owned()).collect();
     match fix {
         // These are safe on all hosts at once.
-        Fix::Resume | Fix::OpenPorts | Fix::Start | Fix::Wait => {}
+        Fix::Resume | Fix::OpenPorts | Fix::Wait => {}
+        Fix::Start => keep_running_members_in_election(cluster, &mut host_names),
         // A pass writes the files of one version of etcd.
         Fix::RestoreFiles | Fix::Revoke => keep_hosts_with_version_of_first(cluster, &mut host_names),
         // All other fixes treat one host at a time.
