@@ -86,6 +86,9 @@ common::scripts! {
     /// Starts the unit that runs [`HoldClientsScript`].
     StartHoldScript { hold, hold_script } = [include_str!("membership/start_hold.sh")];
 
+    /// Closes the connections of a dead peer.
+    ClosePeerStreamsScript { peer_address, own_port } = [include_str!("membership/close_peer_streams.sh")];
+
     /// Stops the unit that runs [`HoldClientsScript`].
     EndHoldScript { hold } = ["systemctl stop \"$HOLD\" 2>/dev/null || :\n"];
 

@@ -1,10 +1,14 @@
 //! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
 
+use crate::tasks::scripts::ClosePeerStreamsScript;
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::RestoreObstacle;
+use etcd::api::url_host;
 use etcd::identity::MemberId;
+use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError, call_leader, remove_from_member_list};
+use hosts::host::Script;
 use model::cluster::{Change, Cluster, Fact, Needs};
 use model::inventory::Host;
 use serde::Deserialize;
@@ -88,5 +92,24 @@ pub(crate) async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id
     {
         call_leader(fleet, async |leader| leader.move_leader(next).await).await?;
     }
+    if !cluster.node(host).is_observed() {
+        close_streams_to_dead_host(cluster, fleet, host).await;
+    }
     remove_from_member_list(fleet, &host.name, id).await
+}
+
+/// Closes the connections over which the other members send raft messages to a dead host.
+///
+/// A leader blocks in such a write once the socket's buffer is full. The removal of the dead member waits for that write, and the
+/// leader sends nothing to any member meanwhile, which can cost the quorum until TCP gives up.
+async fn close_streams_to_dead_host(cluster: &Cluster<'_>, fleet: &Fleet, dead_host: &Host) {
+    let peer_address = url_host(dead_host.peer_address());
+    let close_streams_on = async |host: &Host| -> Result<(), TaskError> {
+        let script = ClosePeerStreamsScript { peer_address: &peer_address, own_port: &host.peer_port }.text();
+        let connection = fleet.connection(host).await?;
+        connection.run(Script::new("close the connections of a dead peer", &script)).await?;
+        Ok(())
+    };
+    // This is only a precaution, so the removal goes on after a failure.
+    join_all(cluster.observed().map(|(host, _)| close_streams_on(host))).await;
 }
