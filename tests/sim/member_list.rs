@@ -204,7 +204,11 @@ impl Site {
                 if learners > 0 {
                     return Err("etcdserver: too many learner members in cluster");
                 }
-                if connected < voters.len() {
+                let report = leader.and_then(|leader| self.report(leader, false).ok());
+                let version = report.and_then(|report| report.status.version.parse().ok());
+                let is_lenient =
+                    version.is_some_and(|it| etcd_ha::cluster::gate::adds_members_despite_absent_voters(&it));
+                if connected < voters.len() && !(is_lenient && connected >= quorum(voters.len() + 1)) {
                     return Err("etcdserver: unhealthy cluster");
                 }
             }

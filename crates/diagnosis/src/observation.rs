@@ -29,6 +29,8 @@ pub struct Details {
     pub ports: Vec<PortReport>,
     /// The hosts whose large packets do not reach another member's host, each with that host.
     pub narrow: Vec<(String, String)>,
+    /// What fills the database, if it is full.
+    pub key_census: Option<model::cluster::space::KeyCensus>,
     /// The run that holds the lock.
     pub running: Option<LockHolder>,
     /// `None` for a command that does not report what will need the user's attention later.

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
 use hosts::probe::narrow_paths;
 use model::cluster::Cluster;
+use model::cluster::space::{Database, KeyCensus};
 use model::host::{HostAccess, OtherHost};
 use model::inventory::Host;
 use std::time::Duration;
@@ -58,8 +59,21 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     let fits = cluster.unfit_folder().is_none();
     let ports =
         async { if fits { served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default() } else { Vec::new() } };
-    (details.ports, details.narrow) = tokio::join!(ports, narrow_paths(fleet));
+    let census = count_keys_of_full_database(fleet, &cluster);
+    (details.ports, details.narrow, details.key_census) = tokio::join!(ports, narrow_paths(fleet), census);
     (cluster, details)
+}
+
+/// Asks a member whether history or live keys fill its database. Makes no call unless those two together fill the quota.
+async fn count_keys_of_full_database(fleet: &Fleet, cluster: &Cluster<'_>) -> Option<KeyCensus> {
+    const NEWEST_REVISION: i64 = 0;
+    let is_full = |host: &Host| Database::of(cluster, host).is_some_and(|database| database.needs_compaction());
+    let host = cluster.inventory.hosts.iter().find(|host| cluster.node(host).serves() && is_full(host))?;
+    let member = fleet.member(host).await.ok()?;
+    let (revision, live_keys) = tokio::try_join!(member.revision(), member.count_keys(NEWEST_REVISION)).ok()?;
+    let old_revision = revision.saturating_sub_unsigned(live_keys.saturating_mul(2));
+    let is_mostly_history = member.has_revision(old_revision).await.ok()?;
+    Some(KeyCensus { live_keys, is_mostly_history })
 }
 
 /// Reads the PKI folder.

@@ -71,6 +71,12 @@ impl Refusal {
             FirstStep::RepairOrReplace(host) => {
                 self.text(Also, "repair it first").run(OrElse, "replace it: ", Command::Replace(host), "")
             }
+            FirstStep::ReachOrReplace(host) => self.text(Also, format!("make `{host}` reachable again")).run(
+                Or,
+                "if it is gone permanently, run ",
+                Command::ReplaceWithNew(host),
+                "",
+            ),
             FirstStep::Prune => {
                 self.command(Command::Prune, " removes it").text(Or, "add its host to the inventory, and repair it")
             }

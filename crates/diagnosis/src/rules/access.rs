@@ -1,8 +1,9 @@
 //! Hosts that could not be observed. That says nothing about their members.
 
 use crate::cause::Cause;
-use crate::command::command_line;
+use crate::command::Command;
 use crate::finding::{Finding, Severity};
+use crate::manual_step::ManualStep;
 use crate::observation::{Observation, has_no_unit};
 use crate::remedy::Remedy;
 use common::text::without_host;
@@ -26,7 +27,7 @@ pub(super) fn finding(observation: &Observation<'_>, host: &Host) -> Finding {
     let failure = cluster.facts.errors.get(host.name.as_str());
     let hint = failure.and_then(|failure| failure.hint.as_deref()).unwrap_or("check that the host is up");
     let message = failure.map(|failure| without_host(&host.name, &failure.message).to_string());
-    let mut finding = Finding::of(host, cause).because(message).outside(hint);
+    let mut finding = Finding::of(host, cause).because(message).by_hand(ManualStep::RestoreAccess, hint);
     if let Some(member) = observation.member(host).filter(|member| member.probe.report.is_ok()) {
         if observation.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy) {
             finding.severity = Severity::Notice;
@@ -41,12 +42,13 @@ pub(super) fn finding(observation: &Observation<'_>, host: &Host) -> Finding {
     let has_answered = observation.details.relayed.iter().any(|(other, _)| other.name == host.name);
     let may_be_gone = matches!(access, HostAccess::Silent | HostAccess::NoSsh) && !has_answered;
     if may_be_gone && observation.can_change_members() && !is_read_only && !cluster.is_pending(host) {
-        let replace =
-            command_line(&cluster.inventory.shell_path(), "replace", &format!("{} --with NAME=ADDRESS", host.name));
-        finding = finding.next([Remedy::Template(
-            "if the host is gone permanently, move its member to a new one:".to_owned(),
-            replace,
-        )]);
+        let lead = "if the host is gone permanently, move its member to a new one:";
+        finding = finding.next([Remedy::run(lead, Command::ReplaceWithNew(host.name.clone()))]);
+    }
+    if access == HostAccess::Silent && cluster.inventory.hosts.len() == 1 && !is_read_only {
+        let step = "if the host is gone permanently, write a new host's address into the inventory; \
+                    `etcd-ha explain` then offers the restore of a backup";
+        finding = finding.by_hand(ManualStep::EnterAddress, step);
     }
     finding
 }
@@ -58,7 +60,7 @@ pub(super) fn without_root(node: &HostNode<'_>) -> Option<Finding> {
     }
     let is_healthy = node.member().is_some_and(|member| member.issue.is_none());
     let finding = if is_healthy { Finding::notice(Cause::NoRoot) } else { Finding::fault(Cause::NoRoot) };
-    Some(finding.on(node.host).outside(BECOME_ROOT))
+    Some(finding.on(node.host).by_hand(ManualStep::RestoreAccess, BECOME_ROOT))
 }
 
 /// The finding if none of several hosts can be reached. The cause is probably something that they share.
@@ -73,6 +75,9 @@ pub(super) fn none_reached(observation: &Observation<'_>) -> Option<Finding> {
     let hints: BTreeSet<&String> = failures.clone().filter_map(|failure| failure.hint.as_ref()).collect();
     let finding = Finding::fault(Cause::NoHostReached { hosts: hosts.len() })
         .because(failures.map(|failure| failure.message.clone()))
-        .outside("first check what they share: this machine's network, VPN, jump host and SSH key");
+        .by_hand(
+            ManualStep::RestoreAccess,
+            "first check what they share: this machine's network, VPN, jump host and SSH key",
+        );
     Some(finding.next(hints.into_iter().map(Remedy::text)))
 }

@@ -3,13 +3,15 @@
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
+use crate::manual_step::ManualStep;
 use crate::observation::Observation;
 use crate::remedy::{Fix, Remedy};
 use common::text::{human_bytes, some_of};
 use etcd::api::{CORRUPT, NOSPACE};
+use model::cluster::gate::may_free_space_without;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;
-use model::cluster::space::{choose_quota_for, has_room, quota_in_use, setting_for};
+use model::cluster::space::{Database, KeyCensus, choose_quota_for, has_room, quota_in_use, setting_for};
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
@@ -82,8 +84,11 @@ fn no_space(observation: &Observation<'_>, members: &ClusterHealth) -> Option<Fi
             Command::Maintain,
         )]);
     }
-    finding = finding.run(voters(members).all(MemberHealth::serves).then_some(Fix::FreeSpace));
-    finding = finding.if_fix_fails("delete keys; `etcd-ha usage` shows what fills the database");
+    finding = match find_voter_needed_to_free_space(observation, members) {
+        Some(host) => finding.outside(format!("{host} comes first: no space can be freed without its member")),
+        None => finding.run([Fix::FreeSpace]),
+    };
+    finding = add_what_fills_database(observation, finding);
     if may_be_full {
         let size = members.reports().map(|(_, report)| report.status.db_size).max()?;
         let setting = setting_for(size);
@@ -93,4 +98,41 @@ fn no_space(observation: &Observation<'_>, members: &ClusterHealth) -> Option<Fi
         finding = finding.next([Remedy::run(raise, Command::DeployWithQuota(choose_quota_for(size)))]);
     }
     Some(finding)
+}
+
+/// Returns the host of a voter that has to be repaired or reached before space can be freed. A dead host is not needed. A member
+/// that still answers on a host without SSH is, because it would raise the alarm again.
+fn find_voter_needed_to_free_space<'h>(observation: &Observation<'_>, members: &'h ClusterHealth) -> Option<&'h str> {
+    for voter in voters(members).filter(|voter| !voter.serves()) {
+        let host = voter.probe.host.as_str();
+        let answers_other_hosts = observation.details.relayed.iter().any(|(other, _)| other.name == host);
+        if answers_other_hosts || !may_free_space_without(members, voter) {
+            return Some(host);
+        }
+    }
+    None
+}
+
+/// Adds whether free pages, history or live keys fill the database. Only live keys need a person to make room.
+fn add_what_fills_database(observation: &Observation<'_>, finding: Finding) -> Finding {
+    let cluster = observation.cluster;
+    let databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
+    let Some(fullest) = databases.filter(Database::is_full).max_by_key(|database| database.in_use) else {
+        return finding;
+    };
+    if !fullest.needs_compaction() {
+        let in_use = human_bytes(fullest.in_use);
+        return finding.because([format!("free pages fill it: keys and their history take only {in_use}")]);
+    }
+    let make_room = "if live keys fill it, delete some; `etcd-ha usage` shows the largest prefixes";
+    let Some(KeyCensus { live_keys, is_mostly_history }) = observation.details.key_census else {
+        return finding.by_hand(ManualStep::MakeRoom, make_room);
+    };
+    if is_mostly_history {
+        let evidence =
+            format!("history probably fills it: it has over twice as many revisions as live keys ({live_keys})");
+        return finding.because([evidence]);
+    }
+    let evidence = format!("live data probably fills it: it has fewer old revisions than live keys ({live_keys})");
+    finding.because([evidence]).by_hand(ManualStep::MakeRoom, make_room)
 }

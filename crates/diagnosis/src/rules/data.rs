@@ -21,7 +21,6 @@ use model::cluster::problem::Problem;
 use model::cluster::{Fact, HostNode, MemberState};
 use model::desired::config::{has_place_of, peer_url};
 use model::host::DataFile;
-use model::inventory::Host;
 
 pub(super) const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";
 
@@ -68,7 +67,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
             "if the data is on a disk that is not mounted, mount it at {data}, and etcd starts by itself"
         ));
     }
-    let Some(members) = node.cluster.members.as_deref() else { return Some(finding) };
+    let Some(members) = observation.health.as_deref() else { return Some(finding) };
     if finding.cause == Cause::DataDeleted && members.voters() == 1 {
         let finding = finding
             .outside("its process has the only copy, so first save that:")
@@ -195,17 +194,14 @@ pub(super) fn with_new_member(
     if is_unlisted && members.unknown_hosts().iter().any(|other| other.serves) {
         return replace(finding.outside("the inventory lacks a member; if it is an old copy, get the current one"));
     }
-    let mut other_voters =
-        members.members.iter().filter(|member| member.probe.host != host.name && members.votes(member));
-    let others_serve = other_voters.all(MemberHealth::serves) && members.lost_unknown_voter().is_none();
+    let blocking_voter = model::cluster::gate::find_voter_that_blocks_join(members, Some(&host.name));
+    let others_serve = blocking_voter.is_none() && members.lost_unknown_voter().is_none();
     let has_other_learner = members
         .list()
         .iter()
         .any(|member| member.learner && cluster.node(host).listed() != Fact::Known(Some(member.id)));
     let can_join = others_serve && !has_other_learner;
-    let is_known = |other: &Host| cluster.node(other).is_observed() || cluster.is_pending(other);
-    let leaves_first = member_with_unusable_data(node).is_some()
-        && (members.has_wrong_data(&host.name) || (!can_join && cluster.inventory.hosts.iter().all(is_known)));
+    let leaves_first = member_with_unusable_data(node).is_some() && (members.has_wrong_data(&host.name) || !can_join);
     let finding = finding.run(leaves_first.then_some(Fix::Remove));
     if can_join { finding.run([Fix::Rebuild]).if_fix_fails(SEE_ATTEMPT) } else { finding }
 }

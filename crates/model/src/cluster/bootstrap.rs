@@ -104,11 +104,13 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
 /// The same if not every host could be observed. `None` if all of them are needed.
 ///
 /// The observed hosts suffice if each has data and one of them completed its first start: the cluster exists then, and
-/// the data of the others makes no difference.
+/// the data of the others makes no difference. So do members on most hosts; a host without data can then only join them.
 #[must_use]
 pub fn membership_of_some(found: &[Found], fresh: Founding) -> Option<Result<Membership, Vec<BootstrapError>>> {
     let stands = found.iter().any(|host| (host.environment.is_some() && !host.first_start) || host.adopted.is_some());
-    (stands && found.iter().all(Found::has_data)).then(|| membership(found, fresh))
+    let started_members = found.iter().filter(|host| host.wal.is_some() && !host.first_start).count();
+    let has_majority = started_members >= super::health::quorum(fresh.peers.len());
+    if stands && (has_majority || found.iter().all(Found::has_data)) { Some(membership(found, fresh)) } else { None }
 }
 
 #[cfg(test)]

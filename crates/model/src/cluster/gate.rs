@@ -3,9 +3,13 @@
 //! A pure function of every member's answer. It opens only if every *other* voter is healthy and caught up, all agree
 //! on the members and the leader, and a quorum remains.
 
+mod absent;
 mod closed;
 mod forced_restart;
 
+pub use absent::{
+    adds_members_despite_absent_voters, find_voter_that_blocks_join, has_unreachable_host, may_free_space_without,
+};
 pub use closed::{Closed, Consequence, FirstStep, Margin};
 
 use super::bootstrap::misplaced::can_stop_misplaced_member;
@@ -180,7 +184,10 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
                 return Gate::Wait(format!("member `{name}` is starting: {issue}"));
             }
             Some(HealthIssue::Unreachable(CallError::Ssh(_))) => {
-                return Gate::refuse(Closed::NoSsh(name.clone(), margin));
+                return Gate::Refuse {
+                    reason: Closed::NoSsh(name.clone(), margin),
+                    fix: FirstStep::for_unreachable_host(health, name),
+                };
             }
             Some(HealthIssue::Unreachable(CallError::Tls(_))) => {
                 return Gate::refuse(Closed::NoTls(name.clone(), margin));
@@ -239,9 +246,6 @@ fn would_spread_wrong_data(scene: &GateInput<'_>, host: &str) -> Option<Gate> {
 
 /// Decides whether the member list may change. A new member joins without a vote. Its promotion raises the quorum, and it is
 /// healthy itself.
-///
-/// etcd adds a member only while all voters are connected. Since 3.5.30, a quorum of the future voters is enough, but a member
-/// that is down should be repaired first in any case.
 fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_healthy: bool) -> Gate {
     let health = scene.health;
     let Margin { voters, healthy } = margin;
@@ -261,7 +265,11 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
         Change::RemoveMember => Consequence::QuorumLost,
         _ => Consequence::NoJoin,
     };
-    let Some(down) = health.members.iter().find(|member| health.votes(member) && !member.serves()) else {
+    let missing_voter = match scene.change {
+        Change::AddMember => find_voter_that_blocks_join(health, None),
+        _ => health.members.iter().find(|member| health.votes(member) && !member.serves()),
+    };
+    let Some(down) = missing_voter else {
         let Some(unknown) = health.lost_unknown_voter() else { return Gate::Go(margin) };
         return Gate::Refuse {
             reason: Closed::OutsiderNeeded(unknown.clone(), so, margin),
@@ -275,7 +283,10 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
         Some(issue) if unit.is_some_and(|unit| unit.runs() && !unit.ready()) => {
             Gate::Wait(format!("member `{name}` is starting: {issue}"))
         }
-        Some(HealthIssue::Unreachable(CallError::Ssh(_))) => Gate::refuse(Closed::MayBeDown(name.clone(), so, margin)),
+        Some(HealthIssue::Unreachable(CallError::Ssh(_))) => Gate::Refuse {
+            reason: Closed::MayBeDown(name.clone(), so, margin),
+            fix: FirstStep::for_unreachable_host(health, name),
+        },
         Some(HealthIssue::Unreachable(_)) | None => Gate::Refuse {
             reason: Closed::Down(name.clone(), so, margin),
             fix: Some(match unit {
@@ -319,7 +330,8 @@ fn may_get_quorum(health: &ClusterHealth, margin: Margin) -> Gate {
     Gate::refuse(Closed::NoQuorum { hosts, outsider: health.lost_unknown_voter().cloned(), margin })
 }
 
-/// Decides whether the history may be compacted, or a member may pause. Neither repairs a member, so all of them have to serve.
+/// Decides whether the history may be compacted, or a member may pause. Neither repairs a member, so all of them have to serve,
+/// unless [`may_free_space_without`] makes an exception.
 ///
 /// They also have to be caught up, the one to be changed included. One that is far behind may be receiving a snapshot, and before
 /// etcd 3.5.23 and 3.6.5 a defragmentation at that time can corrupt its data.
@@ -333,6 +345,10 @@ fn may_free_space(scene: &GateInput<'_>, margin: Margin) -> Gate {
         let (name, Some(issue)) = (&member.probe.host, &member.issue) else { continue };
         let process = scene.processes.get(name);
         let fix = match issue {
+            _ if may_free_space_without(health, member) => continue,
+            HealthIssue::Unreachable(CallError::Ssh(_)) if process.is_none() => {
+                FirstStep::for_unreachable_host(health, name)
+            }
             // A member that is being defragmented runs, but may not answer.
             HealthIssue::Unreachable(_) if process.is_none_or(Process::is_down) => {
                 let stopped = process.is_some_and(|process| process.unit.stopped());

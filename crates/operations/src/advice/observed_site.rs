@@ -68,7 +68,7 @@ impl Site for ObservedSite<'_> {
 
 impl World for ObservedSite<'_> {
     async fn observe(&self, host: Option<&Host>, needs: Needs, _: Option<Instant>) -> Result<Cluster<'_>, TaskError> {
-        let mut cluster = view_in_scope(self.known.cluster, &self.scope);
+        let mut cluster = view_in_scope(&add_answers_of_dropped_hosts(self.known, &self.scope), &self.scope);
         if needs.members && cluster.members.is_none() {
             let health = infer_health_without_processes(&cluster).ok_or_else(|| self.interrupt_for(Gap::TooCostly))?;
             cluster.members = Some(Arc::new(health));
@@ -103,6 +103,18 @@ impl World for ObservedSite<'_> {
     async fn roll_back(&self, _host: &Host) -> Result<Applied, TaskError> {
         Err(self.interrupt_for(Gap::TooCostly))
     }
+}
+
+/// Returns the observation with the relayed answers of the hosts that the scope's inventory lacks. A run asks their members
+/// through the other hosts, so they count for the quorum even without SSH.
+fn add_answers_of_dropped_hosts<'a>(known: Knowledge<'a>, scope: &Scope) -> Cluster<'a> {
+    let mut answers = Vec::from_iter(known.evidence.answers.clone());
+    answers.retain(|(host, report)| report.is_some() && scope.inventory.host(&host.name).is_none());
+    let mut cluster = known.cluster.clone();
+    if !answers.is_empty() {
+        cluster.members = cluster.members.map(|health| Arc::new(health.with_relayed(&answers)));
+    }
+    cluster
 }
 
 /// Fills in what tasks read about this machine: no release is missing, there are no snapshots, and no backup job is to be set up.

@@ -43,7 +43,14 @@ impl<W: World> Steps<'_, W> {
         let task = &task;
         let (change, parts) = match decided {
             Decision::Do(change, parts) => (change, parts),
-            Decision::Probe => return self.apply_on_controller(task, &cluster).await.map(|()| Vec::new()),
+            Decision::Probe => {
+                self.apply_on_controller(task, &cluster).await?;
+                // The other probes have their whole result in `apply`.
+                if matches!(task, ControllerTaskKind::Health(_)) {
+                    world.verify_on_controller(task, &cluster)?;
+                }
+                return Ok(Vec::new());
+            }
             Decision::Nothing | Decision::Wait(_) => return Ok(Vec::new()),
         };
         // Unless a member leaves, the change concerns all of them, and the gate's answer is the same for each.

@@ -1,5 +1,6 @@
 //! What a run needs.
 
+use super::unreached::UnreachedHost;
 use crate::playbook::Playbook;
 use crate::tasks::Decision;
 use diagnosis::refusal::Refusal;
@@ -36,6 +37,8 @@ pub struct Engine<'a, W> {
     pub forks: usize,
     /// The hosts that may be changed; empty means all. The other hosts are only observed.
     pub limit: &'a [String],
+    /// The hosts that the planner could not observe. No task runs there, even if they answer by now.
+    pub unreached_hosts: &'a [UnreachedHost],
     /// Asks the user before each member of a rolling play except the first.
     pub ask: Option<&'a Ask>,
     /// Becomes true when the user asks to stop.

@@ -24,6 +24,7 @@ mod step;
 mod tests;
 mod transfer;
 mod turn;
+mod unreached;
 mod wait;
 mod world;
 
@@ -32,5 +33,6 @@ pub use failure::{Failure, RaisedBy};
 pub use plan::{Pending, Plan, Rolling};
 pub use preview::Preview;
 pub use run::{Run, Turns};
+pub use unreached::UnreachedHost;
 pub use wait::unless_stopped;
 pub use world::World;

@@ -127,6 +127,9 @@ impl<W: World> Engine<'_, W> {
                 if let Some(restore) = other.and_then(Cluster::unfinished_restore) {
                     return Err(Refusal::from(restore).into());
                 }
+                if let Some(cluster) = &cluster {
+                    self.refuse_hosts_that_answer_late(cluster)?;
+                }
                 run.founded = self.founds_cluster(cluster.as_ref())?;
                 gone = cluster.as_ref().and_then(gone_host);
                 cluster.iter().for_each(|cluster| steps.find_dependents(cluster));
@@ -156,6 +159,16 @@ impl<W: World> Engine<'_, W> {
         run.withheld = steps.record.withheld.take();
         run.plan = steps.record.plan.into_inner();
         Ok(run)
+    }
+
+    /// Fails before the first change if a host answers that the planner could not observe: the plan may not fit that host.
+    fn refuse_hosts_that_answer_late(&self, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+        for unreached in self.unreached_hosts {
+            if cluster.observed().any(|(host, _)| host.name == unreached.name) {
+                return Err(unreached.refuse_late_answer());
+            }
+        }
+        Ok(())
     }
 
     /// Warns if an interruption leaves too few members for the clients.

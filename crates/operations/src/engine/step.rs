@@ -136,6 +136,12 @@ impl<'a, W: World> Steps<'a, W> {
         since: Option<Instant>,
     ) -> Result<Observed<'a>, TaskError> {
         self.watch_others().await?;
+        if let Some(unreached) = self.engine.unreached_hosts.iter().find(|unreached| unreached.name == host.name) {
+            return Err(match self.engine.world.facts(host).await {
+                Ok(_) => unreached.refuse_late_answer(),
+                Err(error) => unreached.add_first_step(error),
+            });
+        }
         let cluster = self.engine.world.observe(Some(host), task.needs(), since).await?;
         let facts = cluster.facts.of(&host.name).required()?.clone();
         let turn = self.rolling.get().then(|| Turn {

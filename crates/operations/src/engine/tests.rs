@@ -109,6 +109,7 @@ impl Bench {
             playbook,
             forks: 1,
             limit: &[],
+            unreached_hosts: &[],
             ask: None,
             stop: self.stop.subscribe(),
         };

@@ -45,7 +45,7 @@ fn narrow_health_to_inventory(health: &ClusterHealth, inventory: &Inventory) -> 
 }
 
 /// Refuses if the gate, the safety check before each change, would refuse to defragment the first host. Maintenance needs
-/// all members, since it is unknown how much space an absent one has to free.
+/// all members, unless the database is full and the absent ones are on hosts that cannot be reached.
 fn require_defragmentation_allowed(
     cluster: &Cluster<'_>,
     inventory: &Inventory,

@@ -1,8 +1,10 @@
 //! The passes in which members leave, join, or move to another host.
 
+mod absent_voters;
 mod remove;
 mod replace;
 
+use self::absent_voters::{ReplacedHosts, count_voters_without_ssh, refuse_or_postpone_blocked_join};
 use self::remove::plan_removal_pass;
 use self::replace::{plan_move_to_host, plan_replacement_in_place};
 use super::deploy::move_old::require_rolling_changes_possible;
@@ -34,10 +36,7 @@ pub(super) fn plan_remove(
     // The planner may be called again once the whole removal has run. Only the takeover is left then.
     let is_later_call = !evidence.done.is_empty();
     if is_later_call {
-        return match plan_remaining_takeover(request, cluster, evidence, remarks)? {
-            Some(takeover) => Ok(vec![takeover]),
-            None => Ok(Vec::new()),
-        };
+        return plan_takeover_after_member_change(request, cluster, evidence, remarks);
     }
     let mut passes = vec![plan_removal_pass(&request.inventory, cluster, evidence, host, forget)?];
     check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
@@ -60,18 +59,47 @@ pub(super) fn plan_replace(
     // The planner may be called again once the whole replacement has run. Only the takeover is left then.
     let is_later_call = !evidence.done.is_empty();
     if is_later_call {
-        return match plan_remaining_takeover(request, cluster, evidence, remarks)? {
-            Some(takeover) => Ok(vec![takeover]),
-            None => Ok(Vec::new()),
-        };
+        return plan_takeover_after_member_change(request, cluster, evidence, remarks);
     }
     let mut passes = match new_host {
         Some(new_host) => plan_move_to_host(&request.inventory, cluster, evidence, old_name, new_host)?,
         None => plan_replacement_in_place(&request.inventory, cluster, evidence, old_name)?,
     };
+    let hosts = ReplacedHosts { old: old_name, new: new_host.map_or(old_name, |host| &host.name) };
+    refuse_or_postpone_blocked_join(cluster, evidence, hosts, &mut passes)?;
+    count_voters_without_ssh(cluster, evidence, hosts, &mut passes)?;
     check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
     schedule_takeover_of_other_members(request.take_over, cluster, evidence, &mut passes);
     Ok(passes)
+}
+
+/// Plans the takeover of the adopted members that are left after a member has joined or left. A takeover restarts each of them,
+/// which an unreachable host or a full database forbids. The change of members has succeeded nevertheless, so that is a warning.
+fn plan_takeover_after_member_change(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Vec<Pass>, Halt> {
+    if let Some(obstacle) = describe_obstacle_to_restarts(cluster) {
+        remarks.push(Remark::Warning(format!("the other members are not taken over: {obstacle}")));
+        return Ok(Vec::new());
+    }
+    let takeover = plan_remaining_takeover(request, cluster, evidence, remarks)?;
+    Ok(Vec::from_iter(takeover))
+}
+
+/// Returns why the members cannot restart one after the other now, as a phrase for the user.
+fn describe_obstacle_to_restarts(cluster: &Cluster<'_>) -> Option<String> {
+    for host in &cluster.inventory.hosts {
+        if !cluster.node(host).is_observed() && !cluster.is_pending(host) {
+            return Some(format!("`{}` cannot be reached", host.name));
+        }
+    }
+    if cluster.members.as_ref().is_some_and(|health| health.is_full()) {
+        return Some("the database is full".to_owned());
+    }
+    None
 }
 
 /// Checks passes in which members join or leave, for a cluster with adopted hosts: those that another tool has set up.

@@ -4,6 +4,7 @@
 //! A function that takes the `Evidence` may end the planning with a question, and one that takes `remarks` may tell the user
 //! something, so the order of such calls is visible to the user.
 
+mod absent_hosts;
 mod as_running;
 mod certificates;
 mod deploy;

@@ -1,5 +1,6 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
+use super::absent_hosts::{adapt_passes_to_absent_hosts, advise_replacement_instead_of_restore, note_unreached_hosts};
 use super::certificates::plan_certificates;
 use super::deploy::completion::complete_deploy_passes;
 use super::deploy::{DeployOptions, plan_deploy};
@@ -97,6 +98,7 @@ fn plan_request(
 
     // Check what the passes would do.
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
+    note_unreached_hosts(cluster, evidence, &mut passes)?;
     protect_own_writes(request, cluster, evidence, &passes, remarks)?;
     protect_clients_of_leaving_members(request, cluster, evidence, &passes, remarks)?;
     warn_of_patroni_before_upgrade(request, cluster, evidence, remarks)?;
@@ -107,6 +109,7 @@ fn plan_request(
     reissue_lost_certificates(request, cluster, &mut passes)?;
     withhold_refused_password(cluster, &mut passes);
     keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
+    adapt_passes_to_absent_hosts(request, cluster, evidence, &mut passes)?;
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
     }
@@ -137,7 +140,10 @@ fn plan_intent(
         Intent::Certificates { action, allow_outage } => {
             plan_certificates(request, cluster, evidence, action, *allow_outage, remarks)?
         }
-        Intent::Restore { data, without } => vec![plan_restore(request, cluster, evidence, data, without, remarks)?],
+        Intent::Restore { data, without } => {
+            let planned = plan_restore(request, cluster, evidence, data, without, remarks);
+            vec![planned.map_err(|halt| advise_replacement_instead_of_restore(cluster, without, halt))?]
+        }
     };
     Ok(passes)
 }

@@ -1,5 +1,6 @@
 //! One run of a playbook, on the way to a request.
 
+use crate::engine::UnreachedHost;
 use crate::playbook::Playbook;
 use crate::tasks::{ChangePki, HostTaskKind};
 use diagnosis::remedy::Fix;
@@ -17,6 +18,8 @@ pub struct Pass {
     pub scope: Scope,
     /// The hosts that may be changed; empty means all.
     pub limit: Vec<String>,
+    /// The hosts within the limit that could not be observed, and whose data was therefore not checked.
+    pub unreached_hosts: Vec<UnreachedHost>,
     /// Whether it takes all members down on purpose, which the gate then allows.
     pub outage: bool,
     /// Limits its changes, if something else manages the members.
@@ -135,6 +138,7 @@ impl Pass {
             playbook,
             scope,
             limit,
+            unreached_hosts: Vec::new(),
             outage: false,
             restriction: None,
             decides_again: false,

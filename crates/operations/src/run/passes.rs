@@ -402,6 +402,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             playbook: &pass.playbook,
             forks,
             limit: &pass.limit,
+            unreached_hosts: &pass.unreached_hosts,
             ask,
             stop: stop.clone(),
         };

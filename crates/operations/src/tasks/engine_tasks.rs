@@ -54,6 +54,6 @@ impl HostTaskKind {
 impl super::ControllerTaskKind {
     /// The check with which most playbooks end.
     pub(crate) fn health() -> Self {
-        Self::Health(super::check::health::Health {})
+        Self::Health(super::check::health::Health::default())
     }
 }

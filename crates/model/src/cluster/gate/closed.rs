@@ -26,6 +26,9 @@ pub enum Closed {
     NoSsh(String, Margin),
     #[error("`{0}` cannot be reached over SSH; if its member is down, {1} ({2})")]
     MayBeDown(String, Consequence, Margin),
+    /// A task has to run on a host that cannot be reached. Contains the error of the connection.
+    #[error("{0}")]
+    HostNeeded(String),
     #[error("TLS to `{0}` fails, so it is unknown whether it votes ({1})")]
     NoTls(String, Margin),
     #[error("`{0}` is already down, and {1} ({2})")]
@@ -71,6 +74,8 @@ pub enum Consequence {
 pub enum FirstStep {
     Start(String),
     RepairOrReplace(String),
+    /// Bring back a host that cannot be reached, or move its member to a new host.
+    ReachOrReplace(String),
     /// Remove a member that does not serve, and that the inventory lacks.
     Prune,
     StopBoth,
@@ -83,6 +88,15 @@ pub enum FirstStep {
 }
 
 impl FirstStep {
+    /// The step if a change needs a host that cannot be reached. `None` without a quorum, which a replacement needs.
+    #[must_use]
+    pub fn for_unreachable_host(health: &ClusterHealth, host: &str) -> Option<Self> {
+        if !health.has_quorum() {
+            return None;
+        }
+        Some(Self::ReachOrReplace(host.to_owned()))
+    }
+
     /// The step if members have different data.
     #[must_use]
     pub fn for_data(health: &ClusterHealth) -> Self {

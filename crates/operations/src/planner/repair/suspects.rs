@@ -143,7 +143,7 @@ fn list_hosts_to_compare_with<'c>(
         other_hosts.retain(|other| has_answered(health, other));
         return Ok(other_hosts);
     }
-    if health.has_quorum() {
+    if health.proves_quorum() {
         // The serving members agree, so one of them is enough.
         return Ok(Vec::from_iter(choose_serving_host(health, &other_hosts)));
     }

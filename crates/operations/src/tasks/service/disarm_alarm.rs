@@ -6,6 +6,7 @@ use hosts::fleet::{Fleet, TaskError};
 use model::cluster::gate::FirstStep;
 use model::cluster::space::{Database, has_room, quota_in_settings, quota_in_use};
 use model::cluster::{Change, Cluster, Needs};
+use model::inventory::Host;
 use serde::Deserialize;
 
 /// If the database was full and every member has room again, have the cluster accept writes.
@@ -57,8 +58,13 @@ impl ControllerTask for DisarmAlarm {
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let mut hosts: Vec<&Host> = fleet.inventory.hosts.iter().collect();
+        if self.in_force {
+            // The planner has decided that space may be freed without the hosts that cannot be reached.
+            hosts.retain(|host| cluster.node(host).is_observed());
+        }
         // `--limit` may have left out some members, which still run with their old quota.
-        for host in &fleet.inventory.hosts {
+        for host in &hosts {
             let facts = fleet.facts(host).await?;
             let member = cluster.members.as_deref().and_then(|members| members.member(&host.name));
             let report = member.and_then(|member| member.probe.report.as_ref().ok());
@@ -67,7 +73,7 @@ impl ControllerTask for DisarmAlarm {
                 return Err(Obstacle::OldQuota { host: host.name.clone() }.into());
             }
         }
-        let Some(host) = fleet.inventory.hosts.first() else { return Ok(()) };
+        let Some(host) = hosts.first() else { return Ok(()) };
         // The call tests a write after it has disarmed the alarm, and can fail then.
         fleet.count_write();
         fleet.change_member(host, async |member| member.disarm_nospace().await).await

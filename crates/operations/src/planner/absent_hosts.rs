@@ -1,0 +1,222 @@
+//! Adapts passes to hosts that cannot be reached, so that such a host blocks only the work that needs it.
+
+use super::evidence::{Evidence, Halt};
+use super::pass::{Pass, Step};
+use crate::engine::UnreachedHost;
+use crate::playbook::{Playbook, Tasks};
+use crate::request::{Intent, Request};
+use crate::tasks::ControllerTaskKind;
+use diagnosis::cause::{Cause, Obstacle};
+use diagnosis::command::Command;
+use diagnosis::observation::hosts_to_relay;
+use diagnosis::refusal::{Joint, Refusal, RestoreObstacle};
+use diagnosis::remedy::Fix;
+use model::cluster::Cluster;
+use model::cluster::gate::{Closed, FirstStep};
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::host::HostAccess;
+use model::inventory::Host;
+use std::slice;
+use std::sync::Arc;
+
+/// Notes in each pass which of its hosts could not be observed. The planner cannot check the data on those hosts, so the engine
+/// has to leave them alone even if they answer later.
+pub(super) fn note_unreached_hosts(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut [Pass],
+) -> Result<(), Halt> {
+    for pass in passes {
+        // A repair changes only the data of hosts that it has diagnosed, and a restore checks each host in its own tasks.
+        let has_own_checks = matches!(pass.step, Step::Repair(..)) || pass.scope.restore.is_some();
+        let runs_on_hosts = pass.playbook.has_task(|_any_task| true);
+        if has_own_checks || !runs_on_hosts {
+            continue;
+        }
+        let mut unreached_hosts = Vec::new();
+        for host in pass.hosts_within_limit() {
+            if has_observation_failed(cluster, evidence, pass, host)? {
+                // Whoever stops or destroys the cluster wants no new member.
+                let first_step = if pass.outage { None } else { choose_step_for_silent_host(cluster, host) };
+                unreached_hosts.push(UnreachedHost { name: host.name.clone(), first_step });
+            }
+        }
+        pass.unreached_hosts = unreached_hosts;
+    }
+    Ok(())
+}
+
+/// Whether the planner has tried to observe this host of the pass, and has failed. A host outside of the user's inventory is
+/// tried only if its member leaves, since that puts its data aside.
+fn has_observation_failed(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass, host: &Host) -> Result<bool, Halt> {
+    let is_in_user_inventory = cluster.inventory.host(&host.name).is_some_and(|entry| entry.address == host.address);
+    if is_in_user_inventory {
+        return Ok(!cluster.node(host).is_observed());
+    }
+    if !matches!(pass.step, Step::Leave(_)) {
+        return Ok(false);
+    }
+    let reached_hosts = evidence.ask_for_reachable_hosts(slice::from_ref(host))?;
+    Ok(reached_hosts.is_empty())
+}
+
+/// Returns the advice to replace a member whose host shows no sign of life. `None` if the host has no member, or only refuses
+/// the login: the connection's own error then says what to do.
+fn choose_step_for_silent_host(cluster: &Cluster<'_>, host: &Host) -> Option<FirstStep> {
+    let failure = cluster.facts.errors.get(host.name.as_str())?;
+    if failure.access != HostAccess::Silent || cluster.is_pending(host) {
+        return None;
+    }
+    FirstStep::for_unreachable_host(cluster.members.as_deref()?, &host.name)
+}
+
+/// Adds a way out to the refusal of a restore or a recovery that is about dead hosts, if the other members still have a quorum:
+/// a replacement then loses nothing. `left_out_hosts` are those that the user has declared gone.
+pub(super) fn advise_replacement_instead_of_restore(
+    cluster: &Cluster<'_>,
+    left_out_hosts: &[Host],
+    halt: Halt,
+) -> Halt {
+    let Halt::Refused(error) = &halt else { return halt };
+    let Some(refusal) = error.refusal() else { return halt };
+    let is_about_dead_hosts = match refusal.causes.first() {
+        Some(Cause::Obstacle(obstacle)) => **obstacle == Obstacle::HasQuorum,
+        Some(Cause::RestoreObstacle(obstacle)) => matches!(**obstacle, RestoreObstacle::SilentHosts { .. }),
+        _ => false,
+    };
+    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_undisputed_quorum());
+    if !is_about_dead_hosts || !has_quorum {
+        return halt;
+    }
+    let silent_host = cluster.inventory.hosts.iter().find(|host| choose_step_for_silent_host(cluster, host).is_some());
+    let Some(dead_host) = silent_host.or(left_out_hosts.first()) else { return halt };
+    let replacement = Command::ReplaceWithNew(dead_host.name.clone());
+    refusal.clone().run(Joint::Sentence, "a quorum serves, so ", replacement, " loses nothing").into()
+}
+
+/// Lets the passes (playbook runs) succeed without the unreachable hosts that the request does not need.
+pub(super) fn adapt_passes_to_absent_hosts(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut [Pass],
+) -> Result<(), Halt> {
+    let is_for_single_members = is_request_for_single_members(request)?;
+    for pass in passes {
+        if matches!(request.intent, Intent::Maintain) || matches!(pass.step, Step::Repair(Fix::FreeSpace, _)) {
+            free_space_without_dead_hosts(cluster, evidence, pass)?;
+        } else if matches!(pass.step, Step::Repair(Fix::Remove | Fix::Rebuild, _)) {
+            drop_hosts_from_pass(pass, &list_serving_hosts_without_ssh(cluster, evidence)?);
+        } else if is_for_single_members && !pass.limit.is_empty() {
+            excuse_faults_outside_limit(cluster, pass);
+        }
+    }
+    Ok(())
+}
+
+/// Whether the request promises only something about the members that it names. A deploy, a repair and a user's own playbook
+/// succeed only if the whole cluster is healthy.
+fn is_request_for_single_members(request: &Request) -> Result<bool, Halt> {
+    Ok(match &request.intent {
+        Intent::Remove { .. } | Intent::Replace { .. } => true,
+        Intent::Playbook(playbook) if !request.limit.is_empty() => {
+            *playbook == Playbook::built_in("start")? || *playbook == Playbook::built_in("restart")?
+        }
+        _ => false,
+    })
+}
+
+/// Has the health check at the end of the pass accept faults that exist already, and that the pass is not meant to end: absent
+/// members outside of its limit, and a full database.
+fn excuse_faults_outside_limit(cluster: &Cluster<'_>, pass: &mut Pass) {
+    let Some(health) = cluster.members.as_deref() else { return };
+    let mut absent_hosts = list_hosts_of_absent_members(cluster, health);
+    absent_hosts.retain(|host| !pass.limit.contains(host));
+    let is_full = health.refuses_writes() == Some(etcd::api::NOSPACE);
+    excuse_in_health_check(&mut pass.playbook, &absent_hosts, is_full);
+}
+
+/// Returns the names of the hosts from which no healthy member can be expected: those that cannot be reached, those that the
+/// cluster has no member for, and those outside of the inventory whose member does not serve.
+fn list_hosts_of_absent_members(cluster: &Cluster<'_>, health: &ClusterHealth) -> Vec<String> {
+    let mut names = Vec::new();
+    for host in &cluster.inventory.hosts {
+        let node = cluster.node(host);
+        let has_no_member = node.listed().is_known_and(|member_id| member_id.is_none());
+        if has_no_member || !node.is_observed() {
+            names.push(host.name.clone());
+        }
+    }
+    let lost_outsiders = health.unknown_hosts().into_iter().filter(|outsider| !outsider.serves);
+    names.extend(lost_outsiders.map(|outsider| outsider.name));
+    names
+}
+
+/// Tells the playbook's `health` tasks which hosts need no healthy member, and whether the database may be full.
+pub(super) fn excuse_in_health_check(playbook: &mut Playbook, hosts: &[String], excuses_full_database: bool) {
+    for play in &mut playbook.plays {
+        let Tasks::Controller(tasks) = &mut play.tasks else { continue };
+        for named_task in tasks {
+            if let ControllerTaskKind::Health(health_check) = &mut named_task.task {
+                health_check.excused_hosts = hosts.to_vec();
+                health_check.excuses_full_database = excuses_full_database;
+            }
+        }
+    }
+}
+
+/// Limits a pass that frees space in a full database to the hosts that can be reached. Refuses if a member still serves on one
+/// of the others: its database would stay full, and it would raise the alarm again at once.
+fn free_space_without_dead_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &mut Pass) -> Result<(), Halt> {
+    if let Some(host) = list_serving_hosts_without_ssh(cluster, evidence)?.first() {
+        let problem = format!("`{host}` cannot be reached over SSH, and its member has to be defragmented, too");
+        return Err(Refusal::of_gate(Closed::HostNeeded(problem), Some(FirstStep::Explain)).into());
+    }
+    let dead_hosts: Vec<String> = hosts_to_relay(cluster).into_iter().map(|host| host.name).collect();
+    if dead_hosts.is_empty() {
+        return Ok(());
+    }
+    if pass.limit.is_empty() {
+        pass.limit = cluster.observed().map(|(host, _)| host.name.clone()).collect();
+    }
+    for host in dead_hosts.iter().filter(|host| pass.scope.inventory.host(host).is_some()) {
+        pass.warnings
+            .push(format!("`{host}` cannot be reached; if it returns, its database may raise the alarm again"));
+    }
+    let excuses_full_database = false;
+    excuse_in_health_check(&mut pass.playbook, &dead_hosts, excuses_full_database);
+    Ok(())
+}
+
+/// Returns the members' health, including the answers that members without SSH give when the other hosts ask them.
+pub(super) fn ask_for_relayed_health(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<Option<ClusterHealth>, Halt> {
+    let Some(health) = cluster.members.as_deref() else { return Ok(None) };
+    let silent_hosts = hosts_to_relay(cluster);
+    let mut answers = Vec::new();
+    for (host, report) in evidence.ask_for_answering_members(&silent_hosts)? {
+        answers.push((host.clone(), report.cloned()));
+    }
+    if answers.is_empty() {
+        return Ok(Some(health.clone()));
+    }
+    Ok(Some(health.with_relayed(&answers)))
+}
+
+/// Returns the names of the hosts that SSH does not reach, but whose members serve when the other hosts ask them.
+pub(super) fn list_serving_hosts_without_ssh(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<String>, Halt> {
+    let Some(health) = ask_for_relayed_health(cluster, evidence)? else { return Ok(Vec::new()) };
+    let mut names: Vec<String> = hosts_to_relay(cluster).into_iter().map(|host| host.name).collect();
+    names.retain(|name| health.member(name).is_some_and(MemberHealth::serves));
+    Ok(names)
+}
+
+/// Takes hosts without SSH out of the pass's inventory. A run asks the members outside of its inventory through the other hosts,
+/// so their votes then count for the quorum.
+pub(super) fn drop_hosts_from_pass(pass: &mut Pass, host_names: &[String]) {
+    if !host_names.is_empty() {
+        Arc::make_mut(&mut pass.scope.inventory).hosts.retain(|host| !host_names.contains(&host.name));
+    }
+}
