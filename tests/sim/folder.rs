@@ -112,6 +112,7 @@ impl Folder {
 
     pub fn after(self, change: &ChangePki) -> Self {
         match (change, self) {
+            (ChangePki::RenewMembers, _) => self,
             (ChangePki::Enter(stage), _) => Self::Rotating(*stage),
             (ChangePki::Revoke(_), Self::First | Self::Revoked) => Self::Revoked,
             (ChangePki::EndRotation, Self::Rotating(Stage::Abort)) => Self::Aborted,

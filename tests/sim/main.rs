@@ -14,6 +14,7 @@ mod combinations;
 mod command;
 mod controller;
 mod copies;
+mod dead_hosts;
 mod dependent;
 mod diagnoses;
 mod edits;

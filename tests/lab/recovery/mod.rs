@@ -2,6 +2,7 @@
 
 pub mod broken_states;
 pub mod combinations;
+pub mod dead_hosts;
 pub mod disks;
 pub mod harm;
 pub mod one_cluster;
