@@ -14,6 +14,7 @@ use diagnosis::remedy::Fix;
 use model::cluster::Cluster;
 use model::cluster::gate::{Closed, FirstStep};
 use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::start_hazard::list_hosts_that_must_stay_down;
 use model::host::HostAccess;
 use model::inventory::Host;
 use std::slice;
@@ -131,6 +132,7 @@ fn is_request_for_single_members(request: &Request) -> Result<bool, Halt> {
 fn excuse_faults_outside_limit(cluster: &Cluster<'_>, pass: &mut Pass) {
     let Some(health) = cluster.members.as_deref() else { return };
     let mut absent_hosts = list_hosts_of_absent_members(cluster, health);
+    absent_hosts.extend(list_hosts_that_must_stay_down(cluster));
     absent_hosts.retain(|host| !pass.limit.contains(host));
     let is_full = health.refuses_writes() == Some(etcd::api::NOSPACE);
     excuse_in_health_check(&mut pass.playbook, &absent_hosts, is_full);

@@ -147,3 +147,16 @@ pub fn may_have_forced_others_out(node: &HostNode<'_>) -> bool {
     let has_other_members = node.cluster.inventory.hosts.len() > 1;
     has_other_members && node.facts.unit.is_down() && find_start_hazard(node) == Some(StartHazard::ForcesNewCluster)
 }
+
+/// Returns the names of the hosts whose member is down, and whose adopted unit is unsafe to start. Waiting for them is futile.
+#[must_use]
+pub fn list_hosts_that_must_stay_down(cluster: &Cluster<'_>) -> Vec<String> {
+    let mut host_names = Vec::new();
+    for (host, facts) in cluster.observed() {
+        let node = HostNode { cluster, host, facts, turn: None, probe: None };
+        if facts.unit.is_down() && find_hazard_in_unit(&node).is_some() {
+            host_names.push(host.name.clone());
+        }
+    }
+    host_names
+}
