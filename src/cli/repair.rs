@@ -10,6 +10,10 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::operations::Intent;
+use std::time::Duration;
+
+/// How long a host may leave a TCP connect unanswered, as for `explain`. A dead host delays the repair of the others that long.
+const SILENCE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Apply every fix that cannot lose data, until the cluster is healthy.
 ///
@@ -43,6 +47,10 @@ impl Repair {
             confirmation: Confirmation::Changes,
             ..RunOptions::of("repair", Intent::Repair)
         };
-        self.operation.run(&context, self.take_over.applied_to(options))
+        let mut inventory = self.operation.target.load()?;
+        for host in inventory.hosts.iter_mut().filter(|host| host.ssh.connect_timeout.is_none()) {
+            host.ssh.tcp_timeout = Some(SILENCE_LIMIT);
+        }
+        self.operation.run_on(inventory, &context, self.take_over.applied_to(options))
     }
 }

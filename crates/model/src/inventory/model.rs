@@ -200,7 +200,10 @@ impl Host {
     /// Whether both entries are for the same unit on the same machine, whatever the member's name, addresses and ports are.
     #[must_use]
     pub fn is_at_place_of(&self, other: &Self) -> bool {
-        self.ssh == other.ssh && self.service == other.service
+        // A command sets this limit, so an inventory that is parsed again lacks it.
+        let mut other_ssh = other.ssh.clone();
+        other_ssh.tcp_timeout = self.ssh.tcp_timeout;
+        self.ssh == other_ssh && self.service == other.service
     }
 
     /// The addresses among its `extra_names` at which other hosts reach the member, besides `address`.
