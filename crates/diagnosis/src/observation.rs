@@ -94,9 +94,7 @@ pub fn may_hide_quorum(cluster: &Cluster<'_>) -> bool {
     }
     let fails_calls =
         |host: &Host| members.member(&host.name).and_then(|member| member.issue.as_ref()?.error()).is_some();
-    cluster
-        .observed()
-        .any(|(host, facts)| facts.unit.ready() && facts.runtime.suspension.is_none() && fails_calls(host))
+    cluster.observed().any(|(host, facts)| facts.unit.ready() && !facts.runtime.is_halted() && fails_calls(host))
 }
 
 /// Whether the host has no unit for a member.
@@ -151,7 +149,7 @@ impl<'a> Observation<'a> {
         match self.cluster.facts.of(name).required() {
             // A member becomes ready with its first quorum.
             Ok(facts) if !facts.unit.ready() => false,
-            Ok(facts) if facts.runtime.suspension.is_some() => false,
+            Ok(facts) if facts.runtime.is_halted() => false,
             Ok(_) => !has_witness || !matches!(error, CallError::Tcp(_) | CallError::Timeout { .. }),
             Err(_) => !has_witness || self.access(name) != HostAccess::Silent,
         }

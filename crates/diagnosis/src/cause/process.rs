@@ -14,7 +14,7 @@ pub enum ProcessFault {
     WaitsForDisk,
     #[error("the file system with its data is read-only")]
     ReadOnlyDisk,
-    #[error("etcd has used up its limit of {limit} open files, so new clients cannot connect")]
+    #[error("etcd is at its limit of {limit} open files, so new clients cannot connect")]
     OpenFiles { limit: u64 },
     #[error("etcd needs more memory than its unit's limit of {}", human_bytes(*.limit))]
     Memory { limit: u64 },
@@ -36,6 +36,19 @@ fn describe_suspension(suspension: Suspension) -> &'static str {
 }
 
 impl ProcessFault {
+    /// Whether a setting of the unit causes the fault, so that the host and the data are sound.
+    #[must_use]
+    pub fn is_resource_limit(self) -> bool {
+        matches!(
+            self,
+            Self::OpenFiles { .. }
+                | Self::Memory { .. }
+                | Self::Tasks { .. }
+                | Self::CpuQuota { .. }
+                | Self::FileSize { .. }
+        )
+    }
+
     /// The name in JSON. Scripts read it, so it never changes.
     #[must_use]
     pub fn kind(self) -> &'static str {

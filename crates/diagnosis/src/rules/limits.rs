@@ -1,12 +1,14 @@
 //! Limits of the process, its unit and its file system that keep a member from working.
 
 use crate::cause::{Cause, ProcessFault};
+use crate::command::Command;
 use crate::finding::Finding;
 use crate::manual_step::ManualStep;
 use common::text::human_bytes;
 use etcd::journal::exit_reason;
 use model::cluster::HostNode;
 use model::cluster::health::MemberHealth;
+use model::desired::unit::OPEN_FILES;
 use model::host::HostFacts;
 use model::host::facts::Limits;
 
@@ -44,7 +46,13 @@ pub(super) fn diagnose_open_files(node: &HostNode<'_>) -> Option<Finding> {
     for client in limits.top_clients.iter().take(NAMED_CLIENTS) {
         evidence += &format!("; connections from {}: {}", client.address, client.connections);
     }
-    Some(describe_obstacle(node, ProcessFault::OpenFiles { limit }).because([evidence]))
+    let finding = describe_obstacle(node, ProcessFault::OpenFiles { limit }).because([evidence]);
+    if node.facts.installation().awaits_takeover() && limit < OPEN_FILES {
+        let effect =
+            format!("loses nothing, but takes the members over; etcd-ha's unit allows {OPEN_FILES} open files");
+        return Some(finding.choose(Command::TakeOver, effect));
+    }
+    Some(finding)
 }
 
 /// Returns the finding if a limit or the disk explains why a running member does not answer. A restart would not help then.
@@ -91,7 +99,8 @@ fn find_fatal_limit(facts: &HostFacts, last_error: &str) -> Option<ProcessFault>
     if last_error.contains("file too large") {
         return Some(ProcessFault::FileSize { limit: limits.max_file_size? });
     }
-    if last_error.contains("newosproc") || facts.service.journal.contains("pthread_create failed") {
+    let cannot_execute = last_error.contains("step EXEC") && last_error.contains("Resource temporarily unavailable");
+    if cannot_execute || last_error.contains("newosproc") || facts.service.journal.contains("pthread_create failed") {
         return Some(ProcessFault::Tasks { limit: limits.max_tasks? });
     }
     if last_error.contains("too many open files") || last_error.contains("file descriptor limit") {

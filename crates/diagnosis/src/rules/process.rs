@@ -48,7 +48,8 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     if have_expired(facts, cluster.local.begun) {
         return Some(restore_files(Cause::CertificateExpired));
     }
-    if facts.unit.fails_to_start() {
+    // systemd keeps its count of restarts after a stop.
+    if facts.unit.fails_to_start() && !facts.unit.stopped() {
         return Some(crashing(node));
     }
     if facts.unit.stopped() {
@@ -77,7 +78,12 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
                 .service
                 .incoming_snapshot
                 .map_or(Cause::NotServing(issue.clone()), |bytes| Cause::ReceivingSnapshot { bytes });
-            Finding::of(host, cause).because([unit_state(facts)]).run([Fix::Wait]).if_fix_fails(CHECK_NETWORK)
+            let mut finding = Finding::of(host, cause).because([unit_state(facts)]);
+            // Another tool's unit may pause for long before it restarts a process that was killed.
+            if facts.unit.crashed() && facts.installation().is_foreign() {
+                finding = finding.run([Fix::Start]);
+            }
+            finding.run([Fix::Wait]).if_fix_fails(CHECK_NETWORK)
         }
     })
 }

@@ -58,7 +58,7 @@ pub(super) fn diagnose_silent_process(node: &HostNode<'_>, issue: &HealthIssue) 
         return finding.because([issue.to_string()]);
     }
     let finding = Finding::of(host, Cause::Frozen)
-        .because(facts.runtime.tracer.map(|tracer| format!("a debugger is attached to it: process {tracer}")))
+        .because(facts.runtime.tracer.map(|tracer| format!("a debugger has stopped it: process {tracer}")))
         .because([issue.to_string(), format!("{}, process {}", unit_state(facts), facts.unit.main_pid)])
         .because(describe_unit_limits(&facts.limits));
     if !facts.has_data() || wal_head(facts).is_none() {

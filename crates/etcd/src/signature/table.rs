@@ -224,7 +224,7 @@ pub(super) const SIGNATURES: &[Signature] = &[
     cause(Message::Slow, "slow", &["leader failed to send out heartbeat on time"],
         "the leader's disk or CPU is too slow",
         "look what else uses that host's disk and CPU; `etcd_disk_wal_fsync_duration_seconds` should stay below 10 ms").ambiguous(),
-    cause(Message::BrokenWal, "broken-wal", &["walpb: crc mismatch", "proto: Record: illegal tag"],
+    cause(Message::BrokenWal, "broken-wal", &["walpb: crc mismatch", "proto: Record: illegal tag", "failed to open WAL…wal: file not found"],
         "the write-ahead log is damaged",
         "leave its data directory in place: `etcd-ha repair` gets the data from the others, or names the way to restore it").of_data(),
     cause(Message::BrokenDb, "broken-db", &["failed to open database…invalid database", "panic: freepages: ", "Page expected to be: ", "fatal error: fault"],

@@ -33,7 +33,7 @@ pub async fn find_hosts_in_quorum(connections: &Connections, facts_cache: &Facts
 /// Whether the host finds its own member in a quorum. False if the member does not run, or the host cannot be asked.
 async fn is_own_member_in_quorum(connections: &Connections, facts_cache: &FactsCache, host: &Host) -> bool {
     let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
-    if !facts.unit.ready() || facts.runtime.suspension.is_some() {
+    if !facts.unit.ready() || facts.runtime.is_halted() {
         return false;
     }
     // The inventory may have a new address that is not deployed yet.

@@ -54,7 +54,7 @@ fn is_out_of_service(health: &ClusterHealth, host: &Host) -> bool {
 async fn is_unit_starting_or_started(facts_cache: &FactsCache, host: &Host) -> bool {
     facts_cache.mark_outdated(host).await;
     let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
-    if facts.runtime.suspension.is_some() {
+    if facts.runtime.is_halted() {
         return false;
     }
     facts.unit.comes_up() || facts.unit.ready()

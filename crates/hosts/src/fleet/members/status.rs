@@ -91,7 +91,7 @@ async fn wait_until_seen_suspended(facts_cache: &FactsCache, host: &Host) {
     loop {
         tokio::time::sleep(SUSPENDED_CALL_LIMIT).await;
         let current_facts = facts_cache.current_facts_by_host();
-        if current_facts.get(host.name.as_str()).is_some_and(|facts| facts.runtime.suspension.is_some()) {
+        if current_facts.get(host.name.as_str()).is_some_and(|facts| facts.runtime.is_halted()) {
             return;
         }
     }

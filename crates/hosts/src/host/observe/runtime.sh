@@ -2,13 +2,16 @@
 # inputs: AGAIN DATA PORT_FILTER
 # The state and the limits of etcd's process, whose ID is `etcd_pid`. For a healthy member, these functions start no program.
 
-# Reports whether a signal has stopped the process, which debugger traces it, and how much memory it uses.
+# Whether a debugger has stopped all threads. One like strace stops single threads for a moment.
+is_held_by_debugger() { [ -z "$(grep -L '^State:.t' "/proc/$etcd_pid"/task/*/status)" ]; }
+
+# Reports whether a signal has stopped the process, which debugger holds it, and how much memory it uses.
 report_process_status() {
   while read -r status_key status_value _; do
     case $status_key$status_value in
       # Our unit suspends the process for a moment while it stops.
       State:T) if [ "$active_state" != deactivating ]; then v runtime-stopped yes; fi;;
-      TracerPid:[1-9]*) v runtime-tracer "$status_value";;
+      TracerPid:[1-9]*) if is_held_by_debugger; then v runtime-tracer "$status_value"; fi;;
       RssAnon:*) v usage-memory-kib "$status_value"; break;;
     esac
   done <"/proc/$etcd_pid/status"

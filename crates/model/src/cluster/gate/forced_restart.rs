@@ -25,3 +25,23 @@ pub(super) fn may_kill_member(health: &ClusterHealth, host: &str) -> bool {
     let may_need_its_vote = health.proves_quorum() && !health.has_quorum();
     is_out_of_service && !may_need_its_vote
 }
+
+#[cfg(test)]
+mod tests {
+    use super::may_kill_member;
+    use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader};
+    use crate::cluster::testing::cluster;
+
+    #[test]
+    fn a_member_is_killed_only_if_no_quorum_depends_on_it() {
+        for (states, may_kill) in [
+            (&[Leads][..], true),
+            (&[Down, Leads, Follows], true),
+            (&[Down, Down, NoLeader], true),
+            (&[Down, Down, Leads], false),
+            (&[Follows, Down, Leads], false),
+        ] {
+            assert_eq!(may_kill_member(&cluster(states), "node01"), may_kill, "{states:?}");
+        }
+    }
+}

@@ -32,7 +32,7 @@ pub struct ConnectionCount {
 impl Limits {
     /// The properties to ask systemd for.
     pub const PROPERTIES: &'static str =
-        "MemoryHigh,MemoryMax,TasksMax,CPUQuotaPerSecUSec,LimitFSIZESoft,LimitNOFILESoft";
+        "MemoryHigh,MemoryMax,TasksMax,CPUQuotaPerSecUSec,LimitFSIZESoft,LimitNOFILESoft,LimitNPROCSoft";
 
     /// Stores one fact that the host has printed about the process. Ignores unknown keys and invalid numbers.
     pub(super) fn read_fact(&mut self, key: &str, value: &str) {
@@ -52,7 +52,7 @@ impl Limits {
         self.max_memory = ["MemoryHigh", "MemoryMax"].into_iter().filter_map(read_number).min();
         // A running process may have another limit than its unit.
         self.max_open_files = self.max_open_files.or(read_number("LimitNOFILESoft"));
-        self.max_tasks = read_number("TasksMax");
+        self.max_tasks = ["TasksMax", "LimitNPROCSoft"].into_iter().filter_map(read_number).min();
         self.max_file_size = read_number("LimitFSIZESoft");
         self.cpu_quota_percent = properties.get("CPUQuotaPerSecUSec").copied().and_then(parse_cpu_quota_percent);
     }

@@ -6,7 +6,7 @@ pub struct Runtime {
     /// The process ID of etcd itself. The main process of an adopted unit may be a script.
     pub pid: u32,
     pub suspension: Option<Suspension>,
-    /// The process ID of a debugger that is attached to it.
+    /// The process ID of a debugger that has stopped all its threads.
     pub tracer: Option<u32>,
     /// Whether it is writing a new copy of its database.
     pub is_defragmenting: bool,
@@ -26,6 +26,12 @@ pub enum Suspension {
 }
 
 impl Runtime {
+    /// Whether the kernel runs none of the process's threads, so that no call to it can be answered.
+    #[must_use]
+    pub fn is_halted(&self) -> bool {
+        self.suspension.is_some() || self.tracer.is_some()
+    }
+
     /// Stores one fact that the host has printed. Ignores unknown keys and invalid numbers.
     pub(super) fn read_fact(&mut self, key: &str, value: &str) {
         match key {

@@ -34,7 +34,9 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Repair(_)));
         }
     }
-    let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none());
+    // A member at a limit is not gone, and restored data would meet the same limit.
+    let is_at_limit = |finding: &Finding| matches!(finding.cause, Cause::Process(fault) if fault.is_resource_limit());
+    let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none() && !is_at_limit(finding));
     if !is_stuck && findings.iter().filter_map(Finding::fix).any(|fix| fix != Fix::Wait) {
         // The repair may lead to a quorum, with which a member can stay at its new address.
         for finding in findings.iter_mut() {
