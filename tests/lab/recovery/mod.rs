@@ -8,6 +8,7 @@ pub mod harm;
 pub mod one_cluster;
 pub mod outvoted;
 pub mod power;
+pub mod processes;
 pub mod repair;
 pub mod two_clusters;
 pub mod wrong_data;
