@@ -27,10 +27,11 @@ use rand::seq::index::sample;
 /// Follows the text form of a state if etcd requires a password.
 const WITH_PASSWORD: &str = "+password";
 
-const FIXED_STATES: [&str; 6] = [
+const FIXED_STATES: [&str; 7] = [
     "3,ours,free/frozen/frozen",
     "3,ours,free/copied",
     "3,ours,free/moved/moved",
+    "3,ours,free/new-address",
     "3,ours,full/dead+password",
     "3,adopted,free/no-ssh,failed-once/stopped,no-data",
     "1,adopted,free/deleted-open+password",
@@ -77,7 +78,7 @@ fn play_state(text: &str) -> usize {
     let command_count = operator.count_commands();
 
     let mut required_keys = backed_up_keys;
-    if has_current_data(&state) && !operator.has_chosen_loss() {
+    if has_current_data(&state) && !operator.has_discarded_writes() {
         required_keys.extend(later_keys);
     }
     assert_members_are_durable(&cluster);

@@ -47,21 +47,21 @@ impl<'a> Operator<'a> {
         self.attempts.len()
     }
 
-    /// Whether the user has chosen a command that gives up writes although a member may still have them.
-    pub fn has_chosen_loss(&self) -> bool {
-        let mut commands = self.attempts.iter().map(|attempt| &attempt.command);
-        commands.any(|command| command.starts_with("restore") || command.contains("--discard-writes"))
+    /// Whether the user has chosen to give up the writes of an outvoted member.
+    pub fn has_discarded_writes(&self) -> bool {
+        self.attempts.iter().any(|attempt| attempt.command.contains("--discard-writes"))
     }
 
     /// Asks `explain` and takes one of its steps, until it finds no fault. Manual steps come first, since they lose
     /// nothing. Panics if the advice ends, fails, goes in a circle, or takes too many commands.
     pub fn follow_advice_until_healthy(&mut self) {
-        let mut has_saved_data = false;
+        let mut backup_run = None;
         loop {
             let advice = Advice::parse(&self.run_and_record("explain -i lab.yaml --output json"));
-            if !has_saved_data && let Some(backup) = &advice.backup {
-                assert!(self.run_and_record(backup).code == Some(DONE), "the advised `{backup}` fails");
-                has_saved_data = true;
+            if backup_run.is_none()
+                && let Some(backup) = &advice.backup
+            {
+                backup_run = Some(self.run_and_record(backup));
             }
             if self.perform_manual_steps(&advice.manual_steps) {
                 continue;
@@ -81,6 +81,8 @@ impl<'a> Operator<'a> {
         }
         let status = self.run_and_record("status -i lab.yaml");
         assert!(status.code == Some(DONE), "`explain` finds no fault, but `status` does");
+        // This is judged last, so that the transcript has the rest of the way.
+        assert!(backup_run.is_none_or(|ran| ran.code == Some(DONE)), "the advised backup has failed");
     }
 
     /// Performs those of the manual steps that are possible, and returns whether there were any. No step is taken twice.
