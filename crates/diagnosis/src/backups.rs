@@ -171,7 +171,7 @@ mod tests {
             ("cannot copy to s3://a: run.sh: 9: curl: not found", "install"),
             ("/b needs 256 MiB of space", "make room"),
             ("cannot write to /b: Permission denied", "`backup.member_folder` writable"),
-            ("this member's data differs from that of the other members", "`etcd-ha replace"),
+            ("this member's data differs from that of the other members", "repair the member"),
         ] {
             let failed = BackupTimer { failed: Some((500, why.into())), ..works.clone() };
             for timer in [failed, BackupTimer { untried: Some(why.into()), ..works.clone() }] {

@@ -62,7 +62,7 @@ impl PortProblem {
                 "`etcd-ha ssh show` shows how the host is reached; `--direct` asks members without SSH"
             }
             Self::NoAnswer(CallError::Tcp(_)) => {
-                "check whether the member runs with `etcd-ha status`; `etcd-ha start` starts it"
+                "check whether the member runs with `etcd-ha status`; `etcd-ha explain` names the next step"
             }
             Self::NoAnswer(CallError::Tls(_)) => "check which program listens on this port of the host",
             Self::NoAnswer(

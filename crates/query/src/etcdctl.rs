@@ -186,10 +186,11 @@ fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuita
             let hint = "install one on the host, or run your own with `etcd-ha connect tunnel`";
             return Err(("its member is not taken over, and no etcdctl was found beside it".to_owned(), hint));
         }
-        return Err(("no release of etcd is active there".to_owned(), "`etcd-ha deploy` brings one"));
+        return Err(("no release of etcd is active there".to_owned(), "`etcd-ha explain` names the next step"));
     };
     if !allow_down && !facts.unit.runs() {
-        let hint = "`etcd-ha start` starts members; `--on HOST` runs etcdctl on a host whose member does not run";
+        let hint =
+            "`etcd-ha explain` says how to start members; `--on HOST` runs etcdctl on a host whose member does not run";
         return Err((format!("its member does not run: {}", one_line(&facts.unit.describe())), hint));
     }
     Ok(etcdctl)

@@ -249,7 +249,7 @@ node03  client 2379  CN=node03    365        1.3  expires soon
 
 node01, peer port 2380:
   tcp: refused
-  hint: check whether the member runs with `etcd-ha status`; `etcd-ha start` starts it
+  hint: check whether the member runs with `etcd-ha status`; `etcd-ha explain` names the next step
 
 node02, client port 2379:
   another CA issued it: `CN=stranger\u{fffd}`
