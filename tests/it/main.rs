@@ -16,5 +16,7 @@ mod recipients;
 mod runner;
 mod secrets;
 mod servers;
+mod sources;
 mod stored;
+mod text_commands;
 mod type_sizes;

@@ -2,15 +2,12 @@
 //!
 //! The test reads the sources as rustfmt writes them. Types of one crate that have the same name count as one.
 
+use crate::sources::{list_folder, list_rust_files};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 const MAX_FILES: usize = 10;
-
-fn list_folder(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect()
-}
 
 /// Returns `text` without the parts in angle brackets.
 fn remove_generics(text: &str) -> String {
@@ -46,14 +43,9 @@ fn find_types_with_methods(source: &str) -> Vec<String> {
 /// Returns for each type the Rust files below `folder` in which it has inherent methods.
 fn find_files_by_type(folder: PathBuf) -> io::Result<BTreeMap<String, BTreeSet<PathBuf>>> {
     let mut files_by_type: BTreeMap<String, BTreeSet<PathBuf>> = BTreeMap::new();
-    let mut unvisited_paths = vec![folder];
-    while let Some(path) = unvisited_paths.pop() {
-        if path.is_dir() {
-            unvisited_paths.extend(list_folder(&path)?);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            for type_name in find_types_with_methods(&fs::read_to_string(&path)?) {
-                files_by_type.entry(type_name).or_default().insert(path.clone());
-            }
+    for path in list_rust_files(folder)? {
+        for type_name in find_types_with_methods(&fs::read_to_string(&path)?) {
+            files_by_type.entry(type_name).or_default().insert(path.clone());
         }
     }
     Ok(files_by_type)
