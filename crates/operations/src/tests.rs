@@ -308,3 +308,12 @@ fn a_new_member_gets_the_version_that_the_others_run() {
         assert_eq!((&pass.scope.inventory.version, pass.warnings.is_empty()), (&runs, written == runs), "{written}");
     }
 }
+
+/// The scene with members that answer with the cluster ID of their data directories, which a whole preview compares.
+fn with_one_cluster_id(mut scene: Scene) -> Scene {
+    let health = Arc::make_mut(scene.members.as_mut().unwrap());
+    for report in health.members.iter_mut().flat_map(|member| &mut member.probe.report) {
+        report.status.cluster = model::cluster::scene::CLUSTER;
+    }
+    scene
+}

@@ -1,6 +1,7 @@
 //! The commands that a refusal may advise.
 
 use super::adopted::TLS;
+use super::with_one_cluster_id;
 use crate::advice::commands::checked;
 use crate::tasks::tests::adopted::found;
 use crate::{Evidence, Halt, Need};
@@ -54,9 +55,9 @@ fn a_refusal_advises_only_commands_that_run() {
         ("a host is down, remove", host_down(), vec![remove()]),
         ("a host is down, restore", host_down(), vec![Command::restore_latest()]),
         ("nothing is deployed", Scene::fresh(), vec![start()]),
-        ("adopted, deploy", found(TLS), vec![Command::DEPLOY]),
+        ("adopted, deploy", with_one_cluster_id(found(TLS)), vec![Command::DEPLOY]),
         ("adopted, stop", found(TLS), vec![Command::STOP]),
-        ("adopted, too old for the next hint", found(TLS).running(["3.2.26"; 3]), vec![Command::STOP]),
+        ("adopted, too old for the next hint", found(TLS).running(["3.2.26"; 3]), vec![Command::RebootAll]),
         ("read-only", read_only, vec![start()]),
     ];
     insta::assert_snapshot!(

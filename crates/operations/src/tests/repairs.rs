@@ -111,7 +111,7 @@ fn an_old_inventory_or_a_forced_cluster_costs_no_member() {
     let said = next(&changed(&[Down, Leads, Follows], moved).facts(lose_data), &[]);
     assert!(said.contains("if this inventory is an old copy"), "{said}");
     let forced = changed(&[Down, Down, Leads], |list| list.retain(|member| member.name == "node03"));
-    let said = next(&on(forced.facts(lose_data), "node02", stop), &[]);
+    let said = next(&on(with_one_cluster_id(forced).facts(lose_data), "node02", stop), &[]);
     assert!(said.contains("choice: `etcd-ha replace -i prod.yaml node02`") && !said.contains("yaml node01"), "{said}");
 }
 
@@ -196,7 +196,8 @@ fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
 
 /// The findings of a repair that has tried nothing yet.
 fn found(scene: &Scene, has_backup: bool) -> Vec<Finding> {
-    advice::commands::advice(&scene.cluster(), &evidence(scene, has_backup), &Details::default()).unwrap()
+    advice::commands::advice(&scene.cluster_for(Default::default()), &evidence(scene, has_backup), &Details::default())
+        .unwrap()
 }
 
 /// What `explain` prints.
