@@ -69,7 +69,9 @@ pub fn an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced() {
     site.lab.run(&["kill", "node02"]);
     site.lab.run(&["kill", "node03"]);
     for words in ["restore --continue --yes-restore lab", UNDO] {
-        site.run(&format!("{words} --without node02,node03")).exits(4).says(&["quorum", "`etcd-ha restore FILE`"]);
+        site.run(&format!("{words} --without node02,node03"))
+            .exits(4)
+            .says(&["quorum", "`etcd-ha restore FILE --without node02,node03`"]);
     }
     site.run(&format!("{RESTORE} --without node02,node03")).exits(0).is_healthy(1);
     assert_eq!(value(&members), "saved");
