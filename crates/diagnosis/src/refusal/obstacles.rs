@@ -18,7 +18,7 @@ impl From<Obstacle> for Refusal {
             Obstacle::DataDiffers => {
                 refusal.text(Also, "`etcd-ha explain` compares them, and `--from HOST` names the one to keep")
             }
-            Obstacle::HasQuorum => refusal.command(Command::Repair, " brings back a lost member"),
+            Obstacle::HasQuorum => refusal.command(Command::Repair, " brings back a lost member, or names the way"),
             Obstacle::OnlyRemovedHosts => refusal.text(Also, STALE_INVENTORY),
             Obstacle::NoSurvivor | Obstacle::NoDataOn { .. } => refusal
                 .text(Also, "mount the data disks if they are missing")

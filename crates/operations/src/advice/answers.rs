@@ -26,8 +26,7 @@ pub(super) struct Knowledge<'a> {
     pub evidence: &'a Evidence,
 }
 
-/// Puts the answer to the planner's question `need` into `answers`. Where only a long search could tell, the answer is the
-/// harmless one: no client is cut off, the release exists, and the backup is intact.
+/// Puts the answer to the planner's question `need` into `answers`, or returns why there is none.
 pub(super) fn answer_need(
     known: Knowledge<'_>,
     request: &Request,
@@ -35,39 +34,63 @@ pub(super) fn answer_need(
     answers: &mut Evidence,
 ) -> Result<(), Gap> {
     match need {
-        Need::Observation(needs) if is_observed_with(known, needs) => answers.needs = needs,
+        // These are cheap. The caller has the answer, or finds it out.
+        Need::Observation(needs) => {
+            if !is_observed_with(known, needs) {
+                return Err(Gap::Ask(need));
+            }
+            answers.needs = needs;
+        }
+        Need::Quorum => {
+            let Some(hosts_in_quorum) = &known.evidence.in_quorum else { return Err(Gap::Ask(need)) };
+            answers.in_quorum = Some(hosts_in_quorum.clone());
+        }
         Need::Hosts(hosts) => {
             for host in &hosts {
                 answer_facts_of_host(known.cluster, host, answers)?;
             }
         }
         Need::Answers(hosts) => answer_relayed_calls(known.evidence, hosts, answers)?,
-        Need::Quorum if known.evidence.in_quorum.is_some() => answers.in_quorum.clone_from(&known.evidence.in_quorum),
-        Need::Observation(_) | Need::Quorum | Need::Logs | Need::Backup | Need::FailedDeploys => {
-            return Err(Gap::Ask(need));
-        }
+        Need::Logs | Need::Backup | Need::FailedDeploys => return Err(Gap::Ask(need)),
 
+        // These take long, so assume that nothing stands in the way: no clients, no v2 keys, and an available release.
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.connections = Some(Default::default()),
         Need::V2Keys => answers.v2_keys = Some(None),
         Need::Release(candidates) => answers.assume_preferred_release(candidates),
-        Need::TakeOver => answers.takes_over = Some(false),
-        Need::OwnWrites(suspect) if !is_advised_for_own_writes(request) => {
+        Need::OwnWrites(suspect) => {
+            if is_advised_for_own_writes(request) {
+                return Err(Gap::TooCostly);
+            }
             answers.own_writes.push((*suspect, OwnWrites::None));
         }
 
-        // Whether a begun restore goes on depends on the real backup's digest.
-        Need::Snapshot(Origin::Backup(name)) if !has_begun_restore(known.cluster) => {
-            answers.set_snapshot(Origin::Backup(name.clone()), make_up_backup(&name));
-        }
+        // A restore gets a made-up snapshot: intact, empty, without users, and not older than any backup.
+        Need::Snapshot(origin) => answer_with_made_up_snapshot(known.cluster, origin, answers)?,
         Need::Proof => answers.proven = true,
         Need::Revision => answers.revision = Some(0),
         Need::Hash(revision) => _ = answers.hashes.insert(revision, 0),
         Need::Auth => answers.auth = Some(None),
         Need::NewerBackup(_, revision) => _ = answers.newer_backups.insert(revision, None),
 
-        Need::OwnWrites(_) | Need::Snapshot(_) | Need::PutBack { .. } => return Err(Gap::TooCostly),
+        Need::TakeOver => answers.takes_over = Some(false),
+        Need::PutBack { .. } => return Err(Gap::TooCostly),
     }
+    Ok(())
+}
+
+/// Stores a made-up snapshot in `answers`, in the place of a download or a copy. That does not work for continuing or undoing
+/// a restore, which compares the real snapshot with the hosts' record.
+fn answer_with_made_up_snapshot(cluster: &Cluster<'_>, origin: Origin, answers: &mut Evidence) -> Result<(), Gap> {
+    if has_begun_restore(cluster) {
+        return Err(Gap::TooCostly);
+    }
+    let snapshot = match &origin {
+        Origin::Backup(name) => make_up_backup(name),
+        Origin::Survivor(host) => make_up_backup(&host.name),
+        Origin::Before(..) => return Err(Gap::TooCostly),
+    };
+    answers.set_snapshot(origin, snapshot);
     Ok(())
 }
 

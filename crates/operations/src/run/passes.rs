@@ -201,7 +201,9 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 }
                 Err(Halt::Needs(need)) => need,
             };
-            if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need {
+            if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need
+                && !self.evidence.is_for_advice
+            {
                 if outcome.dry {
                     outcome.copy = Some(origin.clone());
                     return Ok(Vec::new());

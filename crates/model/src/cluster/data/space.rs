@@ -100,13 +100,17 @@ pub struct NoRoom {
 /// The setting with which a database of `size` bytes fills at most half of its quota.
 #[must_use]
 pub fn setting_for(size: u64) -> String {
-    format!("{OPTION}: {}GiB", choose_quota_for(size) / GIB)
+    format!("{OPTION}: {}GiB", choose_quota_in_gib(size))
 }
 
 /// Returns the quota in bytes to advise for a database of `size` bytes: twice its size, in whole GiB.
 #[must_use]
 pub fn choose_quota_for(size: u64) -> u64 {
-    size.div_ceil(GIB / 2).max(1).saturating_mul(GIB)
+    choose_quota_in_gib(size).saturating_mul(GIB)
+}
+
+fn choose_quota_in_gib(database_bytes: u64) -> u64 {
+    database_bytes.div_ceil(GIB / 2).max(1)
 }
 
 /// Whether a database of `size` bytes fills less than 80 % of `quota`. With less room, the alarm would soon return.
