@@ -72,7 +72,8 @@ fn an_added_member_that_never_started() {
             ..list[2].clone()
         };
     });
-    let mut half = view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(unit("inactive", "dead", 0))]);
+    let never_started = unit("inactive", "dead", 0).with(|facts| facts.network.listening.clear());
+    let mut half = view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(never_started)]);
     half.health = Arc::new(health);
     let explanation = explain(&half);
     assert_eq!(kinds(&explanation), [("node03", "awaited")]);
