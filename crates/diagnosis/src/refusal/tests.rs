@@ -141,6 +141,7 @@ fn closed_gates() {
         (Closed::OutsiderNeeded(outsider(), Consequence::NeededForQuorum, margin), Some(FirstStep::Prune)),
         (Closed::TwoMembers(Margin { voters: 2, healthy: 2 }), Some(FirstStep::StopBoth)),
         (Closed::LastMember, None),
+        (Closed::HostNeeded("WHY".into()), Some(FirstStep::ReachOrReplace(host()))),
         (Closed::StillVoter(host(), margin), None),
         (
             Closed::NoQuorum {
