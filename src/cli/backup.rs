@@ -23,7 +23,8 @@ use etcd_ha::backup::verify::ManifestUpdates;
 use etcd_ha::inventory::Place;
 
 const AUTH_IS_OFF: &str = "after a restore of this backup, every client can read and write all keys, until you run \
-    `etcd-ha etcdctl user passwd root` and `etcd-ha etcdctl auth enable`";
+    `etcd-ha etcdctl user passwd root` and `etcd-ha etcdctl auth enable`. The restore loses all later writes, \
+    so stop the cluster before this backup";
 
 /// Take a verified backup, or look into backups.
 ///
@@ -113,6 +114,9 @@ impl Backup {
             if is_plain {
                 stored::warn_of_work_trees(context, &targets);
             }
+            if self.without_auth {
+                context.output.warn(AUTH_IS_OFF);
+            }
             if self.change.dry_run {
                 let member = backups.preview_source(&options).await?;
                 let source = match &member {
@@ -130,7 +134,6 @@ impl Backup {
             let NewBackup { mut snapshot, is_copy } = backups.take_backup_or_copy(&options).await?;
             if self.without_auth {
                 backups.turn_auth_off(&mut snapshot).await?;
-                context.output.warn(AUTH_IS_OFF);
             }
             let mut exit = ExitStatus::Done;
             for copy in backups.store_backup(&snapshot, &targets).await? {

@@ -1,8 +1,9 @@
 //! `start`, `stop` and `restart` on units that another tool has written, without a takeover.
 
 use crate::adoption::{adopt, existing};
+use crate::fixture::releases;
 use crate::members::node;
-use crate::site::{Ran, Site};
+use crate::site::{Ran, Site, shell};
 use crate::versions::default_version;
 use crate::waiting::eventually;
 use std::time::Duration;
@@ -71,7 +72,7 @@ const HAZARDS: [Hazard; 5] = [
         refusal: "the cluster has version 3.4",
     },
 ];
-const INSTALL_LATER_MINOR: &str = "mv /usr/local/bin/etcd /root/etcd; cp /opt/etcd/releases/*/etcd /usr/local/bin/etcd";
+const INSTALL_LATER_MINOR: &str = "mv /usr/local/bin/etcd /root/etcd; cp /root/later-etcd /usr/local/bin/etcd";
 
 /// Sets each hazard in turn, and checks that the command is refused and leaves all processes as they are.
 fn assert_refuses_each_hazard(site: &Site, command: &str) {
@@ -86,6 +87,9 @@ fn assert_refuses_each_hazard(site: &Site, command: &str) {
 
 pub fn they_stop_start_and_restart_unless_that_does_harm() {
     let site = adopt_three_members("3.4.23");
+    let later_program = site.lab.folder().join("node03/m/root/later-etcd");
+    let unpack = "tar -xzOf v3.5.16/*.tar.gz --wildcards '*/etcd'";
+    shell(&releases(), &format!("{unpack} | install /dev/stdin '{}'", later_program.display()));
     let files = list_installed_files(&site);
     let old_pids = site.pids();
     site.run("restart --dry-run").exits(0);
@@ -109,7 +113,7 @@ pub fn they_stop_start_and_restart_unless_that_does_harm() {
     site.run("repair").exits(4).says(&["the cluster has version 3.4"]);
     assert_eq!(site.pid(3), 0);
     follow(&site, &site.run("start").exits(4), "--take-over").exits(0);
-    site.run("status").exits(0).never_says(&[&default_version()]);
+    site.run("status").exits(0).never_says(&["3.5.16"]);
     assert_all_have_key(&site, "before");
 }
 

@@ -45,6 +45,10 @@ fn replace_unsafe_start(
 
 /// Chooses how etcd-ha can bring back a member whose adopted unit must not start. `None` if another step has to come first.
 fn choose_remedy_without_unit(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Remedy> {
+    if node.facts.runtime.holds_deleted_files {
+        let effect = "writes the deleted files back, and leaves the member stopped";
+        return Some(Remedy::Choose(Command::Stop(vec![node.host.name.clone()]), effect.to_owned()));
+    }
     if !node.facts.has_data() {
         return None;
     }

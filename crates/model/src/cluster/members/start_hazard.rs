@@ -59,7 +59,7 @@ pub fn find_hazard_in_unit(node: &HostNode<'_>) -> Option<StartHazard> {
     if !is_run_by_adopted_unit(facts) {
         return None;
     }
-    let next_start = find_next_start(facts)?;
+    let Some(next_start) = find_next_start(facts) else { return Some(StartHazard::UnreadableFiles) };
     let Some(options) = read_next_options(facts) else { return Some(StartHazard::UnreadableFiles) };
     if is_on(&options, "force-new-cluster") {
         return Some(StartHazard::ForcesNewCluster);
@@ -99,7 +99,9 @@ pub fn find_unconfirmed_data_folder(node: &HostNode<'_>) -> Option<String> {
     if !is_run_by_adopted_unit(node.facts) {
         return None;
     }
-    let folder = read_next_options(node.facts)?.remove("data-dir")?;
+    let mut options = read_next_options(node.facts)?;
+    let default_folder = format!("{}.etcd", options.get("name")?);
+    let folder = options.remove("data-dir").unwrap_or(default_folder);
     if folder == node.host.paths.data {
         return None;
     }
