@@ -61,7 +61,9 @@ pub fn members_with_other_data_are_named_and_replaced() {
     let force = "systemd-run -q -u forced -p Type=notify etcd --data-dir /var/lib/etcd --force-new-cluster; systemctl stop forced";
     tamper(&site, 1, force);
     let stop = "`etcd-ha stop --limit node01`";
-    eventually("explain names the cause", LIMIT, || site.run("explain").contains(stop));
+    eventually("explain names the cause", LIMIT, || {
+        site.run("explain").contains("etcd-ha stop -i lab.yaml --limit node01")
+    });
     site.run("deploy").exits(4).says(&[stop]).never_says(&["etcd-ha replace"]);
     site.run("stop --limit node01").exits(0);
     eventually("the others serve again", LIMIT, || site.run("status").contains("2 of 3 voters"));
