@@ -161,17 +161,25 @@ async fn play_row(sequence: &Sequence<'_>, row: &Row) {
     }
 }
 
-#[test]
-fn each_command_works_or_names_the_step_that_comes_first() {
-    let mut failures = Vec::new();
+/// Plays all rows on a cluster of this size, and reports every row that fails.
+fn play_table(size: usize) {
     let runner = Runner::new();
-    for size in [3, 5] {
-        let site = deploy_cluster(&runner, size, "3.5.30");
-        for row in TABLE {
-            if let Err(failure) = play_on_copies(&runner, &site, async |sequence| play_row(sequence, row).await) {
-                failures.push(format!("ROW `{}` on {size} hosts: {failure}", row.line));
-            }
+    let site = deploy_cluster(&runner, size, "3.5.30");
+    let mut failures = Vec::new();
+    for row in TABLE {
+        if let Err(failure) = play_on_copies(&runner, &site, async |sequence| play_row(sequence, row).await) {
+            failures.push(format!("ROW `{}`: {failure}", row.line));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn with_one_of_three_each_command_works_or_names_the_first_step() {
+    play_table(3);
+}
+
+#[test]
+fn with_two_of_five_each_command_works_or_names_the_first_step() {
+    play_table(5);
 }

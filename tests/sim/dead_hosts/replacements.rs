@@ -1,7 +1,8 @@
 //! Replaces and rebuilds members while other hosts are dead, or have no SSH.
 
 use super::{
-    SETTLING_TIME, deploy_cluster, play_on_copies, read_command, require, run_expecting, start_lasting_faults,
+    SETTLING_TIME, deploy_cluster, find_advised_step, play_on_copies, read_command, require, run_expecting,
+    start_lasting_faults,
 };
 use crate::command::Command;
 use crate::fault::{Fault, LoginFault};
@@ -9,6 +10,7 @@ use crate::runner::Runner;
 use crate::sequence::Sequence;
 use common::error::ExitStatus::{Done, Failed, Refused, Unhealthy};
 use etcd_ha::cluster::Cluster;
+use etcd_ha::diagnosis::command::Command as Printed;
 use etcd_ha::operations::{Evidence, Next, Request, next_pass};
 
 /// The first release of its series that adds a member while a voter is down.
@@ -67,6 +69,7 @@ fn with_a_strict_etcd_both_broken_members_leave_before_one_joins() {
     play_in_all_styles(5, STRICT_ETCD, async |sequence| {
         lose_data_beside(sequence, Fault::PowerOff(0)).await;
         run_expecting(sequence, &REBUILD, Refused).await;
+        assert_eq!(find_advised_step(sequence, &REBUILD).await, Some(Printed::Repair));
         run_expecting(sequence, &Command::Repair, Unhealthy).await;
         run_expecting(sequence, &read_command(sequence, "replace node01 --with NAME=ADDRESS"), Done).await;
         run_expecting(sequence, &Command::Repair, Done).await;

@@ -61,6 +61,11 @@ fn no_space(observation: &Observation<'_>, members: &ClusterHealth) -> Option<Fi
     if hosts.is_empty() {
         return None;
     }
+    // The member that has raised the alarm may be dead by now. The largest database of the others then stands for it.
+    if !members.reports().any(|(probe, _)| hosts.contains(&probe.host)) {
+        let largest = members.reports().max_by_key(|(_, report)| report.status.db_size);
+        hosts.extend(largest.map(|(probe, _)| probe.host.clone()));
+    }
     let mut sizes = Vec::new();
     let mut is_full = false;
     for node in observation.nodes().filter(|node| hosts.contains(&node.host.name)) {

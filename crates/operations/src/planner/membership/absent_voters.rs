@@ -54,6 +54,12 @@ pub(super) fn refuse_or_postpone_blocked_join(
         return Ok(());
     }
     let reason = Closed::MayBeDown(blocking_host.clone(), Consequence::NoJoin, margin);
+    let is_old_member_broken = health.member(hosts.old).is_some_and(|member| health.votes(member) && !member.serves());
+    if is_old_member_broken {
+        // The broken voter would block the replacement of the dead host in turn.
+        let effect = format!(" deals with `{}` first; then `{blocking_host}` can be replaced", hosts.old);
+        return Err(Refusal::of(Cause::Gate(reason.into())).command(Command::Repair, &effect).into());
+    }
     Err(Refusal::of_gate(reason, Some(FirstStep::ReachOrReplace(blocking_host.clone()))).into())
 }
 
