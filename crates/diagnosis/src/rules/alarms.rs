@@ -136,7 +136,8 @@ fn add_what_fills_database(observation: &Observation<'_>, finding: Finding) -> F
     if is_mostly_history {
         let evidence =
             format!("history probably fills it: it has over twice as many revisions as live keys ({live_keys})");
-        return finding.because([evidence]);
+        // Numbers are no sizes: a few large keys may fill it all the same.
+        return finding.because([evidence]).if_fix_fails(make_room);
     }
     let evidence = format!("live data probably fills it: it has fewer old revisions than live keys ({live_keys})");
     finding.because([evidence]).by_hand(ManualStep::MakeRoom, make_room)

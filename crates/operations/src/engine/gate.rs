@@ -18,7 +18,8 @@ use model::cluster::gate::{Gate, GateInput, Margin, Process, RECENT, why_not_pau
 use model::cluster::health::{Verdict, quorum};
 use model::cluster::space::{quota_in_file, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
-use model::host::UnitState;
+use model::desired::config::peer_url;
+use model::host::{HostFacts, UnitState};
 use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,14 +28,23 @@ use tokio::time::Instant;
 /// The pause before the gate is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
+/// The quota of the member's database after its next start, in bytes. `None` if that is unknown, or must not hold up the change.
 fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
     let facts = cluster.node(host).facts().required().ok();
     match (change, facts.and_then(|facts| facts.config.environment.as_deref())) {
         (Change::RollBack, _) => None,
+        // A full database must not leave a move half done: until the restart, the others cannot call the member.
+        (Change::Restart, _) if facts.is_some_and(|facts| runs_with_other_peer_url(facts, host)) => None,
         (Change::Activate, _) | (_, None) => Some(quota_in_settings(&host.settings)),
         (_, Some(environment)) => Some(quota_in_file(environment)),
     }
+}
+
+/// Whether the member's process was started with another peer URL than the one that the host is to have.
+fn runs_with_other_peer_url(facts: &HostFacts, host: &Host) -> bool {
+    let Some(variables) = facts.process_variables() else { return false };
+    let running_url = variables.iter().find_map(|line| line.strip_prefix("ETCD_INITIAL_ADVERTISE_PEER_URLS="));
+    running_url.is_some_and(|url| url != peer_url(host))
 }
 
 /// The pause before leadership is moved again.

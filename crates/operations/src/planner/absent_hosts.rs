@@ -16,7 +16,7 @@ use model::cluster::gate::{Closed, FirstStep};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::start_hazard::list_hosts_that_must_stay_down;
 use model::host::HostAccess;
-use model::inventory::Host;
+use model::inventory::{Host, Inventory};
 use std::slice;
 use std::sync::Arc;
 
@@ -28,23 +28,38 @@ pub(super) fn note_unreached_hosts(
     passes: &mut [Pass],
 ) -> Result<(), Halt> {
     for pass in passes {
-        // A repair changes only the data of hosts that it has diagnosed, and a restore checks each host in its own tasks.
-        let has_own_checks = matches!(pass.step, Step::Repair(..)) || pass.scope.restore.is_some();
-        let runs_on_hosts = pass.playbook.has_task(|_any_task| true);
-        if has_own_checks || !runs_on_hosts {
-            continue;
+        if relies_on_planner_to_check_hosts(pass) {
+            pass.unreached_hosts = list_unreached_hosts(cluster, evidence, pass)?;
         }
-        let mut unreached_hosts = Vec::new();
-        for host in pass.hosts_within_limit() {
-            if has_observation_failed(cluster, evidence, pass, host)? {
-                // Whoever stops or destroys the cluster wants no new member.
-                let first_step = if pass.outage { None } else { choose_step_for_silent_host(cluster, host) };
-                unreached_hosts.push(UnreachedHost { name: host.name.clone(), first_step });
-            }
-        }
-        pass.unreached_hosts = unreached_hosts;
     }
     Ok(())
+}
+
+/// Whether the pass runs tasks on hosts, and only the planner checks that their data is not at risk.
+fn relies_on_planner_to_check_hosts(pass: &Pass) -> bool {
+    // A repair touches data only on the hosts that it has observed and diagnosed.
+    if matches!(pass.step, Step::Repair(..)) {
+        return false;
+    }
+    // The tasks of a restore check each host themselves.
+    if pass.scope.restore.is_some() {
+        return false;
+    }
+    pass.playbook.plays.iter().any(|play| matches!(play.tasks, Tasks::Hosts { .. }))
+}
+
+/// Returns the hosts that the pass would change, but that could not be observed, each with the advice for its failure.
+fn list_unreached_hosts(cluster: &Cluster<'_>, evidence: &Evidence, pass: &Pass) -> Result<Vec<UnreachedHost>, Halt> {
+    let stops_whole_cluster = pass.outage;
+    let mut unreached_hosts = Vec::new();
+    for host in pass.hosts_within_limit() {
+        if has_observation_failed(cluster, evidence, pass, host)? {
+            // The advice is to replace the host, which is of no use to a user who stops the whole cluster.
+            let first_step = if stops_whole_cluster { None } else { choose_step_for_silent_host(cluster, host) };
+            unreached_hosts.push(UnreachedHost { name: host.name.clone(), first_step });
+        }
+    }
+    Ok(unreached_hosts)
 }
 
 /// Whether the planner has tried to observe this host of the pass, and has failed. A host outside of the user's inventory is
@@ -152,6 +167,25 @@ fn list_hosts_of_absent_members(cluster: &Cluster<'_>, health: &ClusterHealth) -
     let lost_outsiders = health.unknown_hosts().into_iter().filter(|outsider| !outsider.serves);
     names.extend(lost_outsiders.map(|outsider| outsider.name));
     names
+}
+
+/// Plans a last pass that changes nothing, and ends the run as unhealthy with the sentence `prevented_work`. A preview only warns.
+pub(super) fn plan_report_of_prevented_work(
+    inventory: &Arc<Inventory>,
+    cluster: &Cluster<'_>,
+    prevented_work: String,
+) -> Pass {
+    let mut task = ControllerTaskKind::health();
+    if let ControllerTaskKind::Health(health_check) = &mut task {
+        if let Some(health) = &cluster.members {
+            health_check.excused_hosts = list_hosts_of_absent_members(cluster, health);
+        }
+        health_check.excuses_full_database = true;
+        health_check.prevented_work = Some(prevented_work.clone());
+    }
+    let mut pass = Pass::new(Step::Play, Playbook::of_task("Check health", task), inventory);
+    pass.warnings.push(prevented_work);
+    pass
 }
 
 /// Tells the playbook's `health` tasks which hosts need no healthy member, and whether the database may be full.

@@ -7,6 +7,7 @@ mod replace;
 use self::absent_voters::{ReplacedHosts, count_voters_without_ssh, refuse_or_postpone_blocked_join};
 use self::remove::plan_removal_pass;
 use self::replace::{plan_move_to_host, plan_replacement_in_place};
+use super::absent_hosts::plan_report_of_prevented_work;
 use super::deploy::move_old::require_rolling_changes_possible;
 use super::evidence::{Evidence, Halt};
 use super::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
@@ -74,7 +75,7 @@ pub(super) fn plan_replace(
 }
 
 /// Plans the takeover of the adopted members that are left after a member has joined or left. A takeover restarts each of them,
-/// which an unreachable host or a full database forbids. The change of members has succeeded nevertheless, so that is a warning.
+/// which an unreachable host or a full database forbids. The run then ends as unhealthy, and says so.
 fn plan_takeover_after_member_change(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -82,8 +83,8 @@ fn plan_takeover_after_member_change(
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
     if let Some(obstacle) = describe_obstacle_to_restarts(cluster) {
-        remarks.push(Remark::Warning(format!("the other members are not taken over: {obstacle}")));
-        return Ok(Vec::new());
+        let prevented_work = format!("the other members are not taken over: {obstacle}");
+        return Ok(vec![plan_report_of_prevented_work(&request.inventory, cluster, prevented_work)]);
     }
     let takeover = plan_remaining_takeover(request, cluster, evidence, remarks)?;
     Ok(Vec::from_iter(takeover))

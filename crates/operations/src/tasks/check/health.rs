@@ -22,6 +22,9 @@ pub struct Health {
     /// Whether the database was full before the run, and the command is not about that. The planner sets it.
     #[serde(skip)]
     pub excuses_full_database: bool,
+    /// A sentence on the part of the request that the excused faults have prevented, if any. The planner sets it.
+    #[serde(skip)]
+    pub prevented_work: Option<String>,
 }
 
 impl Health {
@@ -85,9 +88,12 @@ impl ControllerTask for Health {
         Ok(Decision::unhealthy(describe_faults(members).join("\n    "), ObservedIn::Cluster))
     }
 
-    /// Fails if a member that is not excused cannot be reached. `check` does not wait for such a member. Nor does it fail, since
-    /// a failed preview would keep the user from changing the other hosts.
+    /// Fails if a part of the request was prevented, or if a member that is not excused cannot be reached. `check` does not fail
+    /// for these, since a failed preview would keep the user from doing the rest of the work.
     fn verify(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if let Some(prevented_work) = &self.prevented_work {
+            return Err(Obstacle::Unsound { findings: vec![prevented_work.clone()], step: FirstStep::Explain }.into());
+        }
         let Some(health) = &cluster.members else { return Ok(Decision::Nothing) };
         for member in &health.members {
             let host = &member.probe.host;
