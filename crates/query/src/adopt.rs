@@ -16,7 +16,7 @@ mod survey_tests;
 mod tests;
 
 use crate::handle::Hosts;
-use access::{Answer, Credentials, ca_key, key_paths, untried};
+use access::{Answer, Credentials, ca_key, key_paths, refuse_given_login, untried};
 pub use again::Completion;
 pub use census::ListSource;
 use census::{Census, List};
@@ -163,6 +163,9 @@ impl Hosts {
         };
         let list = census.list(Visit::of(self.fleet.connection(host).await?, &host.address).await?).await?;
         let has_login = self.fleet.inventory.auth.is_some();
+        if has_login && let Some(answer) = &census.answer {
+            require_accepted_login(answer)?;
+        }
         let is_denied = census.answer.as_ref().is_some_and(|answer| answer.report.denied);
         let found = census.members(&list)?;
         let mut credentials = credentials(census.answer.as_ref(), &found).await?;
@@ -343,11 +346,26 @@ fn require_same_tls(members: &[Member]) -> Result<(), TaskError> {
     }
 }
 
+/// Fails if the member refuses the login that the user has given. Without a leader no login succeeds, so that proves nothing.
+fn require_accepted_login(Answer { report, .. }: &Answer) -> Result<(), TaskError> {
+    match &report.members {
+        Err(error) if error.is_denied() && report.status.leader.is_some() => Err(refuse_given_login(error)),
+        _ => Ok(()),
+    }
+}
+
 /// Fails unless the member that has answered before does so at the inventory's address.
 fn require_answer(health: &ClusterHealth, name: &str, has_login: bool) -> Result<(), TaskError> {
     let can_tell = !has_login || health.leader().is_some();
+    if has_login
+        && can_tell
+        && let Some(denial) = health.denial()
+    {
+        return Err(refuse_given_login(&denial));
+    }
     match health.member(name).map(|member| &member.probe.report) {
-        // A refused login is an answer, too. The diagnosis reports it.
+        Some(Err(error)) if error.is_denied() && has_login && can_tell => Err(refuse_given_login(error)),
+        // The demand for a password is an answer, too. The diagnosis reports it.
         Some(Err(error)) if error.is_denied() => Ok(()),
         Some(Err(source)) if can_tell => Err(TaskError::Member { member: name.to_owned(), source: source.clone() }),
         _ => Ok(()),

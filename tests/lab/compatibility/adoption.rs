@@ -37,7 +37,7 @@ pub fn existing(site: Site, layout: &str, version: Option<&str>) -> Site {
     site
 }
 
-fn try_adopt(site: &Site, flags: &str) -> Ran {
+pub fn try_adopt(site: &Site, flags: &str) -> Ran {
     try_adopt_from(site, 1, flags)
 }
 
@@ -459,8 +459,7 @@ pub fn a_configuration_file_with_a_password_is_taken_over() {
     try_adopt(&site, "--file none.yaml").exits(0).says(&["authentication is enabled", "`auth: "]);
     shell(&site.path(""), "rm -r none.yaml ./*.pki");
     site.write_file("wrong", "other\n");
-    try_adopt(&site, "--etcd-password-file wrong --file wrong.yaml").exits(0).says(&["refuses the password"]);
-    shell(&site.path(""), "rm -r wrong.yaml ./*.pki");
+    try_adopt(&site, "--etcd-password-file wrong").exits(2).says(&["authentication failed"]);
     try_adopt(&site, "--etcd-password-file given/password --take-ca-key").exits(4).says(&["no host has"]);
     let password = fs::read_to_string(site.path("given/password")).unwrap();
     adopt(&site, "--etcd-password-file given/password")

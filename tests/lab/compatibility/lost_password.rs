@@ -1,6 +1,6 @@
 //! A cluster that another tool has set up, and whose root password nobody knows. The steps are those of `docs/lost-password.md`.
 
-use crate::adoption::{adopt, existing, inventory};
+use crate::adoption::{adopt, existing, inventory, try_adopt};
 use crate::site::{Site, shell};
 use crate::versions::default_version;
 
@@ -32,20 +32,15 @@ fn add_users(site: &Site) {
     site.write_file("secret", "secret\n");
 }
 
-/// Adopts the cluster anew with these flags, and checks that a backup has its keys.
-fn adopt_and_back_up(site: &Site, flags: &str) {
-    shell(&site.path(""), "rm -rf lab.yaml lab.pki lab-*.db*");
-    adopt(site, flags);
+fn adopt_without_root_password(site: &Site) {
+    shell(&site.path(""), "rm -rf lab.yaml lab.pki");
+    for flags in ["--etcd-user app --etcd-password-file secret", "--etcd-password-file secret"] {
+        try_adopt(site, flags).exits(2).says(&["leave these flags out"]);
+    }
+    adopt(site, "");
+    site.run("explain").exits(3).says(&["--without-auth"]).never_says(&["no quorum"]);
     site.run("backup").exits(0).says(&["unconfirmed copy"]);
     assert_eq!(site.run("backup get latest app/first").exits(0).stdout, "1");
-}
-
-fn adopt_without_root_password(site: &Site) {
-    adopt_and_back_up(site, "--etcd-user reader --etcd-password-file secret");
-    for flags in ["--etcd-user app --etcd-password-file secret", "--etcd-password-file secret", ""] {
-        adopt_and_back_up(site, flags);
-        site.run("explain").exits(3).says(&["--without-auth"]).never_says(&["no quorum"]);
-    }
 }
 
 fn set_new_root_password(site: &Site) {

@@ -103,7 +103,7 @@ fn is_call_denied(error: &TaskError) -> bool {
 /// Returns the cluster's state if so, and `None` if the failure stands.
 ///
 /// The user must allow the copy with `--unconfirmed`, since scripts expect an error when no member can give a backup.
-/// The flag is not needed for a cluster that other tools have installed, and that has lost its quorum or refuses the login.
+/// The flag is not needed for a cluster that other tools have installed, and that has lost its quorum or its password.
 async fn observe_if_copy_is_allowed<'a>(
     fleet: &'a Fleet,
     error: &TaskError,
@@ -122,11 +122,14 @@ async fn observe_if_copy_is_allowed<'a>(
     Ok(None)
 }
 
-/// Whether other tools have installed etcd on one of the hosts, and the members have no quorum or refuse this machine's login.
+/// Whether other tools have installed etcd on one of the hosts, and the members have no quorum or demand a password
+/// that the inventory lacks.
 fn is_unmanaged_and_inaccessible(cluster: &Cluster<'_>, backup_error: &TaskError) -> bool {
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
     let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
-    is_installed_by_others && (!has_quorum || is_login_refused(cluster, backup_error))
+    // A wrong password stays an error, or a scheduled command would hide it forever.
+    let lacks_password = cluster.inventory.auth.is_none() && is_login_refused(cluster, backup_error);
+    is_installed_by_others && (!has_quorum || lacks_password)
 }
 
 /// Whether etcd's authentication has refused this machine, in the health check or in the backup that has failed.

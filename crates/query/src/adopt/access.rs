@@ -84,7 +84,7 @@ fn authorities(member: &Member) -> Vec<String> {
 /// `None` if it does not answer, tells nothing without a login, or has certificates that have expired.
 ///
 /// # Errors
-/// It has a certificate that no call can verify.
+/// It refuses the given password, or has a certificate that no call can verify.
 pub async fn call(
     connection: &Connection,
     member: &Member,
@@ -117,6 +117,9 @@ pub async fn call(
         };
         let client = first_that_answers(ways, |way| MemberClient::through(connection.session(), way, &access, limit));
         match async { client.await?.report().await }.await {
+            Ok(report) if report.wrong_password => {
+                return Err(refuse_given_login(&"authentication failed: wrong user or password"));
+            }
             Ok(report) => {
                 let is_denied = report.denied;
                 let answer = Answer {
@@ -201,6 +204,13 @@ pub async fn untried(connection: &Connection, member: &Member) -> Result<Option<
     let ca = authorities.first();
     let only_ca = Credentials { files: files(connection, ca, None).await?, ca: ca.cloned() };
     Ok(expired.or(Some(only_ca).filter(|own| !own.files.ca.is_empty())))
+}
+
+/// Builds the error for a user and password that etcd does not accept as root. They must not end up in the inventory.
+pub fn refuse_given_login(error: &impl std::fmt::Display) -> TaskError {
+    let hint = "give the password of a user with the role root: `--etcd-password-file FILE` or `--etcd-password-command CMD`, and \
+                `--etcd-user NAME`. If that password is lost, leave these flags out";
+    TaskError::problem(ExitStatus::Usage, format!("etcd's authentication is enabled: {error}"), hint)
 }
 
 /// The key of the CA, from the first of these files on any of the hosts that has it.
