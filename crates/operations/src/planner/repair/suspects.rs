@@ -9,6 +9,7 @@ use diagnosis::finding::Finding;
 use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::unusable_data::member_with_unusable_data;
+use diagnosis::why::crash_cause;
 use etcd::identity::ClusterId;
 use etcd::wal::{LogRelation, Wal};
 use model::cluster::bootstrap::split::Split;
@@ -124,6 +125,11 @@ fn may_start_empty(cluster: &Cluster<'_>) -> bool {
     installations.any(|installation| installation.has_other_unit() || installation == Installation::Layout1)
 }
 
+/// Whether a member with data keeps crashing for an unknown reason. etcd panics in several ways when it meets another history.
+fn has_unexplained_crash(cluster: &Cluster<'_>) -> bool {
+    cluster.observed().any(|(_, facts)| facts.has_data() && facts.unit.fails_to_start() && crash_cause(facts).is_none())
+}
+
 /// Lists the hosts whose data could replace that of `host`. A comparison with them shows which writes `host` would lose.
 fn list_hosts_to_compare_with<'c>(
     cluster: &Cluster<'c>,
@@ -147,8 +153,8 @@ fn list_hosts_to_compare_with<'c>(
         // The serving members agree, so one of them is enough.
         return Ok(Vec::from_iter(choose_serving_host(health, &other_hosts)));
     }
-    // Members that start without their data can begin a second history, which the raft logs show.
-    if may_start_empty(cluster) {
+    // Members that start without their data, or with old data, can begin a second history, which the raft logs show.
+    if may_start_empty(cluster) || has_unexplained_crash(cluster) {
         let logs = evidence.ask_for_raft_logs()?;
         let quorum_size = quorum(health.voters());
         other_hosts.retain(|other| may_have_different_histories(cluster, logs, quorum_size, host, other));
