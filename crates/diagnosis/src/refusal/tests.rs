@@ -173,6 +173,7 @@ fn data_dirs() {
         DataProblem::Unrecorded { cluster, other_host: other_host() },
         DataProblem::Different { cluster, other_host: other_host(), other },
         DataProblem::SameMember { member, other_host: other_host() },
+        DataProblem::OtherMember { member, owner: Some(other_host()) },
         DataProblem::Abandoned(other_host()),
         DataProblem::Moved { what: "name", was: "a".into(), now: "b".into() },
         DataProblem::Moved { what: "data dir", was: "/old".into(), now: "/data".into() },

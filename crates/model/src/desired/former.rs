@@ -1,5 +1,6 @@
 //! The earlier names and addresses that a member keeps. An edit of `name`, `address` or `peer_address` does not ask to remove them.
 
+use crate::cluster::bootstrap::find_lost_address;
 use crate::host::{FormerNames, HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Host, is_extra_name};
 use etcd::api::MemberUrl;
@@ -75,12 +76,18 @@ pub fn is_gone(name: &str, former: &FormerNames, facts: &HostFacts) -> bool {
     former.names.contains(name) && facts.lacks_address(address) && !former.nat_addresses.contains(&address)
 }
 
+/// Whether the host's files have another name and an address that the host lacks, as on a clone. Their names are another member's.
+fn has_files_of_other_machine(host: &Host, facts: &HostFacts) -> bool {
+    let has_other_name = identity(facts).is_some_and(|[name, ..]| name != host.name);
+    has_other_name && find_lost_address(host, facts).is_some()
+}
+
 /// What the member keeps with this entry. An address ends when the host loses it. A name ends when the user has listed it in
 /// `extra_names`, and then removes it.
 #[must_use]
 pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
     let has_left = !facts.retirement.successors.is_empty();
-    if has_left {
+    if has_left || has_files_of_other_machine(host, facts) {
         return FormerNames::default();
     }
     let mut former = facts.spec_state().map(|state| state.deployed.former.clone()).unwrap_or_default();

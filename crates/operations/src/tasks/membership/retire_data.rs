@@ -9,7 +9,7 @@ use hosts::fleet::TaskError;
 use hosts::host::{Script, member_script};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::strays;
-use model::cluster::health::ClusterHealth;
+use model::cluster::health::{ClusterHealth, HealthIssue};
 use model::cluster::left_out::host_of;
 use model::cluster::{Change, HostNode, MemberState};
 use model::host::{HostLayout, Installation, OLD_DATA, OtherHost};
@@ -35,6 +35,14 @@ impl HostTask for RetireData {
             || node.facts.installation().is_foreign();
         let lacks_mark = has_unit && node.facts.retirement.mark.is_none();
         let text = match node.member_state() {
+            MemberState::Removed(_)
+                if matches!(
+                    node.member().and_then(|member| member.issue.as_ref()),
+                    Some(HealthIssue::Misplaced(_))
+                ) =>
+            {
+                format!("move the other member's data to {}/{OLD_DATA}…", node.host.paths.data)
+            }
             MemberState::Removed(id) => {
                 format!(
                     "stop the removed member {id} permanently, and move its data to {}/{OLD_DATA}…",
