@@ -1,7 +1,7 @@
 //! Hosts that have got a new address, which the inventory has already.
 
 use super::data::needs_new_member;
-use crate::cause::Cause;
+use crate::cause::{Cause, ProcessFault};
 use crate::command::Command;
 use crate::finding::Finding;
 use crate::manual_step::ManualStep;
@@ -56,6 +56,7 @@ fn is_ended_by_move(cause: &Cause) -> bool {
         Cause::Logged(signature) => !signature.needs_new_member,
         Cause::Stopped | Cause::Crashing | Cause::Frozen | Cause::NotEnabled => true,
         Cause::NotServing(_) | Cause::OutsideQuorum | Cause::NotAsked(_) | Cause::Loading => true,
+        Cause::Process(ProcessFault::Suspended(_)) => true,
         Cause::NoTls | Cause::NameNotCertified { .. } | Cause::CertificateExpired => true,
         _ => false,
     }
@@ -72,11 +73,17 @@ fn choose_way_to_move(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         return Some(Remedy::Repair(Fix::Move));
     }
     // The member list changes only with a quorum. For that, a deploy lets the members meet at their old addresses.
-    let members_with_data = observation.nodes().filter(|other| !needs_new_member(other)).count();
-    if members_with_data == hosts.len() && !observation.has_foreign_members() {
+    let able_members = observation.nodes().filter(can_join_election).count();
+    if able_members == hosts.len() && !observation.has_foreign_members() {
         return Some(Remedy::Choose(Command::DEPLOY, APPLIES_CHANGES.to_owned()));
     }
     None
+}
+
+/// Whether the member could vote once it reaches the others: it has its data, and no process that fails to answer.
+fn can_join_election(node: &HostNode<'_>) -> bool {
+    let answers = node.member().is_some_and(|member| member.probe.report.is_ok());
+    !needs_new_member(node) && (answers || !node.facts.unit.ready())
 }
 
 /// Whether another member is still listed with the host's new peer URL. etcd refuses a URL that is in use, so that one moves first.

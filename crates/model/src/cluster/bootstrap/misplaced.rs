@@ -64,12 +64,19 @@ fn identify_host<'a>(
     {
         let is_clone = all_probes.iter().any(|other| has_options_of_other_host(found, &other.host, &other.peer_url));
         let configured_member = find_member_at(member_list, configured_url);
-        // If the host has got a new address, a member that is listed there belongs to the previous holder of that address.
-        if !is_clone && (configured_member.is_some() || found.lost_address.is_some()) {
+        // If the host has got a new address, the member that is listed there may belong to the previous holder of that address.
+        let is_address_inherited = found.lost_address.is_some() && !is_only_holder(found, own_member, all_found);
+        if !is_clone && (configured_member.is_some() || is_address_inherited) {
             own_member = configured_member;
         }
     }
     HostIdentity { name: &probe.host, found, own_member }
+}
+
+/// Whether `host` has the data of `member`, and no other observed host has.
+fn is_only_holder(host: &Found, member: Option<MemberId>, all_hosts: &[Found]) -> bool {
+    let has_data = |found: &Found| found.wal.is_some_and(|log| Some(log.member) == member);
+    has_data(host) && all_hosts.iter().filter(|other| has_data(other)).count() == 1
 }
 
 /// Returns the ID of the listed member with this peer URL.

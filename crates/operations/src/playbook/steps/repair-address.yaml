@@ -11,11 +11,20 @@ plays:
 
   - name: Copy files to the host
     mode: parallel
-    tasks: [prepare_host, stage_release, stage_config, activate]
+    tasks: [prepare_host, stage_release, stage_config]
+
+  - name: Leave the old address
+    mode: rolling
+    tasks: [move_member, stop]
+
+  # Outside of a turn, there is no rollback to the files with the old address.
+  - name: Activate the files
+    mode: parallel
+    tasks: [activate]
 
   - name: Start at the new address
     mode: rolling
-    tasks: [move_member, activate, restart]
+    tasks: [activate, restart]
 
   # A single member has to run before its member list can change.
   - name: Correct the member list
