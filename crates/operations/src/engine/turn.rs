@@ -12,12 +12,21 @@ use crate::engine::step::RollingPlay;
 use crate::playbook::NamedTask;
 use crate::tasks::HostTaskKind;
 use hosts::fleet::TaskError;
+use model::cluster::bootstrap::find_lost_address;
 use model::cluster::gate::{LATELY, Margin, Process};
 use model::cluster::health::quorum;
 use model::cluster::{Change, Needs};
+use model::host::HostFacts;
 use model::inventory::Host;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
+
+/// Whether the member is meant to be down at the end of its turn: it was stopped, or it still has the files for an address that
+/// its host has lost. A failed unit stays failed after a stop.
+fn stays_down(host: &Host, facts: &HostFacts) -> bool {
+    let is_between_addresses = !facts.unit.runs() && find_lost_address(host, facts).is_some();
+    facts.unit.stopped() || (is_between_addresses && facts.unit.active == "failed")
+}
 
 impl<W: World> Steps<'_, W> {
     /// Takes one host after the other through the gate. The order is planned again after each member.
@@ -246,7 +255,7 @@ impl<W: World> Steps<'_, W> {
     pub async fn wait_until_up(&self, host: &Host) -> Result<(), Failure> {
         let task = HostTaskKind::wait_healthy();
         let observed = self.observe(host, &task, None).await;
-        if observed.is_ok_and(|observed| observed.facts.unit.stopped()) {
+        if observed.is_ok_and(|observed| stays_down(host, &observed.facts)) {
             return Ok(());
         }
         self.on_host(host, &task).await?;
