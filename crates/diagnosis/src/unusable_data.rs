@@ -5,6 +5,8 @@ use etcd::api::CORRUPT;
 use etcd::identity::MemberId;
 use model::cluster::bootstrap::Found;
 use model::cluster::{HostNode, MemberState};
+use model::host::HostLayout;
+use model::inventory::Host;
 
 /// The member that only a new one can replace, and why.
 pub fn member_with_unusable_data(node: &HostNode<'_>) -> Option<(MemberId, String)> {
@@ -27,4 +29,14 @@ pub fn member_with_unusable_data(node: &HostNode<'_>) -> Option<(MemberId, Strin
     }
     let cause = crash_cause(node.facts).filter(|cause| cause.needs_new_member)?;
     Some((id, format!("cannot start: {}", cause.cause)))
+}
+
+/// Names the folders that a person has to move with a member's data. A write-ahead log on its own disk has the member's ID.
+#[must_use]
+pub fn name_data_folders(host: &Host) -> String {
+    let member_folder = format!("{}/member", host.paths.data);
+    if host.paths.wal.is_none() {
+        return member_folder;
+    }
+    format!("{member_folder} and {}", HostLayout::of(host).wal)
 }

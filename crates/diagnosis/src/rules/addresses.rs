@@ -18,15 +18,18 @@ use std::net::IpAddr;
 pub(super) fn find_old_address(node: &HostNode<'_>) -> Option<IpAddr> {
     let found = Found::on(node.host, node.facts);
     let old_address = found.lost_address?;
-    let is_renamed = found.adopted.is_none() && found.configured_name() != Some(&node.host.name);
-    if is_renamed || moved(&found).iter().any(|error| error.problem.moves_data()) {
+    // Another tool's options need not have the name that the inventory uses.
+    let has_our_options = found.adopted.is_none();
+    let is_renamed = has_our_options && found.configured_name() != Some(&node.host.name);
+    let has_other_data_folder = moved(&found).iter().any(|error| error.problem.moves_data());
+    if is_renamed || has_other_data_folder {
         return None;
     }
-    // A member that listens on all addresses may still be reached at the old one, through NAT.
     let listeners = value_of(found.environment.as_deref()?, "ETCD_LISTEN_PEER_URLS")?;
-    let listens_on_old_address = listeners.contains(found.configured_peer_url.as_deref()?);
+    let is_bound_to_old_address = listeners.contains(found.configured_peer_url.as_deref()?);
     let is_healthy = node.member().is_some_and(|member| member.issue.is_none());
-    if is_healthy && !listens_on_old_address {
+    // The host may never have had the old address itself: NAT leads from there to a member that listens on all addresses.
+    if is_healthy && !is_bound_to_old_address {
         return None;
     }
     Some(old_address)

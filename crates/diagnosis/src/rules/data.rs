@@ -151,7 +151,7 @@ fn unusable_data(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding 
             (Cause::LogDamaged { path }, Some("the newest file does not begin with the member's ID"))
         }
         Some(Damage::Within(DataFile::Log)) => {
-            (Cause::LogDamaged { path }, Some("the newest file has an invalid record"))
+            (Cause::LogDamaged { path }, Some("the newest file has an invalid record, or etcd has cut it at one"))
         }
         Some(Damage::Within(DataFile::Database)) => (Cause::DatabaseDamaged, Some("the check of its pages fails")),
         None if facts.data_files.lacks_database() => (Cause::DatabaseLost { path: host.paths.data.clone() }, None),

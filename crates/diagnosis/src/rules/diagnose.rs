@@ -104,8 +104,8 @@ fn of_host(observation: &Observation<'_>, host: &Host) -> Vec<Finding> {
     findings
 }
 
-/// Adds a finding if the host's member has another name, address, port or folder than the inventory. Either the host has changed,
-/// or the inventory has.
+/// Adds a finding if the host's member has another name, address, port or folder than the inventory. Marks the host's other
+/// `findings` as effects if they follow from that difference.
 fn add_changes_of_identity(observation: &Observation<'_>, node: &HostNode<'_>, findings: &mut Vec<Finding>) {
     // The options of a clone were never those of this host, and its new member gets others.
     if misplaced::is_clone(node) && data::needs_new_member(node) {
@@ -115,7 +115,7 @@ fn add_changes_of_identity(observation: &Observation<'_>, node: &HostNode<'_>, f
         addresses::add_lost_address(observation, node, old_address, findings);
         return;
     }
-    // Such a member looks lost, since the inventory looks for it in the wrong place.
+    // After an edit of the inventory, the member only seems lost or broken, since it is looked for in the wrong place.
     let moved = member_list::moved(node);
     if moved.is_some() || member_list::is_registered_elsewhere(node) {
         findings.iter_mut().for_each(Finding::demote);

@@ -6,6 +6,7 @@ use crate::finding::Finding;
 use crate::manual_step::ManualStep;
 use crate::observation::Observation;
 use crate::remedy::{Fix, Remedy};
+use crate::unusable_data::name_data_folders;
 use etcd::identity::MemberId;
 use model::cluster::HostNode;
 use model::cluster::bootstrap::misplaced::{can_stop_misplaced_member, find_misplaced_member, find_original_of_clone};
@@ -59,9 +60,11 @@ pub(super) fn is_clone(node: &HostNode<'_>) -> bool {
     find_original_of_clone(&Found::on(node.host, node.facts), node.cluster.inventory).is_some()
 }
 
-/// Adds the fix that stops an etcd with another member's data. Two processes with one ID take each other's messages.
+/// Adds the fix that stops the host's etcd, which has another member's data: two processes with one ID take each other's
+/// messages. An etcd that crashes at each start does no such harm.
 fn add_stop_if_running(finding: Finding, node: &HostNode<'_>) -> Finding {
-    if Found::on(node.host, node.facts).may_write() {
+    let runs_without_crashing = Found::on(node.host, node.facts).may_write();
+    if runs_without_crashing {
         return finding.run([Fix::StopMisplaced]);
     }
     finding
@@ -85,8 +88,8 @@ fn add_steps_without_quorum(
             ManualStep::PutDataAside,
             format!(
                 "the quorum depends on it, so first bring back the host on which that data belongs. If that host is gone \
-                 permanently, stop etcd here, move {}/member to another folder, and run `etcd-ha explain` again",
-                node.host.paths.data
+                 permanently, stop etcd here, move {} to another folder, and run `etcd-ha explain` again",
+name_data_folders(node.host)
             ),
         ),
         _ => finding.outside(OTHERS_FIRST),
@@ -98,9 +101,9 @@ fn add_return_of_data(finding: Finding, node: &HostNode<'_>, owner: &HostNode<'_
     let holder_name = &node.host.name;
     let owner_name = &owner.host.name;
     let movement = if matches!(finding.cause, Cause::Misplaced(Misplacement::Swapped { .. })) {
-        "swap their disks or data dirs back".to_owned()
+        format!("swap their disks or their {} back", name_data_folders(node.host))
     } else {
-        format!("put any data of {owner_name} aside, move the content of {} to {owner_name}", node.host.paths.data)
+        format!("put any data of {owner_name} aside, move {} to {owner_name}", name_data_folders(node.host))
     };
     let step = format!(
         "this loses nothing: stop etcd on {holder_name} and {owner_name}, {movement}, and run `etcd-ha explain` again"
@@ -120,9 +123,19 @@ pub(super) fn put_return_of_data_first(findings: &mut [Finding]) {
             finding.demote();
         } else if finding.cause.is_of_quorum() {
             finding.remedies.clear();
-        } else {
-            finding.remedies.retain(|remedy| *remedy != Remedy::text(OTHERS_FIRST));
+        } else if is_unusable_data(&finding.cause) {
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Outside(_)));
         }
+    }
+}
+
+/// Whether the cause is that a host's data is lost, damaged or not its own.
+fn is_unusable_data(cause: &Cause) -> bool {
+    match cause {
+        Cause::LogLost { .. } | Cause::DatabaseLost { .. } | Cause::DataTooOld { .. } => true,
+        Cause::LogDamaged { .. } | Cause::DatabaseDamaged | Cause::OtherCluster(_) | Cause::Misplaced(_) => true,
+        Cause::Logged(signature) => signature.needs_new_member,
+        _ => false,
     }
 }
 

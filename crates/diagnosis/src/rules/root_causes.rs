@@ -10,6 +10,7 @@ use crate::finding::{Finding, Severity};
 use crate::manual_step::ManualStep;
 use crate::observation::{Observation, has_no_unit};
 use crate::split;
+use crate::unusable_data::name_data_folders;
 use model::cluster::bootstrap::{Found, STALE_INVENTORY};
 use model::cluster::health::Verdict;
 use model::cluster::left_out::outside;
@@ -73,8 +74,8 @@ fn diagnose_replaced_data_of_only_member(observation: &Observation<'_>) -> Vec<F
     let finding = Finding::of(node.host, Cause::DataReplaced { expected, actual });
     let finding = if found.adopted.is_some() {
         let step = format!(
-            "before you restore a backup, stop etcd, move {}/member to another folder, and run `etcd-ha explain` again",
-            found.data_dir
+            "before you restore a backup, stop etcd, move {} to another folder, and run `etcd-ha explain` again",
+            name_data_folders(node.host)
         );
         let finding = finding.by_hand(ManualStep::PutDataAside, step);
         finding.outside(format!("to keep that data instead, set `adopted.cluster_id` to \"{actual}\""))

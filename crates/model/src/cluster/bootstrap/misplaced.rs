@@ -126,7 +126,7 @@ fn find_overwritten_names(member_list: &[Listed], hosts: &[HostIdentity<'_>]) ->
         if named_host.own_member == Some(member.id) {
             continue;
         }
-        // Otherwise, the user may have given that name to the host in the inventory.
+        // A renaming in the inventory also looks like this. But then the host's options have another name, and no name is doubled.
         let runs_with_that_name = named_host.found.and_then(Found::configured_name) == Some(named_host.name);
         let is_name_listed_twice = member_list.iter().any(|other| other.name == member.name && other.id != member.id);
         if (runs_with_that_name || is_name_listed_twice)
@@ -162,10 +162,14 @@ pub fn find_misplaced_member(health: &ClusterHealth, host_name: &str) -> Option<
 #[must_use]
 pub fn can_stop_misplaced_member(health: &ClusterHealth, host_name: &str) -> bool {
     let Some(member) = find_misplaced_member(health, host_name) else { return false };
-    let true_member_answers = health.reports().any(|(_, report)| report.status.member == member);
+    // The true member's reads may fail while the copy takes some of its messages, so following a leader has to suffice.
+    let true_member_votes =
+        health.reports().any(|(_, report)| report.status.member == member && report.status.leader.is_some());
     let others_are_a_quorum = health.has_quorum();
-    let has_no_quorum_to_lose = !health.proves_quorum();
-    true_member_answers || others_are_a_quorum || has_no_quorum_to_lose
+    // Members that merely cannot be asked may have a quorum.
+    let some_member_lacks_leader = health.members.iter().any(|other| other.issue == Some(HealthIssue::NoLeader));
+    let is_quorum_lost = some_member_lacks_leader && !health.proves_quorum();
+    true_member_votes || others_are_a_quorum || is_quorum_lost
 }
 
 /// Returns a problem for each host with another member's data. Without a member list, only two hosts with the data of one member

@@ -38,6 +38,15 @@ pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
     Ok(read)
 }
 
+/// Whether `url` has the host's peer port, and an address in whose place the host has the inventory's now.
+fn is_peer_url_at_lost_address(url: &str, host: &Host, facts: &HostFacts) -> bool {
+    let Ok(url) = url.parse::<etcd::api::MemberUrl>() else { return false };
+    let lacks_old_address = url.host().parse().is_ok_and(|address| facts.lacks_address(address));
+    let has_new_address =
+        host.peer_address().parse().is_ok_and(|address: std::net::IpAddr| facts.network.addresses.contains(&address));
+    url.port() == host.peer_port && lacks_old_address && has_new_address
+}
+
 /// Whether the host has the inventory's member. Its data shows that or, if that is lost or wrong, its files or its options.
 fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) -> bool {
     let has_place = || {
@@ -48,8 +57,7 @@ fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) ->
             None => return None,
         };
         let urls: Vec<String> = urls.split(',').map(str::to_owned).collect();
-        let mut addresses = urls.iter().filter_map(|url| url.parse::<etcd::api::MemberUrl>().ok()?.host().parse().ok());
-        let has_new_address = addresses.any(|address| facts.lacks_address(address));
+        let has_new_address = urls.iter().any(|url| is_peer_url_at_lost_address(url, host, facts));
         Some((has_place_of(&urls, &peer_url(host)) || has_new_address) && options.get("name") == Some(&host.name))
     };
     let is_recorded = facts.config.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));

@@ -8,7 +8,7 @@ use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
-use diagnosis::unusable_data::member_with_unusable_data;
+use diagnosis::unusable_data::{member_with_unusable_data, name_data_folders};
 use diagnosis::why::crash_cause;
 use etcd::identity::ClusterId;
 use etcd::wal::{LogRelation, Wal};
@@ -312,8 +312,8 @@ fn offer_to_discard_data_of_host(cluster: &Cluster<'_>, host: &Host, finding: Fi
     let hosts_of_other_clusters = strays(&cluster.found());
     if hosts_of_other_clusters.contains_key(name) && hosts_of_other_clusters.len() > 1 {
         let step = format!(
-            "to keep the data of the others, stop etcd on {name}, move {}/member to another folder, and run `etcd-ha explain` again",
-            host.paths.data
+            "to keep the data of the others, stop etcd on {name}, move {} to another folder, and run `etcd-ha explain` again",
+            name_data_folders(host)
         );
         return finding.by_hand(ManualStep::PutDataAside, step);
     }

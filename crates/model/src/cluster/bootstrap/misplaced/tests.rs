@@ -87,9 +87,13 @@ fn names_that_are_swapped_in_the_inventory_misplace_no_data() {
 #[test]
 fn a_copy_may_stop_unless_the_quorum_depends_on_it() {
     let machines = [Machine { data: 2, ..FIRST }, SECOND, THIRD];
-    for (states, expected) in
-        [([Follows, Follows, Leads], true), ([NoLeader, Down, NoLeader], true), ([Follows, Down, Leads], false)]
-    {
+    for (states, expected) in [
+        ([Follows, Follows, Leads], true),
+        ([NoLeader, Down, NoLeader], true),
+        ([Follows, Down, Leads], false),
+        ([Follows, NoLeader, Leads], false),
+        ([Leads, Down, Down], false),
+    ] {
         let health = assess(machines, &states);
         assert_eq!(can_stop_misplaced_member(&health, "node01"), expected, "{states:?}");
         assert!(!can_stop_misplaced_member(&health, "node02"));
