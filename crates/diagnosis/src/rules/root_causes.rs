@@ -38,7 +38,10 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         return retired;
     }
     if let Some(finding) = split::finding(observation) {
-        return vec![finding];
+        // A recovery starts a new member on each host, so a taken port has to be freed first.
+        let taken_ports =
+            observation.nodes().filter_map(|node| logged::diagnose_port_of_new_member(observation, &node));
+        return taken_ports.chain([finding]).collect();
     }
     let of_replaced_data = diagnose_replaced_data_of_only_member(observation);
     if !of_replaced_data.is_empty() {
