@@ -14,10 +14,13 @@ use std::collections::BTreeMap;
 pub(super) fn is_left_out(host: &Found, all: &[Found]) -> bool {
     all.iter().any(|other| {
         let is_later = other.restored > host.restored || other.left_out.contains(&host.address);
+        if !is_later {
+            return false;
+        }
         // A member that is not taken over has none of our files, so its CA is unknown.
         let is_adopted_sibling = host.adopted.is_some() && other.cluster_name() == host.cluster_name();
         let has_same_owner = other.has_owner_of(host) || is_adopted_sibling;
-        is_later && other.is_as_recorded() && other.recorded() != host.recorded() && has_same_owner
+        other.is_as_recorded() && other.recorded() != host.recorded() && has_same_owner
     })
 }
 
