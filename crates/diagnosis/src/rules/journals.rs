@@ -63,8 +63,9 @@ pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut fin
 /// Quotes the last error that the member's running process has logged, as evidence for a fault whose cause is unknown.
 fn quote_last_error(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<String> {
     let close_up = observation.close_up(node.host)?;
-    let process_age = close_up.process_age?;
-    let mut lines_of_process = close_up.journal.iter().filter(|line| line.age <= process_age);
+    // The warnings of a start that has succeeded explain nothing.
+    let max_age = close_up.active_for.or(close_up.process_age)?;
+    let mut lines_of_process = close_up.journal.iter().filter(|line| line.age <= max_age);
     let last_error = lines_of_process.rfind(|line| reports_error(&line.message))?;
     Some(format!("its last error, {} ago: {}", whole_seconds(last_error.age), summary(&last_error.message)))
 }

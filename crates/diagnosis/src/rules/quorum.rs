@@ -4,8 +4,10 @@ use crate::cause::Cause;
 use crate::finding::{Finding, Severity};
 use crate::observation::{Observation, Quorum};
 use crate::remedy::{CHECK_CREDENTIALS, Fix};
-use etcd::signature::Specificity;
+use crate::why::crash_cause;
+use etcd::signature::{Message, Specificity};
 use model::cluster::health::{ClusterHealth, quorum};
+use model::host::HostFacts;
 
 /// Whether the member may only lack the others.
 fn may_only_wait(finding: &Finding) -> bool {
@@ -35,6 +37,11 @@ pub(super) fn finding(observation: &Observation<'_>, of_hosts: &mut [Finding]) -
     }
 }
 
+/// Whether the host has a database in which neither etcd nor an examination has found damage.
+fn may_have_readable_database(facts: &HostFacts) -> bool {
+    facts.may_have_database() && crash_cause(facts).is_none_or(|cause| cause.message != Message::BrokenDb)
+}
+
 fn lost(observation: &Observation<'_>, health: &ClusterHealth, of_hosts: &mut [Finding]) -> Finding {
     let voters = health.voters();
     let mut able = Vec::new();
@@ -57,7 +64,9 @@ fn lost(observation: &Observation<'_>, health: &ClusterHealth, of_hosts: &mut [F
     let is_voter = |id| health.list().iter().any(|member| member.id == id && !member.learner);
     missing.extend(health.outside().into_iter().filter(|(id, _)| is_voter(*id)).map(|(_, host)| host.to_string()));
     let mut finding = Finding::fault(Cause::NoQuorum { able: able.len(), voters });
-    if observation.nodes().any(|node| node.facts.may_have_database()) {
+    // Only its start shows whether a stopped member's data can be read, and a single member has no other that could overwrite it.
+    let needs_only_start = voters == 1 && of_hosts.iter().any(|finding| finding.fix() == Some(Fix::Start));
+    if !needs_only_start && observation.nodes().any(|node| may_have_readable_database(node.facts)) {
         let keep = if able.is_empty() { String::new() } else { format!(", and do not restart {}", able.join(", ")) };
         finding =
             finding.outside(format!("first save the data{keep}:")).next([observation.line("backup", "--unconfirmed")]);
