@@ -30,6 +30,12 @@ pub(super) fn diagnose_process_state(node: &HostNode<'_>) -> Option<Finding> {
         let finding = Finding::of(node.host, Cause::DataDeleted).because([evidence]);
         return Some(finding.run([Fix::SaveOpenFiles]).if_fix_fails(SEE_ATTEMPT));
     }
+    // One of several members replaces its own database when it gets the leader's snapshot.
+    if runtime.holds_replaced_files && node.cluster.inventory.hosts.len() == 1 {
+        let evidence = "other data has taken their place on the disk, and the next start would use that".to_owned();
+        let step = "to keep the data that it serves, take a backup now, and restore that";
+        return Some(Finding::of(node.host, Cause::DataDeleted).because([evidence]).outside(step));
+    }
     if node.member().is_some_and(MemberHealth::serves) {
         return None;
     }
@@ -61,7 +67,7 @@ pub(super) fn diagnose_silent_process(node: &HostNode<'_>, issue: &HealthIssue) 
         .because(facts.runtime.tracer.map(|tracer| format!("a debugger has stopped it: process {tracer}")))
         .because([issue.to_string(), format!("{}, process {}", unit_state(facts), facts.unit.main_pid)])
         .because(describe_unit_limits(&facts.limits));
-    if !facts.has_data() || wal_head(facts).is_none() {
+    if !facts.has_data() || wal_head(facts).is_none() || facts.runtime.holds_replaced_files {
         return finding.outside("do not restart it: its data on the disk is not intact");
     }
     let by_hand = format!("`etcd-ha exec {} -- systemctl restart {}` makes no checks", host.name, host.service);

@@ -28,13 +28,15 @@ note_if_deleted() {
   # The process chooses the name.
   case ${former_name%.wal} in *[!0123456789abcdef-]*) return 0;; esac
   set_data_path "$former_name"
+  all_deleted_files="$all_deleted_files ${1##*/}:$former_name"
   if [ ! -e "$data_path" ]; then deleted_files="$deleted_files ${1##*/}:$former_name"; fi
 }
 
 # find_deleted_files PID: sets `deleted_files` to a word DESCRIPTOR_NUMBER:NAME for each deleted data file that the process has open.
+# If another database has taken their place, it sets `replaced_files` instead.
 # It starts no program for the files of a healthy member.
 find_deleted_files() {
-  deleted_files='' uses_database_on_disk=''
+  deleted_files='' all_deleted_files='' replaced_files='' uses_database_on_disk=''
   for descriptor in "/proc/$1"/fd/*; do
     if [ ! -f "$descriptor" ] || [ ! -s "$descriptor" ]; then continue; fi
     if [ "$descriptor" -ef "$DATA/member/snap/db" ]; then
@@ -44,5 +46,5 @@ find_deleted_files() {
     fi
   done
   # Someone has put other data there, to which the files of this process do not belong.
-  if [ -e "$DATA/member/snap/db" ] && [ -z "$uses_database_on_disk" ]; then deleted_files=; fi
+  if [ -e "$DATA/member/snap/db" ] && [ -z "$uses_database_on_disk" ]; then replaced_files=$all_deleted_files deleted_files=''; fi
 }

@@ -39,8 +39,9 @@ impl<W: World> Steps<'_, W> {
 
     pub async fn apply(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
         let host = node.host;
-        // A forced restart saves the files itself.
-        if change.takes_down() && change != Change::ForceRestart {
+        let saves_files_itself = change == Change::ForceRestart;
+        let deletes_data = matches!(task, HostTaskKind::RemoveMemberFiles(removal) if removal.data);
+        if change.takes_down() && !saves_files_itself && !deletes_data {
             self.save_open_files(node).await?;
         }
         let applied = self.engine.world.apply(task, node).await;

@@ -125,7 +125,7 @@ common::scripts! {
     IsWorkingScript { busy, data, wal, etcd_pid } = [WORK, include_str!("service/is_working.sh")];
 
     /// Writes the member's deleted, open files back, and kills it.
-    KillMemberScript in MemberScript { data, wal, etcd_pid } =
+    KillMemberScript in MemberScript { aside, data, wal, etcd_pid } =
         [AS_USER, DELETED_FILES, FREEZER, THAW, include_str!("service/kill_member.sh")];
 
     /// Restarts the member.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: AGAIN DATA PORT_FILTER
+# inputs: DATA PORT_FILTER
 # The state and the limits of etcd's process, whose ID is `etcd_pid`. For a healthy member, these functions start no program.
 
 # Whether a debugger has stopped all threads. One like strace stops single threads for a moment.
@@ -65,8 +65,9 @@ report_runtime() {
     if find_frozen_group "$etcd_pid"; then v runtime-frozen yes; fi
     find_deleted_files "$etcd_pid"
     if [ -n "$deleted_files" ]; then v runtime-deleted-files yes; fi
+    if [ -n "$replaced_files" ]; then v runtime-replaced-files yes; fi
     report_defragmentation
     report_open_files
-    if [ -z "$AGAIN" ]; then report_wait_for_disk; fi
+    report_wait_for_disk
   } 2>/dev/null || :
 }

@@ -14,6 +14,8 @@ pub struct Runtime {
     pub waits_for_disk: bool,
     /// Whether its database or a file of its write-ahead log was deleted, and only exists until the process ends.
     pub holds_deleted_files: bool,
+    /// Whether it has deleted data files open, while another database has taken their place on the disk.
+    pub holds_replaced_files: bool,
 }
 
 /// Why the kernel does not run a process.
@@ -42,6 +44,7 @@ impl Runtime {
             "runtime-defragments" => self.is_defragmenting = true,
             "runtime-waits-for-disk" => self.waits_for_disk = true,
             "runtime-deleted-files" => self.holds_deleted_files = true,
+            "runtime-replaced-files" => self.holds_replaced_files = true,
             _ => {}
         }
     }

@@ -11,6 +11,7 @@ use super::wait_healthy::readiness;
 use crate::tasks::scripts::IsWorkingScript;
 use crate::tasks::{BUSY, Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
+use etcd::api::CallError;
 use hosts::fleet::{TaskError, read_cluster_from_database, read_wal_in_folder};
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
@@ -32,8 +33,9 @@ impl HostTask for ForceRestart {
             let summary = "write the deleted data files back from etcd's process, and restart etcd";
             return Ok(Decision::one(Change::ForceRestart, summary));
         }
-        let answers = node.member().is_some_and(|member| member.probe.report.is_ok());
-        if answers || runtime.is_defragmenting || !node.facts.unit.runs() {
+        let is_silent =
+            node.member().is_some_and(|member| matches!(member.probe.report, Err(CallError::Timeout { .. })));
+        if !is_silent || runtime.is_defragmenting || !node.facts.unit.runs() {
             return Ok(Decision::Nothing);
         }
         require_safe_start(node)?;

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2016
-# inputs: DATA ETCD_PID UNIT WAL
+# inputs: ASIDE DATA ETCD_PID UNIT WAL
 # Kills the member, and leaves its unit stopped. Deleted data files that the process has open are written back first.
 # The process is suspended from before the copy until its end, so the files are as after a crash, with every acknowledged write.
 
@@ -20,13 +20,18 @@ copy_deleted_files() {
   done
 }
 
+# Lets systemd start the member again, unless its start was blocked before this script.
+lift_own_block() {
+  if [ -z "$was_blocked" ]; then unblock_start; fi
+}
+
 # Deletes the copies, and leaves the member as it was.
 abandon_copies() {
   for deleted_file in $deleted_files; do
     set_data_path "${deleted_file#*:}"
     as_user "$owner" rm -f "$data_path.saved" || :
   done
-  unblock_start
+  lift_own_block
   if [ -z "$was_stopped" ]; then kill -CONT "$ETCD_PID"; fi
 }
 
@@ -40,20 +45,24 @@ rename_copies() {
 }
 
 if ! grep -qsF "/$UNIT" "/proc/$ETCD_PID/cgroup"; then echo "process $ETCD_PID has ended, or is not part of $UNIT" >&2; exit 1; fi
-owner=$(stat -c %u "/proc/$ETCD_PID")
+owner=$(stat -c %U "/proc/$ETCD_PID")
+was_blocked=
+if is_start_blocked; then was_blocked=yes; fi
 was_stopped=$(grep '^State:.T' "/proc/$ETCD_PID/status") || :
 umask 077
 # A lost connection must not end the script between the kill and the renaming.
 trap '' HUP PIPE TERM
 note_dependents 2>/dev/null || :
 # systemd must not start the member before its files are back.
-block_start "$STOP_BLOCK"
-kill -STOP "$ETCD_PID"
+if [ -z "$was_blocked" ]; then block_start "$STOP_BLOCK"; fi
 systemctl daemon-reload
+kill -STOP "$ETCD_PID"
 find_deleted_files "$ETCD_PID"
+# Other data is in their place, so the files go into the folder ASIDE.
+if [ -n "$replaced_files" ]; then deleted_files=$replaced_files DATA=$ASIDE WAL=$ASIDE/member/wal; fi
 if [ -n "$deleted_files" ] && ! copy_deleted_files; then
   abandon_copies
-  echo "the deleted files of process $ETCD_PID could not be saved, so the member was not stopped" >&2
+  echo "the deleted files of process $ETCD_PID could not be saved, so the member was not stopped; to give them up, kill that process" >&2
   exit 1
 fi
 kill -KILL "$ETCD_PID"
@@ -62,4 +71,4 @@ trap - HUP PIPE TERM
 thaw_member
 stop_unit
 systemctl reset-failed "$UNIT" 2>/dev/null || :
-unblock_start
+lift_own_block

@@ -9,6 +9,7 @@ use hosts::fleet::TaskError;
 use hosts::host::{Script, member_script};
 use model::cluster::space::quota_in_settings;
 use model::cluster::{Change, HostNode};
+use model::host::OLD_DATA;
 
 /// Write deleted, open data files back to the disk, and stop the member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +17,10 @@ pub struct SaveOpenFiles;
 
 impl HostTask for SaveOpenFiles {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        if node.facts.runtime.holds_replaced_files {
+            let summary = format!("save the deleted data files of etcd's process in {}", name_side_folder(node));
+            return Ok(Decision::one(Change::Stop, summary));
+        }
         if !node.facts.runtime.holds_deleted_files {
             return Ok(Decision::Nothing);
         }
@@ -27,6 +32,11 @@ impl HostTask for SaveOpenFiles {
     }
 }
 
+/// Returns the folder for a process's deleted files if other data has taken their place.
+fn name_side_folder(node: &HostNode<'_>) -> String {
+    format!("{}/{OLD_DATA}process-{}", node.host.paths.data, node.facts.runtime.pid)
+}
+
 /// Writes back the deleted data files that the member has open, if there are any. Then kills the process, and stops its unit.
 /// If the files cannot be written, the process stays as it is.
 pub(super) async fn save_files_and_kill_member(
@@ -34,7 +44,12 @@ pub(super) async fn save_files_and_kill_member(
     context: &TaskContext<'_>,
 ) -> Result<(), TaskError> {
     let layout = node.layout();
-    let script = KillMemberScript { data: &layout.paths.data, wal: &layout.wal, etcd_pid: &node.facts.runtime.pid };
+    let script = KillMemberScript {
+        aside: &name_side_folder(node),
+        data: &layout.paths.data,
+        wal: &layout.wal,
+        etcd_pid: &node.facts.runtime.pid,
+    };
     let text = member_script(node.host, script.section());
     // No database is much larger than its quota.
     let copy_limit = disk_time(quota_in_settings(&node.host.settings));
