@@ -87,11 +87,13 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
 }
 
 fn stop(facts: &mut HostFacts) {
+    let had_process = facts.process.take().is_some() || facts.unit.runs();
     facts.runtime = Runtime::default();
     let unit = std::mem::take(&mut facts.unit);
     facts.unit = UnitState { active: "inactive".into(), sub: "dead".into(), main_pid: 0, restarts: 0, ..unit };
-    if facts.process.take().is_some() {
+    if had_process {
         facts.network.listening.clear();
+        facts.network.sockets.clear();
     }
     facts.service.work = None;
     facts.service.incoming_snapshot = None;
