@@ -8,7 +8,7 @@ use crate::planner::guards::adopted::find_restriction;
 use crate::planner::repair::{findings, leave_takeover_fixes_to_user};
 use crate::planner::take_over::format_error_with_hint;
 use common::error::line;
-use diagnosis::command::Command;
+use diagnosis::command::{Command, Source};
 use diagnosis::finding::{Finding, Severity};
 use diagnosis::kubeadm::is_of_kubeadm;
 use diagnosis::refusal::{Refusal, Step};
@@ -67,6 +67,11 @@ fn why_not(lead: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evid
     Ok(format!("{lead}: {why}"))
 }
 
+/// Whether the command keeps the data of some members at the cost of the others' writes, unlike the restore of a backup.
+fn is_choice_of_surviving_data(command: &Command) -> bool {
+    matches!(command, Command::Restore(Source::Survivor(_), _) | Command::ReplaceDiscarding(_))
+}
+
 /// Takes the commands that would be refused out of a finding. If none is left, the finding says why.
 pub(crate) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     if evidence.is_for_advice {
@@ -85,6 +90,11 @@ pub(crate) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidenc
         match runnable(command, cluster, evidence)? {
             Ok(same) if same == *command => finding.remedies.push(remedy),
             Ok(other) => finding.remedies.push(remedy.with_command(other)),
+            // In silence, the user would take a choice that loses more for the only one.
+            Err(error) if is_choice_of_surviving_data(command) => {
+                let lead = format!("`{command}` would help, but is refused");
+                finding.remedies.push(Remedy::text(why_not(&lead, &error, cluster, evidence)?));
+            }
             Err(error) => _ = refused.get_or_insert((command.words().0, error)),
         }
     }
