@@ -109,12 +109,5 @@ pub fn do_by_hand(site: &mut Site, advice: &str, outside: &mut Vec<(usize, Fault
     };
     let named: Vec<_> = outside.extract_if(.., is_named).collect();
     named.iter().for_each(|(_, fault)| site.end_fault(*fault));
-    let restart = |host: &usize| advice.contains(&format!("`etcd-ha exec {} -- systemctl restart", name(*host)));
-    let frozen: Vec<usize> =
-        (0..site.machines.len()).filter(|host| site.machines[*host].is_frozen()).filter(restart).collect();
-    for &host in &frozen {
-        site.stop(host);
-        site.launch(host);
-    }
-    !named.is_empty() || !frozen.is_empty()
+    !named.is_empty()
 }

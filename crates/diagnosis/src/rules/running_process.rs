@@ -70,6 +70,5 @@ pub(super) fn diagnose_silent_process(node: &HostNode<'_>, issue: &HealthIssue) 
     if !facts.has_data() || wal_head(facts).is_none() || facts.runtime.holds_replaced_files {
         return finding.outside("do not restart it: its data on the disk is not intact");
     }
-    let by_hand = format!("`etcd-ha exec {} -- systemctl restart {}` makes no checks", host.name, host.service);
-    finding.run([Fix::Restart]).if_fix_fails(by_hand)
+    finding.run([Fix::Restart]).if_fix_fails(SEE_ATTEMPT)
 }
