@@ -77,8 +77,11 @@ fn play_state(text: &str) -> usize {
     operator.follow_advice_until_healthy();
     let command_count = operator.count_commands();
 
+    // Only members with older data can outvote the one that has the later keys.
+    let has_older_data = state.affected.iter().any(|host| host.data == Data::Older);
+    let has_chosen_loss = has_older_data && operator.has_discarded_writes();
     let mut required_keys = backed_up_keys;
-    if has_current_data(&state) && !operator.has_discarded_writes() {
+    if has_current_data(&state) && !has_chosen_loss {
         required_keys.extend(later_keys);
     }
     assert_members_are_durable(&cluster);
