@@ -74,7 +74,11 @@ impl<'a> Operator<'a> {
                 continue;
             };
             let attempt = Attempt { command, faults: advice.faults };
-            assert!(!self.attempts.contains(&attempt), "`{}` is advised again for the same faults", attempt.command);
+            if self.attempts.contains(&attempt) {
+                let has_acted = self.perform_manual_steps(&advice.last_resorts);
+                assert!(has_acted, "`{}` is advised again for the same faults", attempt.command);
+                continue;
+            }
             self.run_advised_command(&attempt.command);
             self.attempts.push(attempt);
             assert!(self.count_commands() <= self.cluster.state.max_commands(), "the way out takes too many commands");
