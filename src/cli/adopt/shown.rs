@@ -19,7 +19,9 @@ fn sources(adoption: &Adoption) -> Vec<String> {
     let of = |(host, member): (&Host, &Described)| {
         let how = match &member.source {
             Source::Process => return None,
-            Source::Files => "no process runs, so its unit, its files and its data folder were read".to_owned(),
+            Source::Files => {
+                "no process runs with the data on disk, so its unit, its files and its data folder were read".to_owned()
+            }
             Source::Missing => "the host has nothing that would start it, so its entry follows the others".to_owned(),
             Source::Unreachable(why) => format!("its entry follows the others, and has `unread`: {why}"),
         };

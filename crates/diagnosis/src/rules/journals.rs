@@ -171,7 +171,7 @@ fn relevant_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Optio
         return None;
     }
     // A healthy member has its data. A listed member has joined again since it was removed.
-    let is_healthy = node.member().is_some_and(|member| member.issue.is_none());
+    let is_healthy = node.member().is_some_and(MemberHealth::serves);
     let is_listed = observation.can_change_members() && cluster.node(host).listed().is_known_and(|id| id.is_some());
     if (signature.needs_new_member && is_healthy) || (signature.message == Message::Removed && is_listed) {
         return None;

@@ -37,7 +37,8 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
     // A member at a limit is not gone, and restored data would meet the same limit.
     let is_at_limit = |finding: &Finding| matches!(finding.cause, Cause::Process(fault) if fault.is_resource_limit());
     let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none() && !is_at_limit(finding));
-    if !is_stuck && findings.iter().filter_map(Finding::fix).any(|fix| fix != Fix::Wait) {
+    let has_fix = findings.iter().filter_map(Finding::fix).any(|fix| fix != Fix::Wait);
+    if !lacks_data && (has_fix || findings.iter().any(awaits_comparison_by_repair)) {
         // The repair may lead to a quorum, with which a member can stay at its new address.
         for finding in findings.iter_mut() {
             finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Manual(ManualStep::RestoreAddress, _)));
@@ -76,6 +77,11 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
         }
     }
     Ok(())
+}
+
+/// Whether the finding leaves its fix to `repair`, as it does if a query had no time to compare the member's data.
+fn awaits_comparison_by_repair(finding: &Finding) -> bool {
+    finding.remedies.iter().any(|remedy| matches!(remedy, Remedy::Run(command, _) if command.is_repair()))
 }
 
 /// Whether the finding says that a member or its data is in another place than the inventory expects. Correcting that comes before
