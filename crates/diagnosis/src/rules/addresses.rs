@@ -50,7 +50,11 @@ pub(super) fn add_lost_address(
     }
     let step =
         format!("give the host {old_address} back, write that into the inventory, and run `etcd-ha explain` again");
-    findings.push(finding.by_hand(ManualStep::RestoreAddress, step));
+    // Without a quorum, a deploy needs all members, and only a start shows whether a stopped member's data is intact.
+    let is_deploy_uncertain = finding.fix().is_none() && observation.nodes().any(|other| other.facts.unit.stopped());
+    let position = if is_deploy_uncertain { 0 } else { finding.remedies.len() };
+    finding.remedies.insert(position, Remedy::Manual(ManualStep::RestoreAddress, step));
+    findings.push(finding);
 }
 
 /// Whether a member with a lost address has this fault until it is started at its new address, and no other fix ends it.

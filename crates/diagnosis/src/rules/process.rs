@@ -7,6 +7,7 @@ use crate::cause::Cause;
 use crate::command::Command;
 use crate::drift::starts_as_desired;
 use crate::finding::{Finding, Severity};
+use crate::manual_step::ManualStep;
 use crate::observation::{Observation, has_no_unit};
 use crate::remedy::{APPLIES_CHANGES, Fix};
 use crate::why::crash_cause;
@@ -82,6 +83,11 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
             // Another tool's unit may pause for long before it restarts a process that was killed.
             if facts.unit.crashed() && facts.installation().is_foreign() {
                 finding = finding.run([Fix::Start]);
+            }
+            // A process that hangs in its start looks like one that waits for the others.
+            if matches!(finding.cause, Cause::NotServing(HealthIssue::Unreachable(CallError::Timeout { .. }))) {
+                let step = "only if its journal gets no new lines for minutes, its start hangs: kill its process";
+                finding = finding.by_hand(ManualStep::RemoveObstacle, step);
             }
             finding.run([Fix::Wait]).if_fix_fails(CHECK_NETWORK)
         }
