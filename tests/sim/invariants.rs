@@ -27,8 +27,8 @@
 //! 25. After a deploy or a rollback, all members can call each other at the URLs in the member list.
 //! 26. `status`, `explain` and `repair` report the same faults.
 //! 27. No finding contradicts the simulated truth.
-//! 28. The advice leads from each state of the table to a healthy cluster within three commands, plus one for each dead
-//!     host. No command is refused, no state repeats, and only a choice loses writes.
+//! 28. The advice leads from each state of the table to a healthy cluster within three commands, plus one for each host to
+//!     replace. No command is refused, no state repeats, and only a choice loses writes.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -222,9 +222,10 @@ impl State {
         first.why_impossible(Some(second)).or(second.why_impossible(Some(first)))
     }
 
-    /// The most commands that the way to a healthy cluster may take: three, and one for each dead host to replace.
+    /// The most commands that the way to a healthy cluster may take: three, and one for each host to replace.
+    /// Those are the dead hosts, and those with another cluster's data, which only the user may give up.
     pub fn max_commands(&self) -> usize {
-        3 + self.affected.iter().filter(|host| host.reach == Reach::Dead).count()
+        3 + self.affected.iter().filter(|host| host.reach == Reach::Dead || host.data == Data::OtherCluster).count()
     }
 }
 
