@@ -4,6 +4,7 @@
 use crate::combinations::run_combination;
 use crate::diagnoses::run_diagnosis;
 use crate::edits::{run_edits, seed_of};
+use crate::enumeration::play_state;
 use crate::outvoted::run_outvoted;
 use crate::repairs::run_repair;
 use crate::rollbacks::run_rollback;
@@ -21,7 +22,7 @@ use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::diagnosis::cause::Cause;
-use etcd_ha::diagnosis::command::Command;
+use etcd_ha::diagnosis::command::{Command, Source};
 use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::diagnosis::remedy::{Fix, Remedy};
 use etcd_ha::fleet::TaskError;
@@ -253,6 +254,30 @@ fn a_takeover_without_consent_is_detected() {
         runner
     });
     assert!(violation.is_some(), "no history detected it");
+}
+
+#[test]
+fn a_state_without_a_way_out_is_detected() {
+    /// Names no step that a person has to take.
+    fn drop_manual_steps(finding: &mut Finding) {
+        finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Manual(..)));
+    }
+    /// Advises a repair for everything, also for what no repair can end.
+    fn advise_only_repair(finding: &mut Finding) {
+        finding.remedies = vec![Remedy::REPAIR];
+    }
+    /// Advises a recovery for everything, which a cluster with a quorum refuses.
+    fn advise_only_recovery(finding: &mut Finding) {
+        finding.remedies = vec![Remedy::Choose(Command::Restore(Source::Survivor(None), Vec::new()), String::new())];
+    }
+    let state = "3,ours,free/keeps-crashing".parse().unwrap();
+    let mut runner = Runner::new();
+    assert_eq!(play_state(&runner, &state).0, None);
+    for mutant in [drop_manual_steps, advise_only_repair, advise_only_recovery] {
+        runner.print = mutant;
+        let (violation, trace) = play_state(&runner, &state);
+        assert_eq!(violation.map(|violation| violation.invariant), Some(28), "{trace}");
+    }
 }
 
 #[test]

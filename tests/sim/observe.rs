@@ -16,8 +16,9 @@ use etcd_ha::cluster::bootstrap::{Found, membership_of_some};
 use etcd_ha::cluster::health::{ClusterHealth, Findings, HealthIssue, MemberProbe};
 use etcd_ha::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
 use etcd_ha::desired::{Desired, Membership};
+use etcd_ha::diagnosis::why::crash_cause;
 use etcd_ha::fleet::TaskError;
-use etcd_ha::host::HostFacts;
+use etcd_ha::host::{DataFile, HostFacts};
 use etcd_ha::inventory::Host;
 use etcd_ha::probe::Reach;
 use release::Arch;
@@ -168,6 +169,26 @@ impl Sim<'_> {
         findings
     }
 
+    /// Finds the damaged databases of members that crash for another reason. Like the real controller, it looks behind a
+    /// known reason only if there is no quorum.
+    async fn examine_crashing_members(&self) {
+        for (place, _) in self.places() {
+            let is_damaged = self.site.borrow().machines[place].disk.data.as_ref().is_some_and(|data| data.damaged);
+            let Some(mut facts) = self.hosts[place].facts.borrow().clone() else { continue };
+            if !is_damaged || !facts.unit.fails_to_start() {
+                continue;
+            }
+            if let Some(cause) = crash_cause(&facts)
+                && (cause.needs_new_member || self.members(None).await.has_quorum())
+            {
+                continue;
+            }
+            Arc::make_mut(&mut facts).data_files.mark_damaged(DataFile::Database);
+            self.hosts[place].last.replace(Some(facts.clone()));
+            self.hosts[place].facts.replace(Some(facts));
+        }
+    }
+
     fn version(&self) -> Option<semver::Version> {
         let site = self.site.borrow();
         let (place, _) = self.places().find(|(place, _)| site.is_healthy(*place))?;
@@ -221,6 +242,9 @@ impl Sim<'_> {
                         .extend(self.facts(host).await.err().map(|error| (host.name.as_str(), error.host_failure())));
                 }
             }
+        }
+        if needs.hashes && self.site.borrow().plays_state {
+            self.examine_crashing_members().await;
         }
         let membership = self.membership().await;
         let seen = |place: usize| self.hosts[place].facts.borrow().clone().map(self.shared.show);

@@ -4,7 +4,7 @@ use super::set_up::ORIGINAL_CLUSTER;
 use crate::addresses::{Interface, change_address, new_address, original_address};
 use crate::fault::Fault;
 use crate::host_files::{address, name};
-use crate::machine::Machine;
+use crate::machine::{Machine, Stage};
 use crate::site::Site;
 use etcd_ha::diagnosis::manual_step::ManualStep;
 
@@ -21,7 +21,7 @@ pub fn take_manual_step(site: &mut Site, step: ManualStep, place: usize) -> bool
         ManualStep::RestoreAddress => restore_address(site, place),
         ManualStep::ReturnData => return_data(site, place),
         ManualStep::PutDataAside => put_data_aside(site, place),
-        ManualStep::RemoveObstacle => std::mem::take(&mut site.machines[place].has_port_taken),
+        ManualStep::RemoveObstacle => remove_obstacle(site, place),
         ManualStep::MakeRoom => raise_quota(site),
     };
     if has_acted {
@@ -38,6 +38,17 @@ pub fn enter_fresh_host(site: &mut Site, place: usize) {
     let interface = Some(Interface::new(original_address(place)));
     site.machines[place] = Machine { up: true, interface, ..Machine::default() };
     change_address(site, place, new_address(place));
+}
+
+/// Ends the program that has etcd's port, or an etcd that hangs in its start. One that hangs later is left to `repair`.
+fn remove_obstacle(site: &mut Site, place: usize) -> bool {
+    let machine = &mut site.machines[place];
+    let hangs = machine.process.as_ref().is_some_and(|process| process.frozen && !process.is_stopped_by_signal);
+    if hangs && machine.stage() < Some(Stage::Ready) {
+        site.crash(place, "signal: killed");
+        return true;
+    }
+    std::mem::take(&mut machine.has_port_taken)
 }
 
 fn restore_access(site: &mut Site, place: usize) -> bool {

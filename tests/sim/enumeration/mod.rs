@@ -8,6 +8,7 @@ mod by_hand;
 mod rescue;
 mod set_up;
 mod survey;
+mod table;
 mod truth;
 
 pub use rescue::play_state;

@@ -56,6 +56,9 @@ impl Rescue<'_> {
             self.try_repair().await?;
         }
         loop {
+            if self.sequence.site.borrow().invariants.violation.is_some() {
+                return Ok(());
+            }
             let findings = self.sequence.explain().await;
             let problem = why_not_healthy(&self.sequence.site.borrow(), &self.sequence.hosts());
             if problem.is_none() && !findings.iter().any(Finding::is_fault) {
@@ -87,7 +90,9 @@ impl Rescue<'_> {
     /// Takes the manual steps that come first, or else the cheapest command, or else any other manual step. Returns false
     /// if the advice has nothing that the user can do.
     async fn take_step(&mut self, advice: &Advice) -> Checked<bool> {
-        if self.work_by_hand(advice.manual_steps.iter().filter(|step| !step.is_fallback))? {
+        // Making room is advised for the case that live keys fill the database, which they never do here.
+        let comes_first = |advised: &&AdvisedStep| !advised.is_fallback && advised.step != ManualStep::MakeRoom;
+        if self.work_by_hand(advice.manual_steps.iter().filter(comes_first))? {
             return Ok(true);
         }
         let acceptable = advice.commands.iter().filter(|command| !self.keeps_unrelated_data(command));

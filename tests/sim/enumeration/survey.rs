@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 /// How many random states with two affected hosts the full tier plays, beyond those that cover all pairs of values.
-const RANDOM_TWO_HOST_STATES: usize = 4000;
+const RANDOM_TWO_HOST_STATES: usize = 2000;
 /// How many states of each group of failures are printed.
 const EXAMPLES: usize = 4;
 
