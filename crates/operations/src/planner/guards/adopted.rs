@@ -142,8 +142,8 @@ fn check_takeover_by_intent(
         Intent::Certificates { .. } if is_first_takeover => {
             check_takeover_by_certs(request.take_over, cluster, evidence)
         }
-        // A deploy never asks for consent: it needs `--take-over`, except in a dry run.
-        Intent::Deploy { upgrade, .. } if has_take_over_flag || request.dry_run => {
+        // A deploy never asks for consent: it needs `--take-over`, except in a dry run. Advice is about the real run.
+        Intent::Deploy { upgrade, .. } if has_take_over_flag || (request.dry_run && !evidence.is_for_advice) => {
             check_takeover_by_deploy(request, cluster, upgrade, remarks)
         }
         _ => Err(restriction.into()),
