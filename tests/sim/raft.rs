@@ -359,6 +359,10 @@ impl Site {
         {
             process.stage = Stage::Peers;
         }
+        // A process that has got this far logs lines of its own, after which the last crash no longer counts.
+        if self.plays_state {
+            self.machines[place].unit.journal = "";
+        }
         if self.lacks_raft_snapshot(place, minor) {
             return self.crash(place, "panic: detected disallowed v2 WAL for stage --v2-deprecation=write-only");
         }

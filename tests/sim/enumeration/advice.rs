@@ -25,18 +25,21 @@ pub struct AdvisedCommand {
     /// The command line after the program's name.
     pub arguments: String,
     pub cost: Cost,
+    /// Whether its line says to write a higher quota into the inventory first.
+    pub needs_higher_quota: bool,
 }
 
 impl AdvisedCommand {
-    fn new(arguments: &str, is_choice: bool) -> Self {
+    /// `line` is the whole line of the remedy that has the command.
+    fn new(arguments: &str, line: &str) -> Self {
         let cost = if arguments.starts_with("repair ") {
             Cost::Automatic
-        } else if is_choice {
+        } else if line.starts_with("choice:") {
             Cost::Choice
         } else {
             Cost::LosesNothing
         };
-        Self { arguments: arguments.to_owned(), cost }
+        Self { arguments: arguments.to_owned(), cost, needs_higher_quota: line.contains("write `quota-backend-bytes") }
     }
 }
 
@@ -79,8 +82,7 @@ pub fn read_findings(findings: &[Finding]) -> Advice {
                 && (finding.is_fault() || !has_command_for_fault)
             {
                 let line = command.line(INVENTORY);
-                let is_choice = matches!(remedy, Remedy::Choose(..));
-                advice.commands.push(AdvisedCommand::new(line.trim_start_matches("etcd-ha "), is_choice));
+                advice.commands.push(AdvisedCommand::new(line.trim_start_matches("etcd-ha "), &remedy.line(INVENTORY)));
                 has_named_command = true;
             }
         }
@@ -119,5 +121,5 @@ fn read_changing_command(line: &str) -> Option<AdvisedCommand> {
     if lead.starts_with("by hand:") || READING_COMMANDS.contains(&subcommand) {
         return None;
     }
-    Some(AdvisedCommand::new(arguments, lead.starts_with("choice:")))
+    Some(AdvisedCommand::new(arguments, line))
 }

@@ -102,7 +102,7 @@ fn put_data_aside(site: &mut Site, place: usize) -> bool {
 }
 
 /// Writes twice the default quota into the inventory. Deleting keys would not help, since old revisions fill the database.
-fn raise_quota(site: &mut Site) -> bool {
+pub fn raise_quota(site: &mut Site) -> bool {
     const SETTING: &str = "  settings: { quota-backend-bytes: 4GiB }\n";
     if site.inventory.contains(SETTING) {
         return false;

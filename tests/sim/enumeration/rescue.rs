@@ -1,7 +1,7 @@
 //! A user who follows the advice until the cluster is healthy, and the invariant about that way.
 
 use super::advice::{Advice, AdvisedCommand, AdvisedStep, Cost, read_findings, read_repair_text};
-use super::by_hand::{enter_fresh_host, take_manual_step};
+use super::by_hand::{enter_fresh_host, raise_quota, take_manual_step};
 use super::set_up::{SETTLING_TIME, set_up_state};
 use super::truth::{has_copy_of_all_writes, summarize_site, why_not_healthy};
 use crate::command::Command;
@@ -146,6 +146,9 @@ impl Rescue<'_> {
             return Err(format!("the way out takes too many commands: {:?}", self.commands));
         }
         let hosts = self.sequence.hosts();
+        if advised.needs_higher_quota {
+            raise_quota(&mut self.sequence.site.borrow_mut());
+        }
         let mut arguments = advised.arguments.clone();
         if let Some(fresh) = (self.state.members..MAX_HOSTS).find(|place| !hosts.contains(place)) {
             arguments = arguments.replace("NAME=ADDRESS", &format!("{}={}", name(fresh), address(fresh)));
