@@ -21,11 +21,11 @@ use model::inventory::Host;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
-/// Whether the member is meant to be down at the end of its turn: it was stopped, or it still has the files for an address that
-/// its host has lost. A failed unit stays failed after a stop.
+/// Whether the member is meant to be down at the end of its turn: it was stopped or retired, or it still has the files for an
+/// address that its host has lost. A failed unit stays failed after a stop.
 fn stays_down(host: &Host, facts: &HostFacts) -> bool {
     let is_between_addresses = !facts.unit.runs() && find_lost_address(host, facts).is_some();
-    facts.unit.stopped() || (is_between_addresses && facts.unit.active == "failed")
+    facts.unit.stopped() || ((is_between_addresses || facts.is_retired()) && facts.unit.active == "failed")
 }
 
 impl<W: World> Steps<'_, W> {
