@@ -147,6 +147,9 @@ impl Case {
                 command.env("ETCD_HA_SIM_ALL_PAIRS", "1");
             }
         }
+        if tier == Tier::Full && std::env::var_os("ETCD_HA_SIM_STATES").is_none() {
+            command.env("ETCD_HA_SIM_STATES", "full");
+        }
         let (file, begun) = (File::create(&log).unwrap(), Instant::now());
         let status = command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).status().unwrap();
         let wall = begun.elapsed().as_secs_f64();

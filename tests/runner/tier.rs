@@ -122,7 +122,9 @@ impl Tier {
         match (self, case.group) {
             (Self::Limits, _) => lists(TIMED, case),
             (Self::Full, _) | (_, Group::Plain) => true,
-            (Self::Quick, Group::Simulation) => !case.name.starts_with("mutants::"),
+            (Self::Quick, Group::Simulation) => {
+                !case.name.starts_with("mutants::") && case.name != "every_state_has_a_way_out"
+            }
             (Self::Ci, Group::Simulation) => true,
             (Self::Quick, _) => lists(QUICK, case),
             (Self::Ci, _) => lists(QUICK, case) || lists(CI, case),

@@ -205,11 +205,11 @@ fn no_history_of_any_cluster_and_user_is_beyond_the_advice() {
     });
 }
 
+/// The tiers choose the states. Without a tier, it plays the sample of CI.
 #[test]
 fn every_state_has_a_way_out() {
-    if let Ok(selection) = std::env::var("ETCD_HA_SIM_STATES") {
-        enumeration::check_states(&selection);
-    }
+    let selection = std::env::var("ETCD_HA_SIM_STATES");
+    enumeration::check_states(selection.as_deref().unwrap_or("sample"));
 }
 
 // The 20,000 histories of the full tier include all pairs.
