@@ -45,6 +45,7 @@ const CI: &[&str] = &[
     "outvoted::the_only_member",
     "playbooks::the_deploy_playbook",
     "probe::a_drill",
+    "processes::suspended_members",
     "questions::",
     "quiet::a_frozen_leader",
     "quiet::a_power_cut",
@@ -56,6 +57,9 @@ const CI: &[&str] = &[
     "undelete::each_key",
     "usage::",
 ];
+
+/// The tests of the simulation that `make test` leaves to CI.
+const LONG_SIMULATIONS: &[&str] = &["dead_hosts::", "every_state_has_a_way_out", "mutants::"];
 
 /// The tests of any group that have time limits. A test that reaches a limit fails unless it is listed here.
 const TIMED: &[&str] = &[
@@ -122,9 +126,7 @@ impl Tier {
         match (self, case.group) {
             (Self::Limits, _) => lists(TIMED, case),
             (Self::Full, _) | (_, Group::Plain) => true,
-            (Self::Quick, Group::Simulation) => {
-                !case.name.starts_with("mutants::") && case.name != "every_state_has_a_way_out"
-            }
+            (Self::Quick, Group::Simulation) => !lists(LONG_SIMULATIONS, case),
             (Self::Ci, Group::Simulation) => true,
             (Self::Quick, _) => lists(QUICK, case),
             (Self::Ci, _) => lists(QUICK, case) || lists(CI, case),
