@@ -10,7 +10,7 @@ use etcd::api::Listed;
 use model::cluster::health::{ClusterHealth, HealthIssue};
 use model::cluster::testing::State::{Alarm, Learner, NoLeader};
 use model::cluster::testing::probes;
-use model::host::facts::{System, UnitOwner};
+use model::host::facts::UnitOwner;
 use model::inventory::Host;
 use report::Style;
 
@@ -298,8 +298,7 @@ fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
         Some(stop),
         Some(lose_data),
         Some(|facts| {
-            *facts =
-                HostFacts { system: System { booted_by_systemd: true, ..System::default() }, ..HostFacts::default() }
+            *facts = HostFacts { system: facts.system.clone(), login: facts.login.clone(), ..HostFacts::default() }
         }),
         None,
     ];

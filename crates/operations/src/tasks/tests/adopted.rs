@@ -14,7 +14,7 @@ pub(crate) fn found(flags: &str) -> Scene {
     for host in &mut scene.inventory.hosts {
         host.adopted = Some(Adopted { cluster_id: CLUSTER, read_only: false, unread: false });
         let started = Started {
-            arguments: flags.split(' ').map(str::to_owned).collect(),
+            arguments: flags.replace("10.19.0.55", &host.address).split(' ').map(str::to_owned).collect(),
             program: Some("/bin/etcd".to_owned()),
             ..Started::default()
         };
