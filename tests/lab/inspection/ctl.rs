@@ -164,7 +164,7 @@ fn another_host_is_used_if_one_fails(site: &Site) {
     let ran = ctl(site, "--on node03", "get data", b"");
     let said = String::from_utf8_lossy(&ran.stderr).into_owned();
     assert_eq!(ran.status.code(), Some(1), "{said}");
-    assert!(said.contains("host `node03`: no release of etcd is active there") && said.contains("`etcd-ha deploy`"));
+    assert!(said.contains("host `node03`: no release of etcd is active there") && said.contains("`etcd-ha explain`"));
     site.lab.read("node03", "mv /root/bin /etc/etcd/active/");
 }
 
