@@ -9,6 +9,7 @@ use model::cluster::bootstrap::strays::forced_by;
 use model::cluster::health::{ClusterHealth, quorum};
 use model::cluster::start_hazard::{StartHazard, find_hazard_in_unit, find_start_hazard, may_have_forced_others_out};
 use model::cluster::{Cluster, HostNode};
+use model::desired::served::{is_on, present_options};
 
 /// Replaces each fix that would start an adopted unit with harmful options or a harmful program.
 pub(super) fn replace_unsafe_starts(observation: &Observation<'_>, findings: &mut [Finding]) {
@@ -98,6 +99,12 @@ fn offer_start_without_forced_member(observation: &Observation<'_>, findings: &m
             finding.remedies.push(choice.clone());
         }
     }
+}
+
+/// Whether a member's present options have `force-new-cluster`.
+pub(super) fn has_member_with_force_option(cluster: &Cluster<'_>) -> bool {
+    let mut options_of_members = cluster.observed().filter_map(|(_, facts)| present_options(facts));
+    options_of_members.any(|options| is_on(&options, "force-new-cluster"))
 }
 
 /// If a single member turns most others away, as after `--force-new-cluster`, adds the choice to stop that member.

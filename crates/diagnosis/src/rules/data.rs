@@ -1,6 +1,6 @@
 //! Hosts that need a new member: their data is lost, damaged, wrong, or not a voter's.
 
-use super::adopted_units::offer_stop_of_forced_member;
+use super::adopted_units::{has_member_with_force_option, offer_stop_of_forced_member};
 use super::host::unit_state;
 use super::logged;
 use super::misplaced::diagnose_misplaced_data;
@@ -186,8 +186,16 @@ pub(super) fn with_new_member(
     let is_removed =
         |other: &HostNode<'_>| matches!(other.member_state(), MemberState::Removed(_)) && other.facts.has_data();
     if members.list().len() == 1 && observation.nodes().any(|other| is_removed(&other)) {
-        let finding = offer_stop_of_forced_member(cluster, members, finding);
-        return if is_removed(node) { replace(finding) } else { finding };
+        if has_member_with_force_option(cluster) {
+            let finding = offer_stop_of_forced_member(cluster, members, finding);
+            return if is_removed(node) { replace(finding) } else { finding };
+        }
+        // Without that option, the others may really have been removed, and a stop would only end the service.
+        return if is_removed(node) {
+            offer_stop_of_forced_member(cluster, members, replace(finding))
+        } else {
+            finding
+        };
     }
     // The inventory may be from before this host was replaced by another one.
     let is_unlisted = matches!(node.member_state(), MemberState::Removed(_) | MemberState::New);
