@@ -1,6 +1,6 @@
 //! Answers the planner's questions in the preview of advice, without a round trip.
 
-use super::rescope::find_same_machine;
+use super::rescope::{find_same_machine, is_host_known};
 use super::stand_ins::{is_fresh_host, make_up_backup, make_up_fresh_facts};
 use crate::planner::evidence::{Evidence, Need, Origin};
 use crate::request::{Data, Intent, Request};
@@ -104,7 +104,8 @@ fn is_observed_with(known: Knowledge<'_>, needs: Needs) -> bool {
     !lacks_a_part
 }
 
-/// Stores the observed facts of a host in `answers`. A host outside of the observation would need a new connection.
+/// Stores the observed facts of a host in `answers`. A host that only etcd's member list has counts as unreachable.
+/// Any other host would need a new connection.
 fn answer_facts_of_host(cluster: &Cluster<'_>, host: &Host, answers: &mut Evidence) -> Result<(), Gap> {
     let key = OtherHost::of(host);
     if is_fresh_host(&host.name) {
@@ -112,6 +113,8 @@ fn answer_facts_of_host(cluster: &Cluster<'_>, host: &Host, answers: &mut Eviden
     } else if let Some(observed_host) = find_same_machine(cluster.inventory, host) {
         let facts_if_reached = cluster.facts.of(&observed_host.name).required().ok();
         answers.hosts.insert(key, facts_if_reached.cloned());
+    } else if is_host_known(cluster, host) {
+        answers.hosts.entry(key).or_insert(None);
     } else if !answers.hosts.contains_key(&key) {
         return Err(Gap::TooCostly);
     }
