@@ -105,7 +105,9 @@ impl Sequence<'_> {
 pub fn do_by_hand(site: &mut Site, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
     let is_named = |(host, _): &mut (usize, Fault)| {
         let host = name(*host);
-        advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))
+        let blocks_a_fix = advice.contains(&format!("`{host}` cannot be reached over SSH"));
+        blocks_a_fix
+            || advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))
     };
     let named: Vec<_> = outside.extract_if(.., is_named).collect();
     named.iter().for_each(|(_, fault)| site.end_fault(*fault));
