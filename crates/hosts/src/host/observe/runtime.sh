@@ -3,6 +3,8 @@
 # The state and the limits of etcd's process, whose ID is `etcd_pid`. For a healthy member, these functions start no program.
 
 # Whether a debugger has stopped all threads. One like strace stops single threads for a moment.
+# The exit status of `grep -L` differs between versions, so its output decides.
+# shellcheck disable=SC2143
 is_held_by_debugger() { [ -z "$(grep -L '^State:.t' "/proc/$etcd_pid"/task/*/status)" ]; }
 
 # Reports whether a signal has stopped the process, which debugger holds it, and how much memory it uses.
