@@ -214,7 +214,7 @@ pub fn members_get_other_addresses() {
     change_address(&site, 2, 24);
     write_addresses(&site, &[2], "");
     eventually("explain names the way out", Duration::from_secs(30), || {
-        site.run("explain").says(&["etcd-ha deploy -i lab.yaml"]).code == Some(3)
+        site.run("explain").says(&["etcd-ha repair -i lab.yaml"]).code == Some(3)
     });
     site.run("deploy").exits(0).is_healthy(3);
     // node03 has both addresses, and connects from the old one.
