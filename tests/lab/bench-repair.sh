@@ -17,7 +17,7 @@ break_cluster() {
   esac
 }
 
-# repair_by_script STATE: the shortest way back to writes for someone who knows the fault, and checks nothing.
+# repair_by_script STATE: the shortest repair for someone who knows the fault, and checks nothing.
 repair_by_script() {
   case $1 in
     two-frozen) run_on_first_two 'systemctl kill -s CONT etcd';;

@@ -94,7 +94,7 @@ dimension! {
 
 dimension! {
     /// The host's only IP address. The user has written it into the inventory, under the host's old name. The member
-    /// list, and the host's options and certificates, still have the old one. So nobody reaches a running process from
+    /// list, and the host's options and certificates, still have the old one. So no call reaches a running process from
     /// outside, and a new process cannot bind its ports.
     Address {
         Own = "own-address",

@@ -1,4 +1,4 @@
-//! A cluster that another tool has set up, and whose root password nobody knows. The steps are those of `docs/lost-password.md`.
+//! A cluster that another tool has set up, and whose root password is lost. The steps are those of `docs/lost-password.md`.
 
 use crate::adoption::{adopt, existing, inventory, try_adopt};
 use crate::site::{Site, shell};

@@ -78,7 +78,7 @@ fn list_majority_without_hazard(observation: &Observation<'_>) -> Option<Vec<Str
     if host_names.len() >= quorum(member_count) { Some(host_names) } else { None }
 }
 
-/// Offers to start the other members while one with `force-new-cluster` is down, and nobody serves.
+/// Offers to start the other members while one with `force-new-cluster` is down, and no member serves.
 ///
 /// That is the user's choice, since the forced member may have served alone for long. It replaces the other remedies for those
 /// members: they only look removed, because the forced member has told them so.

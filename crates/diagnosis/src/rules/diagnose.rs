@@ -115,7 +115,7 @@ fn add_changes_of_identity(observation: &Observation<'_>, node: &HostNode<'_>, f
         addresses::add_lost_address(observation, node, old_address, findings);
         return;
     }
-    // After an edit of the inventory, the member only seems lost or broken, since it is looked for in the wrong place.
+    // After an edit of the inventory, the member only seems lost or broken, since the inventory points to the wrong place.
     let moved = member_list::moved(node);
     if moved.is_some() || member_list::is_registered_elsewhere(node) {
         findings.iter_mut().for_each(Finding::demote);

@@ -93,7 +93,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
             }
             finding.next(new_files(signature.next))
         }
-        // A member also waits in vain if the leader has another history, or cannot reach it.
+        // A member also times out if the leader has another history, or cannot reach it.
         Message::NoQuorum | Message::StartTimeout if observation.can_change_members() => of(Cause::OutsideQuorum)
             .outside("leave its data dir as it is, and check the network between the hosts:")
             .next([observation.line("check", "")]),

@@ -111,7 +111,7 @@ fn add_return_of_data(finding: Finding, node: &HostNode<'_>, owner: &HostNode<'_
     finding.by_hand(ManualStep::ReturnData, step)
 }
 
-/// If the way back to a quorum is to return data to its host, drops the other findings' advice
+/// If a quorum needs data to return to its host, drops the other findings' advice
 /// to leave all data where it is.
 pub(super) fn put_return_of_data_first(findings: &mut [Finding]) {
     let mut remedies = findings.iter().flat_map(|finding| &finding.remedies);

@@ -22,7 +22,7 @@ pub(super) struct ObservedSite<'a> {
     known: Knowledge<'a>,
     request: &'a Request,
     scope: Scope,
-    /// The first thing that the dry run has asked for in vain. Its result means nothing then.
+    /// The first thing that the dry run needed, and the observation lacks. The result means nothing then.
     pub gap: OnceCell<Gap>,
 }
 

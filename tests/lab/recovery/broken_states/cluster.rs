@@ -60,7 +60,7 @@ impl Cluster {
         }
     }
 
-    /// The folder with the certificates that whoever set up the cluster has issued for clients.
+    /// The folder with the certificates that the cluster's set-up has issued for clients.
     pub fn client_certificates(&self) -> PathBuf {
         match self.state.units {
             Units::Ours => self.site.path("lab.pki"),
