@@ -26,13 +26,14 @@ fn select_states(selection: &str) -> Vec<State> {
     match selection {
         "sample" => covering_sample(),
         "one-host" => one_host_states(),
-        "full" => {
+        "two-hosts" => {
             let for_pairs = two_host_pairs();
             let mut others = two_host_states();
             others.retain(|state| !for_pairs.contains(state));
             others.truncate(RANDOM_TWO_HOST_STATES);
-            [one_host_states(), for_pairs, others].concat()
+            [for_pairs, others].concat()
         }
+        "full" => [select_states("one-host"), select_states("two-hosts")].concat(),
         texts => texts.split_whitespace().map(|text| text.parse().unwrap()).collect(),
     }
 }
