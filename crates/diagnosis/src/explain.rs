@@ -186,7 +186,6 @@ impl Explanation {
                 Remedy::Manual(step, text) => steps.push(Step::Manual(*step, text.clone())),
                 Remedy::Hint(refusal) => steps.extend(refusal.hint().map(Step::Text)),
                 Remedy::Shell(line) => steps.push(Step::Command(line.clone())),
-                Remedy::Template(lead, line) => steps.extend([Step::Text(lead.clone()), Step::Template(line.clone())]),
             }
             if let Some(command) = remedy.command() {
                 let line = command.line(&self.file);

@@ -111,8 +111,6 @@ pub enum Remedy {
     Outside(String),
     /// A command line with which a person looks at the cluster, or works on a host.
     Shell(String),
-    /// The words that lead up to a command line, and that line, which the user has to complete.
-    Template(String, String),
     /// What a person has to do once `repair` has tried its fixes.
     IfFixFails(String),
 }
@@ -153,12 +151,7 @@ impl Remedy {
         match self {
             Self::Repair(_) => Some(&Command::Repair),
             Self::Run(command, _) | Self::Choose(command, _) => Some(command),
-            Self::Manual(..)
-            | Self::Hint(_)
-            | Self::Outside(_)
-            | Self::Shell(_)
-            | Self::Template(..)
-            | Self::IfFixFails(_) => None,
+            Self::Manual(..) | Self::Hint(_) | Self::Outside(_) | Self::Shell(_) | Self::IfFixFails(_) => None,
         }
     }
 
@@ -173,7 +166,6 @@ impl Remedy {
             Self::Manual(_, step) | Self::Outside(step) | Self::IfFixFails(step) => format!("by hand: {step}"),
             Self::Hint(refusal) => format!("by hand: {}", refusal.hint().unwrap_or_default()),
             Self::Shell(line) => format!("by hand: `{line}`"),
-            Self::Template(lead, line) => format!("{lead} `{line}`"),
         }
     }
 }

@@ -373,13 +373,7 @@ fn untouched(host: &Host, number: u32) -> HostFacts {
     let Host { paths, .. } = host;
     let space = Space { free: 60 << 30, mount: "/".into(), in_memory: false, free_inodes: Some(16_000_000) };
     HostFacts {
-        unit: UnitState {
-            load: "not-found".into(),
-            active: "inactive".into(),
-            sub: "dead".into(),
-            result: "success".into(),
-            ..UnitState::default()
-        },
+        unit: UnitState::not_found(),
         system: System {
             kernel: "Linux".into(),
             machine: "x86_64".into(),

@@ -42,6 +42,18 @@ impl UnitState {
          UnitFileState,FragmentPath,NeedDaemonReload,DropInPaths,Job,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,\
          ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic";
 
+    /// What systemd says about a unit that does not exist.
+    #[must_use]
+    pub fn not_found() -> Self {
+        Self {
+            load: "not-found".into(),
+            active: "inactive".into(),
+            sub: "dead".into(),
+            result: "success".into(),
+            ..Self::default()
+        }
+    }
+
     pub fn parse(properties: &BTreeMap<&str, &str>) -> Self {
         let text = |name: &str| properties.get(name).copied().unwrap_or_default().to_owned();
         let number = |name: &str| text(name).parse::<u64>().unwrap_or_default();

@@ -17,7 +17,8 @@ use std::sync::Arc;
 pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt> {
     let taking_over =
         |command: &Command| Ok(Request { take_over: TakeOver::Rolling, ..request_for(command, inventory)? });
-    let (mut inventory, mut limit) = (inventory.clone(), Vec::new());
+    let mut inventory = inventory.clone();
+    let mut limit = Vec::new();
     let deploy = |prune| -> Result<Intent, Halt> {
         Ok(Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade: Choice::default(), prune })
     };

@@ -44,13 +44,7 @@ pub(super) fn make_up_fresh_facts(host: &Host) -> HostFacts {
             ..System::default()
         },
         login: Login { uid: Some(0), ..Login::default() },
-        unit: UnitState {
-            load: "not-found".into(),
-            active: "inactive".into(),
-            sub: "dead".into(),
-            result: "success".into(),
-            ..UnitState::default()
-        },
+        unit: UnitState::not_found(),
         ..HostFacts::default()
     };
     if let Some(expected_files) = &host.tls.files {
