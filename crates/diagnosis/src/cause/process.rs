@@ -20,6 +20,8 @@ pub enum ProcessFault {
     Memory { limit: u64 },
     #[error("the kernel has killed etcd, since the host ran out of memory")]
     HostMemory,
+    #[error("something has killed etcd with SIGKILL, and systemd has not started it again")]
+    Killed,
     #[error("etcd cannot create threads; its unit has a limit of {limit} tasks")]
     Tasks { limit: u64 },
     #[error("etcd does not answer, and its unit allows it only {percent} % of one CPU")]
@@ -55,6 +57,7 @@ impl ProcessFault {
         match self {
             // Released versions report these states under the name of any member that does not answer.
             Self::Suspended(_) | Self::WaitsForDisk => "silent",
+            Self::Killed => "killed",
             Self::Defragmenting => "defragmenting",
             Self::ReadOnlyDisk => "read-only-disk",
             Self::OpenFiles { .. } => "open-files",

@@ -63,7 +63,7 @@ fn is_ended_by_move(cause: &Cause) -> bool {
         Cause::Logged(signature) => !signature.needs_new_member,
         Cause::Stopped | Cause::Crashing | Cause::Frozen | Cause::NotEnabled => true,
         Cause::NotServing(_) | Cause::OutsideQuorum | Cause::NotAsked(_) | Cause::Loading => true,
-        Cause::Process(ProcessFault::Suspended(_)) => true,
+        Cause::Process(ProcessFault::Suspended(_) | ProcessFault::Killed) => true,
         Cause::NoTls | Cause::NameNotCertified { .. } | Cause::CertificateExpired => true,
         _ => false,
     }

@@ -4,7 +4,7 @@ use super::host::{not_startable, unit_state};
 use super::limits::{describe_unit_limits, diagnose_crash_at_limit};
 use super::logged::{self, Logged};
 use super::ports;
-use crate::cause::Cause;
+use crate::cause::{Cause, ProcessFault};
 use crate::drift::drift;
 use crate::finding::{Finding, Severity};
 use crate::observation::Observation;
@@ -97,6 +97,9 @@ fn of_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Findin
 }
 
 fn of_unknown_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
+    if node.facts.unit.was_killed_while_ready() {
+        return Finding::of(node.host, Cause::Process(ProcessFault::Killed));
+    }
     let steps = [observation.line("logs", &node.host.name), observation.line("plan", "")];
     Finding::of(node.host, Cause::Crashing)
         .because(last_message(observation, node))

@@ -128,7 +128,7 @@ fn describe_obstacle(node: &HostNode<'_>, fault: ProcessFault) -> Finding {
         ProcessFault::WaitsForDisk => {
             "check the disk with `dmesg` on the host, and whether a snapshot has left its file system frozen".to_owned()
         }
-        ProcessFault::Suspended(_) | ProcessFault::Defragmenting => return finding,
+        ProcessFault::Suspended(_) | ProcessFault::Killed | ProcessFault::Defragmenting => return finding,
     };
     finding.by_hand(ManualStep::RemoveObstacle, step)
 }

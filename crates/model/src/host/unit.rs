@@ -134,6 +134,13 @@ impl UnitState {
         self.active == "failed" || self.sub == "auto-restart"
     }
 
+    /// Whether SIGKILL has ended the last process after that had become ready.
+    #[must_use]
+    pub fn was_killed_while_ready(&self) -> bool {
+        const SIGKILL: i32 = 9;
+        self.result == "signal" && self.exit_status == SIGKILL && was_ready(self.started_at, self.ready_at)
+    }
+
     /// Whether the process has crashed, or systemd restarted it and it is not ready yet.
     #[must_use]
     pub fn keeps_crashing(&self) -> bool {

@@ -89,3 +89,15 @@ fn an_unexplained_hang_quotes_the_last_error_of_this_process() {
         assert_eq!(text(&explain_silent_member(host)).contains("failed to apply: out of luck"), is_quoted, "{age}");
     }
 }
+
+#[test]
+fn a_member_that_was_killed_once_is_started() {
+    let killed = unit("failed", "failed", 0).with(|facts| {
+        facts.unit.result = "signal".into();
+        facts.unit.exit_status = 9;
+        facts.unit.ready_at = facts.unit.started_at + 1;
+    });
+    let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(killed)]));
+    assert_eq!(kinds(&explanation), [("node03", "killed")]);
+    assert_eq!(explanation.findings[0].fix(), Some(Fix::Start));
+}
