@@ -26,6 +26,15 @@ pub fn suspended_members_go_on_without_a_restart_or_a_takeover() {
     site.lab.read("node02", "systemctl kill -s STOP etcd");
     site.run("repair --yes").exits(0).says(&["write the deleted data files back"]).never_says(&["timed out"]);
     assert_eq!(site.lab.read("node01", "/root/ctl get key --print-value-only").trim(), "value");
+
+    // A unit that would start on an empty folder stays down, and the advice does not lead to that refusal.
+    site.lab
+        .read("node03", "systemctl stop etcd; sed -i 's|^ETCD_DATA_DIR=.*|ETCD_DATA_DIR=/srv/empty|' /etc/etcd.env");
+    site.run("explain").exits(3).says(&["/srv/empty", "--take-over"]).never_says(&["repair will start"]);
+    site.lab.read("node03", "ln -s /var/lib/etcd /srv/empty");
+    site.run("explain").exits(3).says(&["repair will start"]);
+    site.run("repair --yes").exits(0);
+    site.lab.read("node03", "/root/ctl put key other");
 }
 
 pub fn a_single_member_keeps_the_data_in_its_deleted_files() {

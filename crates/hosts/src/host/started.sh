@@ -34,7 +34,14 @@ started() {
   done
   is_running "$1"
 }
-# configured UNIT: prints how a unit would start etcd, directly or through a script. Fails if it does not.
+# report_other_data_folders DATA: reads options of etcd in any form, and prints each absolute `data-dir` that does not lead to DATA.
+report_other_data_folders() {
+  tr -d "\"'" | sed -nE 's/.*(data-dir|ETCD_DATA_DIR)[=: ]+(\/[^ ]*).*/\2/p' | while read -r named_folder; do
+    # shellcheck disable=SC3013
+    if ! [ "$named_folder" -ef "$1" ]; then v started-other-folder "$named_folder"; fi
+  done
+}
+# configured UNIT [DATA]: prints how a unit would start etcd, directly or through a script. Fails if it does not.
 configured() (
   set -f
   show=$(systemctl show "$1" -p ExecStart,Environment,EnvironmentFiles,User,Group,WorkingDirectory 2>/dev/null) || exit
@@ -56,7 +63,11 @@ configured() (
   v started-folder "/${folder#*/}"
   file=$({ { property Environment | tr ' ' '\n'; printf '%s\n' "$files"; } | sed -n 's/^ETCD_CONFIG_FILE=//p'
     printf '%s\n' "$command" | tr -s '\\ \n' '\n' | sed -n -e 's/^--\{0,1\}config-file=//p' -e '/^--\{0,1\}config-file$/{n;p;}'; } | tr -d "\"'" | tail -n 1)
-  case $file in /*) started_file "$file";; *) started_file "/${folder#*/}/$file";; esac
+  case $file in /*) ;; *) file=/${folder#*/}/$file;; esac
+  started_file "$file"
+  if [ -d "${2:-}" ]; then
+    { printf '%s\n' "$show" "$command" "$files"; if [ -f "$file" ]; then head -c 262144 "$file"; fi; } | report_other_data_folders "$2"
+  fi
   if [ -f "$program" ]; then v started-program "$program"; started_version "$program" "${account:-root}"; fi
   for file in "${program%/*}/etcdctl" "$(command -v etcdctl || :)"; do
     if [ -x "$file" ]; then v started-etcdctl "$file"; break; fi

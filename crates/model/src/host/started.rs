@@ -25,6 +25,8 @@ pub struct Started {
     pub version: Option<Version>,
     /// The working folder of the process or the unit.
     pub folder: String,
+    /// The data folders that the unit's files name, and that do not lead to the member's data.
+    pub other_data_folders: Vec<String>,
 }
 
 /// A certificate or a key that is managed elsewhere.
@@ -55,6 +57,7 @@ impl Started {
             "version" => {
                 self.version = value.parse().ok().map(|it: Version| Version::new(it.major, it.minor, it.patch))
             }
+            "other-folder" => self.other_data_folders.push(value.to_owned()),
             "folder" => value.trim_end_matches('/').clone_into(&mut self.folder),
             _ => {}
         }

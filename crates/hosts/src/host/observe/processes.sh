@@ -68,8 +68,8 @@ report_adopted_member() {
   if [ -z "$ADOPTED" ] || runs_our_generation; then return 0; fi
   start_facts=
   if find_adopted_process; then start_facts=$(started "$adopted_pid") 2>/dev/null || start_facts=; fi
-  if [ -n "$start_facts" ] && ! has_our_unit; then configured "$UNIT" | sed 's/^started-/next-start-/' || :; fi
-  if [ -z "$start_facts" ] && ! has_our_unit; then start_facts=$(configured "$UNIT") || start_facts=; fi
+  if [ -n "$start_facts" ] && ! has_our_unit; then configured "$UNIT" "$DATA" | sed 's/^started-/next-start-/' || :; fi
+  if [ -z "$start_facts" ] && ! has_our_unit; then start_facts=$(configured "$UNIT" "$DATA") || start_facts=; fi
   if [ -z "$start_facts" ]; then return 0; fi
   printf '%s\n' "$start_facts"
   # shellcheck disable=SC2086

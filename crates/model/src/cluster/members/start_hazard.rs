@@ -67,6 +67,11 @@ pub fn find_hazard_in_unit(node: &HostNode<'_>) -> Option<StartHazard> {
     if !facts.unit.is_loaded() || next_start.program.is_none() {
         return Some(StartHazard::UnreadableFiles);
     }
+    if let Some(folder) = find_unconfirmed_data_folder(node)
+        && next_start.other_data_folders.contains(&folder)
+    {
+        return Some(StartHazard::OtherDataFolder { folder });
+    }
     find_version_hazard(node, next_start.version.as_ref()?)
 }
 
