@@ -4,7 +4,7 @@ mod answers;
 pub(crate) mod commands;
 mod observed_site;
 mod preview;
-mod repair_sentences;
+pub(crate) mod repair_sentences;
 mod requests;
 mod rescope;
 pub(crate) mod search;

@@ -6,6 +6,7 @@ use super::start_order::keep_running_members_in_election;
 use super::takeover::{leave_takeover_fixes_to_user, needs_takeover};
 use super::waits::{build_waiting_playbook, can_fix_bring_quorum};
 use crate::advice::commands::drop_refused;
+use crate::advice::repair_sentences::withdraw_failing_fixes;
 use crate::planner::as_running::find_later_version_needed_to_join;
 use crate::planner::certificates::plan_pki_folder_change;
 use crate::planner::deploy::move_old::require_rolling_changes_possible;
@@ -46,7 +47,8 @@ pub(crate) fn plan_repair(
     if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
         return Err(end_repair_with_choices(cluster, &evidence.done, &findings, is_stuck_without_takeover));
     }
-    remarks.extend(describe_findings(cluster.inventory, &findings).into_iter().map(Remark::Note));
+    let announced_findings = withdraw_failing_fixes(&findings, cluster, evidence)?;
+    remarks.extend(describe_findings(cluster.inventory, &announced_findings).into_iter().map(Remark::Note));
     let Some(fix) = most_urgent_fix else { return plan_end_of_repair(request, cluster, evidence, &findings, remarks) };
     let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, &findings, fix))?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
