@@ -92,3 +92,21 @@ pub fn limits_are_named_and_no_restart_is_tried() {
     site.lab.read("node01", "mount -o remount,bind,rw /var/lib/etcd");
     site.run("repair --yes").exits(0).is_healthy(1);
 }
+
+pub fn a_log_that_etcd_has_cut_leads_to_a_recovery() {
+    let site = Site::up(1).with_release();
+    let mut inventory = site.inventory(1..=1);
+    inventory.settings = "snapshot-count: 10".to_owned();
+    site.write(&inventory);
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    site.lab.read("node01", &format!("for n in $(seq 40); do {} put key $n; done", members.etcdctl_line(1)));
+    site.lab.read(
+        "node01",
+        "systemctl stop etcd; cd /var/lib/etcd/member/wal
+         dd if=/dev/zero of=$(ls *.wal) bs=512 seek=2 count=1 conv=notrunc; systemctl start etcd || :",
+    );
+    site.run("explain").exits(3).says(&["etcd-ha recover"]).never_says(&["rollback", "unknown reason"]);
+    site.run("recover --from node01 --yes-restore lab").exits(0);
+    assert_eq!(members.etcdctl(1, "get key --print-value-only").trim(), "40");
+}

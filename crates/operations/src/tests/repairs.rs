@@ -87,6 +87,12 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
             "`etcd-ha replace -i prod.yaml node01 --with NAME=ADDRESS`",
         ),
         ("a lost disk and a stopped member", on(two_down(), "node02", stop), &[], r#"Repair(Start, ["node02"])"#),
+        (
+            "two stopped members, whose disks may be old, do not outvote the third",
+            on(with(&[Down, Down, NoLeader]).facts(stop), "node02", stop),
+            &[],
+            r#"Repair(Start, ["node01"])"#,
+        ),
         ("two lost disks", on(two_down(), "node02", lose_data), &[], "choice: `etcd-ha recover"),
         ("a lost disk and a silent host", two_down().unobserved("node02"), &[], "--without node02` loses"),
         ("a full database", with(&[Leads, Follows, Alarm("NOSPACE")]), &[], "Repair(FreeSpace"),

@@ -101,3 +101,11 @@ fn a_member_that_was_killed_once_is_started() {
     assert_eq!(kinds(&explanation), [("node03", "killed")]);
     assert_eq!(explanation.findings[0].fix(), Some(Fix::Start));
 }
+
+#[test]
+fn a_timeout_beside_a_serving_quorum_is_no_missing_quorum() {
+    let timeout = r#"{"level":"warn","msg":"failed to publish local member to cluster through raft","error":"etcdserver: request timed out"}"#;
+    let starting = says(unit("activating", "start", 77), &[(2.0, timeout)]);
+    let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(starting)]));
+    assert_eq!(explanation.findings[0].cause, crate::cause::Cause::OutsideQuorum, "{}", text(&explanation));
+}
