@@ -2,7 +2,7 @@
 
 use etcd::identity::MemberId;
 use etcd::journal::{KnownLine, Subject, exit_reason, last_run, most_specific, subject, summary};
-use etcd::signature::{Signature, known};
+use etcd::signature::{Message, Signature, known};
 use model::host::{CloseUp, HostFacts};
 use model::inventory::Host;
 use std::collections::BTreeMap;
@@ -111,7 +111,16 @@ pub fn last_said(near: &CloseUp) -> Option<String> {
 
 /// Why the member keeps crashing, if it does and the cause is known.
 pub fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
-    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.service.journal.lines())).flatten()?)
+    if !facts.unit.keeps_crashing() {
+        return None;
+    }
+    let cause = known(&exit_reason(facts.service.journal.lines())?)?;
+    // People stop a unit in order to put its data back, so only the next start shows whether data is still missing.
+    let complains_of_missing_data = matches!(cause.message, Message::DataLost | Message::Bootstrapped);
+    if complains_of_missing_data && facts.unit.stopped() && facts.has_data() {
+        return None;
+    }
+    Some(cause)
 }
 
 #[cfg(test)]

@@ -109,3 +109,15 @@ fn a_timeout_beside_a_serving_quorum_is_no_missing_quorum() {
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(starting)]));
     assert_eq!(explanation.findings[0].cause, crate::cause::Cause::OutsideQuorum, "{}", text(&explanation));
 }
+
+#[test]
+fn a_member_whose_data_was_put_back_is_started() {
+    for message in ["etcd is not started: there is no write-ahead log in /wal", "panic: tocommit(9) is out of range"] {
+        let stopped = crashing(message).with(|facts| {
+            facts.unit.active = "inactive".into();
+            facts.unit.sub = "dead".into();
+        });
+        let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(stopped)]));
+        assert_eq!(explanation.findings[0].fix(), Some(Fix::Start), "{message}");
+    }
+}
