@@ -18,6 +18,8 @@ pub enum ManualStep {
     RemoveObstacle,
     /// Delete keys, or write a higher quota into the inventory.
     MakeRoom,
+    /// Write a higher quota into the inventory, since no key can be deleted without a quorum.
+    RaiseQuota,
 }
 
 impl ManualStep {
@@ -32,6 +34,7 @@ impl ManualStep {
             Self::PutDataAside => "put-data-aside",
             Self::RemoveObstacle => "remove-obstacle",
             Self::MakeRoom => "make-room",
+            Self::RaiseQuota => "raise-quota",
         }
     }
 }

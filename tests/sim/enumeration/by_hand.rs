@@ -22,7 +22,7 @@ pub fn take_manual_step(site: &mut Site, step: ManualStep, place: usize) -> bool
         ManualStep::ReturnData => return_data(site, place),
         ManualStep::PutDataAside => put_data_aside(site, place),
         ManualStep::RemoveObstacle => remove_obstacle(site, place),
-        ManualStep::MakeRoom => raise_quota(site),
+        ManualStep::MakeRoom | ManualStep::RaiseQuota => raise_quota(site),
     };
     if has_acted {
         site.record(|| format!("BY HAND: {} on {}", step.name(), name(place)));

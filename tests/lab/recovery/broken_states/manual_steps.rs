@@ -19,6 +19,7 @@ pub fn perform_manual_step(cluster: &mut Cluster, step: &str, host: usize) -> bo
             cluster.site.lab.break_member(host, "stop delete-data");
             true
         }
+        "raise-quota" => raise_quota(cluster),
         // The inventory has the address of each living host, and only old revisions fill the database.
         "enter-address" | "make-room" => false,
         _ => panic!("the lab cannot perform the manual step `{step}`"),
@@ -93,4 +94,13 @@ fn return_data(cluster: &mut Cluster, host: usize) -> bool {
     lab.break_member(host, if are_swapped { "load-data=displaced" } else { "delete-data" });
     cluster.has_returned_data = true;
     true
+}
+
+/// Writes the advised quota into the inventory. Returns whether the inventory had another one.
+fn raise_quota(cluster: &Cluster) -> bool {
+    const SETTING: &str = "quota-backend-bytes: 1GiB";
+    let inventory = std::fs::read_to_string(cluster.site.path("lab.yaml")).unwrap();
+    let old_setting = inventory.lines().map(str::trim).find(|line| line.starts_with("quota-backend-bytes:")).unwrap();
+    cluster.site.write_file("lab.yaml", &inventory.replace(old_setting, SETTING));
+    old_setting != SETTING
 }

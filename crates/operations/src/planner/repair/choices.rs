@@ -20,6 +20,7 @@ use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::OwnWrites;
 use model::cluster::restore::Unfinished;
+use model::cluster::space::{has_room, quota_in_settings, setting_for};
 use model::cluster::{Cluster, HostNode};
 use model::host::OtherHost;
 use model::inventory::Host;
@@ -75,8 +76,26 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             }
             _ => {}
         }
+        ask_for_room_before_recovery(cluster, finding);
     }
     Ok(())
+}
+
+/// If the finding offers a recovery of a nearly full database, adds the step to raise the quota first. A recovery refuses data
+/// that has reached the quota, and the copy of a database can be a little larger than its member reports.
+fn ask_for_room_before_recovery(cluster: &Cluster<'_>, finding: &mut Finding) {
+    let is_recovery = |remedy: &Remedy| matches!(remedy.command(), Some(Command::Restore(Source::Survivor(_), _)));
+    let Some(position) = finding.remedies.iter().position(is_recovery) else { return };
+    let reported_sizes = cluster.members.iter().map(|health| health.largest_database());
+    let sizes_on_disk = cluster.observed().map(|(_, facts)| facts.data_files.database_size);
+    let largest_size = reported_sizes.chain(sizes_on_disk).max().unwrap_or_default();
+    if cluster.inventory.hosts.iter().all(|host| has_room(largest_size, quota_in_settings(&host.settings))) {
+        return;
+    }
+    let setting = setting_for(largest_size);
+    let step =
+        format!("the data nearly fills its quota, so first write `{setting}` into the inventory's `etcd.settings`");
+    finding.remedies.insert(position, Remedy::Manual(ManualStep::RaiseQuota, step));
 }
 
 /// Whether the finding leaves its fix to `repair`, as it does if a query had no time to compare the member's data.
@@ -148,8 +167,9 @@ fn for_split(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Resul
         return Ok(Vec::new());
     }
     let Some(without) = silent(cluster, evidence)? else {
-        return Ok(vec![Remedy::text(
-            "a recovery needs SSH and root on each host whose member runs; correct that first",
+        return Ok(vec![Remedy::Manual(
+            ManualStep::RestoreAccess,
+            "a recovery needs SSH and root on each host whose member runs; correct that first".to_owned(),
         )]);
     };
     let survivors = survivors(cluster, evidence.ask_for_readable_raft_logs()?);
