@@ -109,7 +109,11 @@ impl Site {
                 format!("node{:02} was taken down while node{:02} was not back yet", place + 1, being_changed + 1);
             self.invariants.report(2, what);
         }
-        self.invariants.being_changed[place] = true;
+        // An etcd with another member's data is stopped permanently, so no run waits for its return.
+        let member = self.machines[place].disk.data.as_ref().map(|data| data.member);
+        let listed = cluster.zip(member).and_then(|(cluster, member)| self.clusters[cluster].with_id(member));
+        let is_misplaced = self.plays_state && listed.is_some_and(|listed| listed.url.place() != place);
+        self.invariants.being_changed[place] = !is_misplaced;
     }
 
     /// A member may have caught up without an event.
