@@ -28,7 +28,8 @@ pub(super) fn diagnose_misplaced_data(observation: &Observation<'_>, node: &Host
     let finding = Finding::of(node.host, cause).because([evidence]);
 
     if health.has_undisputed_quorum() {
-        return Some(with_new_member(observation, node, health, add_stop_if_running(finding, node)));
+        let finding = with_new_member(observation, node, health, add_stop_if_running(finding, node));
+        return Some(add_manual_removal_if_stuck(finding, node));
     }
     Some(add_steps_without_quorum(finding, node, owner.as_ref(), health))
 }
@@ -68,6 +69,17 @@ fn add_stop_if_running(finding: Finding, node: &HostNode<'_>) -> Finding {
         return finding.run([Fix::StopMisplaced]);
     }
     finding
+}
+
+/// If no command helps a host with another member's data yet, has the user move that data away, since it blocks the repair of the
+/// other member. The caller has made sure that a quorum serves without that data.
+fn add_manual_removal_if_stuck(finding: Finding, node: &HostNode<'_>) -> Finding {
+    if !finding.remedies.is_empty() {
+        return finding;
+    }
+    let folders = name_data_folders(node.host);
+    let step = format!("stop etcd here, move {folders} to another folder, and run `etcd-ha explain` again");
+    finding.by_hand(ManualStep::PutDataAside, step)
 }
 
 /// Adds the way out for a host with another member's data, if the remaining members are no quorum that could rebuild it.

@@ -57,6 +57,8 @@ pub struct Found {
     pub ca: Option<String>,
     /// Whether the member was removed from its cluster.
     pub retired: bool,
+    /// Whether a run has uploaded files that it has not activated yet.
+    pub has_staged_files: bool,
     /// The cluster that the inventory has adopted, if this is one of its members and is not taken over yet.
     pub adopted: Option<ClusterId>,
 }
@@ -102,6 +104,7 @@ impl Found {
             left_out: facts.restores.left_out.iter().map(|other| other.address.clone()).collect(),
             ca: facts.generation().and_then(|active| active.sha256("ssl/ca.pem")).map(str::to_owned),
             retired: facts.is_retired(),
+            has_staged_files: facts.has_leftovers(),
         }
     }
 

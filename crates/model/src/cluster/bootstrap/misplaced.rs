@@ -27,8 +27,14 @@ struct HostIdentity<'a> {
 pub fn set_apart_misplaced(mut probes: Vec<MemberProbe>, found: &[Found]) -> Vec<MemberProbe> {
     let Some(report) = choose_report_with_member_list(&probes) else { return probes };
     let member_list = report.members.as_deref().unwrap_or_default();
-    let hosts: Vec<HostIdentity<'_>> =
+    let mut hosts: Vec<HostIdentity<'_>> =
         probes.iter().map(|probe| identify_host(probe, &probes, found, member_list)).collect();
+    for position in 0..hosts.len() {
+        let host = &hosts[position];
+        if host.own_member.is_some_and(|member| belongs_to_other_host(member, host, &hosts, member_list)) {
+            hosts[position].own_member = None;
+        }
+    }
     let true_names = find_overwritten_names(member_list, &hosts);
     let misplaced_members: Vec<Option<MemberId>> =
         hosts.iter().map(|host| find_member_of_other_host(host, &hosts, report.status.cluster, member_list)).collect();
@@ -110,12 +116,44 @@ fn find_member_of_other_host(
     if !is_listed || host.own_member == Some(log.member) {
         return None;
     }
-    let belongs_to_other_host = all_hosts.iter().any(|other| other.own_member == Some(log.member));
-    if belongs_to_other_host || host.own_member.is_some() {
+    let is_claimed = all_hosts.iter().any(|other| other.own_member == Some(log.member));
+    if is_claimed || host.own_member.is_some() || belongs_to_other_host(log.member, host, all_hosts, member_list) {
         return Some(log.member);
     }
     // No URL matches, as in the middle of a move to another address.
     None
+}
+
+/// Whether `member` belongs on another host, although `holder` has its data or its address. That is so if the holder's own member
+/// was removed, and either the options of another host name `member`, or a host without SSH has no other member left.
+fn belongs_to_other_host(
+    member: MemberId,
+    holder: &HostIdentity<'_>,
+    all_hosts: &[HostIdentity<'_>],
+    member_list: &[Listed],
+) -> bool {
+    if !holder.found.is_some_and(|found| was_configured_member_removed(found, member_list)) {
+        return false;
+    }
+    let is_claimed = |listed: &Listed| all_hosts.iter().any(|host| host.own_member == Some(listed.id));
+    let are_other_members_claimed = member_list.iter().all(|listed| listed.id == member || is_claimed(listed));
+    for other in all_hosts.iter().filter(|other| other.name != holder.name) {
+        let may_be_owner = match other.found {
+            Some(_) => other.own_member == Some(member),
+            None => other.own_member.is_none() && are_other_members_claimed,
+        };
+        if may_be_owner {
+            return true;
+        }
+    }
+    false
+}
+
+/// Whether the member list has lost the member for which the host is set up.
+fn was_configured_member_removed(found: &Found, member_list: &[Listed]) -> bool {
+    let Some(configured_url) = &found.configured_peer_url else { return false };
+    // A member that moves is listed with its new URL while the files with that URL are still staged.
+    find_member_at(member_list, configured_url).is_none() && !found.has_staged_files
 }
 
 /// Returns the true name of each listed member whose entry has the name of another host.
