@@ -27,13 +27,14 @@ use rand::seq::index::sample;
 /// Follows the text form of a state if etcd requires a password.
 const WITH_PASSWORD: &str = "+password";
 
-const FIXED_STATES: [&str; 7] = [
+const FIXED_STATES: [&str; 8] = [
     "3,ours,free/frozen/frozen",
     "3,ours,free/copied",
     "3,ours,free/moved/moved",
     "3,ours,free/new-address",
     "3,ours,full/dead+password",
     "3,adopted,free/no-ssh,failed-once/stopped,no-data",
+    "3,adopted,full/dead/dead",
     "1,adopted,free/deleted-open+password",
 ];
 

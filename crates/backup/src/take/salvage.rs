@@ -11,8 +11,8 @@ use common::error::line;
 use common::units::disk_time;
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
-use etcd::snapshot::add_checksum;
 use etcd::snapshot::manifest::Manifest;
+use etcd::snapshot::{add_checksum, cut_reserved_space};
 use hosts::fleet::{
     Connections, FactsCache, Fleet, MemberClients, TaskError, read_cluster_from_database, read_wal_in_folder,
 };
@@ -203,7 +203,11 @@ async fn receive_database(
     workspace.notifier.show_writing("downloading", file.path(), size, downloading).await?;
     // A snapshot is a database with a checksum at its end.
     let path = file.path().to_owned();
-    run_on_blocking_thread(move || Ok(add_checksum(&path)?)).await?;
+    run_on_blocking_thread(move || {
+        cut_reserved_space(&path)?;
+        Ok(add_checksum(&path)?)
+    })
+    .await?;
     open_snapshot(workspace.notifier, format!("data of {}", files.host.name), LocalFile::temporary(file)).await
 }
 

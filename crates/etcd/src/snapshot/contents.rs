@@ -137,6 +137,20 @@ pub fn measure(mut file: Reader) -> io::Result<(u64, String)> {
     Ok((file.size()?, HEXLOWER.encode(hash.finish().as_ref())))
 }
 
+/// Cuts off the space that bbolt has reserved at the end of a database file. etcd does not count that space for its quota.
+/// A damaged database stays as it is.
+///
+/// # Errors
+/// The file cannot be opened or written.
+pub fn cut_reserved_space(path: &Path) -> io::Result<()> {
+    let file = OpenOptions::new().read(true).write(true).open(path)?;
+    let file_size = file.metadata()?.len();
+    match super::bolt::walk_some(&file, file_size, |_bucket| false, |_item| Ok(())) {
+        Ok(extent) => file.set_len(extent.all),
+        Err(_damage) => Ok(()),
+    }
+}
+
 /// Makes a snapshot of a database: it appends the SHA-256.
 ///
 /// # Errors

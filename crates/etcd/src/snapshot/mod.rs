@@ -26,7 +26,7 @@ mod without_auth;
 mod writeback;
 
 pub use auth::Auth;
-pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
+pub use contents::{Contents, SnapshotError, add_checksum, cut_reserved_space, measure, read};
 pub use key_file::KeyFile;
 pub use keyspace::{KeyValue, Keyspace, Location};
 pub use manifest::{ENCRYPTED, Manifest};

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 
 /// Performs the step with this JSON name on a host. Returns `false` if a person would find nothing to do there.
 pub fn perform_manual_step(cluster: &mut Cluster, step: &str, host: usize) -> bool {
+    if step == "raise-quota" {
+        return raise_quota(cluster);
+    }
     if cluster.state_of(host).reach == Reach::Dead {
         return step == "enter-address" && enter_fresh_host(cluster, host);
     }
@@ -19,7 +22,6 @@ pub fn perform_manual_step(cluster: &mut Cluster, step: &str, host: usize) -> bo
             cluster.site.lab.break_member(host, "stop delete-data");
             true
         }
-        "raise-quota" => raise_quota(cluster),
         // The inventory has the address of each living host, and only old revisions fill the database.
         "enter-address" | "make-room" => false,
         _ => panic!("the lab cannot perform the manual step `{step}`"),
