@@ -96,7 +96,7 @@ pub fn limits_are_named_and_no_restart_is_tried() {
 pub fn a_log_that_etcd_has_cut_leads_to_a_recovery() {
     let site = Site::up(1).with_release();
     let mut inventory = site.inventory(1..=1);
-    inventory.settings = "snapshot-count: 10".to_owned();
+    inventory.settings = "snapshot-count: 30".to_owned();
     site.write(&inventory);
     site.run("deploy").exits(0);
     let members = Members::of(&site, 1);
@@ -104,7 +104,7 @@ pub fn a_log_that_etcd_has_cut_leads_to_a_recovery() {
     site.lab.read(
         "node01",
         "systemctl stop etcd; cd /var/lib/etcd/member/wal
-         dd if=/dev/zero of=$(ls *.wal) bs=512 seek=2 count=1 conv=notrunc; systemctl start etcd || :",
+         dd if=/dev/zero of=$(ls *.wal) bs=512 seek=2 count=1 conv=notrunc; timeout 5 systemctl start etcd || :",
     );
     site.run("explain").exits(3).says(&["etcd-ha recover"]).never_says(&["rollback", "unknown reason"]);
     site.run("recover --from node01 --yes-restore lab").exits(0);

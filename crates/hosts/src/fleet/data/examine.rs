@@ -26,11 +26,19 @@ pub(crate) async fn examine_crashing_members(
 ) {
     let observed_hosts = facts_cache.observed_hosts().await;
     let examinations = observed_hosts.iter().map(async |(host, facts)| {
-        if needs_examination(health_cache, facts).await {
+        let starts_alone = facts_cache.hosts().len() == 1 && is_starting_from_raft_snapshot(facts);
+        if starts_alone || needs_examination(health_cache, facts).await {
             examine_member_once(connections, facts_cache, host, facts).await;
         }
     });
     join_all(examinations).await;
+}
+
+/// Whether a member with a raft snapshot runs, but is not ready. With a cut log, it stays so: its database ignores new entries
+/// until the log has its former length.
+fn is_starting_from_raft_snapshot(facts: &HostFacts) -> bool {
+    let has_raft_snapshot = facts.data.as_ref().is_some_and(|data| data.raft_snapshot > 0);
+    has_raft_snapshot && facts.unit.runs() && !facts.unit.ready()
 }
 
 /// Whether a member crashes at its start, and a check of its data files could tell more than its journal does.
@@ -78,6 +86,9 @@ async fn find_damaged_file(
     host: &Host,
     facts: &HostFacts,
 ) -> Result<Option<DataFile>, TaskError> {
+    if !facts.unit.fails_to_start() {
+        return find_cut_in_open_log(connections, host, facts).await;
+    }
     // A host that another tool has set up may lack etcd's check program, so a simpler test comes first.
     if facts.installation().is_foreign() && is_database_unreadable(connections, host).await? {
         return Ok(Some(DataFile::Database));
@@ -91,6 +102,19 @@ async fn find_damaged_file(
     }
     let wal = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
     if wal.is_some_and(|wal| wal.is_damaged() || is_log_cut(&wal, facts)) {
+        return Ok(Some(DataFile::Log));
+    }
+    Ok(None)
+}
+
+/// Checks the log of a running member for a cut. Other checks would be misled by files that change meanwhile.
+async fn find_cut_in_open_log(
+    connections: &Connections,
+    host: &Host,
+    facts: &HostFacts,
+) -> Result<Option<DataFile>, TaskError> {
+    let wal = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+    if wal.is_some_and(|wal| is_log_cut(&wal, facts)) {
         return Ok(Some(DataFile::Log));
     }
     Ok(None)
