@@ -48,6 +48,11 @@ pub(super) fn add_lost_address(
     if !findings.iter().any(Finding::is_fault) {
         finding = finding.next(choose_way_to_move(observation, node));
     }
+    // With a quorum, the old address would not help a host without a member, and another member may have it by now.
+    if observation.can_change_members() && needs_new_member(node) {
+        findings.push(finding);
+        return;
+    }
     let step =
         format!("give the host {old_address} back, write that into the inventory, and run `etcd-ha explain` again");
     // Without a quorum, a deploy needs all members, and only a start shows whether a stopped member's data is intact.

@@ -94,7 +94,8 @@ fn no_space(observation: &Observation<'_>, members: &ClusterHealth) -> Option<Fi
         None => finding.run([Fix::FreeSpace]),
     };
     finding = add_what_fills_database(observation, finding);
-    if may_be_full {
+    // A deploy restarts the members, so a lost quorum comes first.
+    if may_be_full && members.has_quorum() {
         let size = members.reports().map(|(_, report)| report.status.db_size).max()?;
         let setting = setting_for(size);
         let raise = format!(

@@ -216,6 +216,10 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
     }
     for (probe, report) in health.reports().filter(|(probe, _)| probe.host != host) {
         let (name, status) = (&probe.host, &report.status);
+        // A member without a leader cannot catch up, and the quorum includes neither it nor the one to be repaired.
+        if down && status.leader.is_none() {
+            continue;
+        }
         // Before its first entries, etcd 3.4 reports no applied index.
         let lag = health.front().saturating_sub(status.applied_index.min(status.raft_index));
         if lag > MAX_LAG {

@@ -182,7 +182,7 @@ impl Foreseen {
                 let head = wal_head(facts).filter(|_| facts.unit.ready()).ok_or_else(down)?;
                 let version = facts.active_version().unwrap_or_else(|| cluster.inventory.version.clone());
                 let sizes = observed.and_then(|member| member.probe.report.as_ref().ok()).map(|old| &old.status);
-                new_report(head.member, head.cluster, &version, sizes.or_else(|| find_largest_database(cluster)))
+                new_report(head.member, head.cluster, &version, sizes.or_else(|| find_source_of_new_database(cluster)))
             }
             // Whether the data is still another member's depends on the foreseen member list.
             _ if observed.is_some_and(|member| matches!(member.probe.report, Err(CallError::Misplaced(_)))) => {
@@ -286,10 +286,10 @@ impl Cluster<'_> {
     }
 }
 
-/// The status of the member with the largest database. A member that catches up is expected to get one of that size.
-fn find_largest_database<'c>(cluster: &'c Cluster<'_>) -> Option<&'c Status> {
+/// Returns the status of the leader, whose database a new member gets, or else that of the member with the largest database.
+fn find_source_of_new_database<'c>(cluster: &'c Cluster<'_>) -> Option<&'c Status> {
     let statuses = cluster.members.as_deref()?.reports().map(|(_, report)| &report.status);
-    statuses.max_by_key(|status| status.db_size)
+    statuses.max_by_key(|status| (status.leader == Some(status.member), status.db_size))
 }
 
 /// A host in the model. Its member may have another port in the next pass.

@@ -239,6 +239,11 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
         Fix::Start => keep_running_members_in_election(cluster, &mut host_names),
         // A pass writes the files of one version of etcd.
         Fix::RestoreFiles | Fix::Revoke => keep_hosts_with_version_of_first(cluster, &mut host_names),
+        // A member that serves from deleted files still votes, so it stays until the others are rebuilt.
+        Fix::Rebuild => {
+            host_names.sort_by_key(|name| cluster.inventory.host(name).is_some_and(|host| cluster.node(host).serves()));
+            host_names.truncate(1);
+        }
         // All other fixes treat one host at a time.
         _ => host_names.truncate(1),
     }
