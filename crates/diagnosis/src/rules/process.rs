@@ -50,7 +50,9 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         return Some(restore_files(Cause::CertificateExpired));
     }
     // systemd keeps its count of restarts after a stop.
-    if facts.unit.fails_to_start() && !facts.unit.stopped() {
+    // A member that has just come up serves a moment before systemd calls it ready.
+    let has_come_up = facts.unit.runs() && node.member().is_some_and(MemberHealth::serves);
+    if facts.unit.fails_to_start() && !facts.unit.stopped() && !has_come_up {
         return Some(crashing(node));
     }
     if facts.unit.stopped() {

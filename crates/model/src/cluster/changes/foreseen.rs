@@ -27,6 +27,7 @@ pub struct Foreseen {
     /// The hosts whose member was started or stopped. What such a member has answered no longer counts.
     restarted: BTreeSet<OtherHost>,
     defragmented: BTreeSet<OtherHost>,
+    is_compacted: bool,
     disarmed: Vec<&'static str>,
     /// The member list, from the first change of a member or the first wait on.
     list: Option<Vec<Listed>>,
@@ -116,6 +117,7 @@ impl Foreseen {
                 self.leader = cluster.members.as_deref().and_then(|all| all.successor(&host.name)).map(|(_, id)| id);
             }
             (Change::Defragment, Some(host), _) => _ = self.defragmented.insert(key_of(host)),
+            (Change::Compact, ..) => self.is_compacted = true,
             (Change::AllowWrites, ..) => self.disarmed.push(NOSPACE),
             (Change::DisarmCorrupt, ..) => self.disarmed.push(CORRUPT),
             _ => {}
@@ -190,6 +192,10 @@ impl Foreseen {
             }
             _ => observed.map_or_else(|| Err(down()), |member| member.probe.report.clone())?,
         };
+        // A member with a higher quota than the others is not full, but gets the same free pages.
+        if self.is_compacted && cluster.members.as_deref().is_some_and(ClusterHealth::is_full) {
+            report.status.db_in_use = 0;
+        }
         if self.defragmented.contains(&key_of(host)) {
             // Only a try tells how small it gets.
             (report.status.db_size, report.status.db_in_use) = (0, 0);

@@ -93,8 +93,9 @@ fn ask_for_room_before_recovery(cluster: &Cluster<'_>, finding: &mut Finding) {
         return;
     }
     let setting = setting_for(largest_size);
-    let step =
-        format!("the data nearly fills its quota, so first write `{setting}` into the inventory's `etcd.settings`");
+    let step = format!(
+        "the data nearly fills its quota, so before a recovery, write `{setting}` into the inventory's `etcd.settings`"
+    );
     finding.remedies.insert(position, Remedy::Manual(ManualStep::RaiseQuota, step));
 }
 
