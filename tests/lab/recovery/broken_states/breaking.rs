@@ -28,7 +28,9 @@ pub fn break_cluster(cluster: &mut Cluster, client: &Client) {
         client.fill_database();
     }
     // A process freezes before its address changes, since etcd could not start again afterwards.
-    for step in [save_partners_data, end_process, change_data, start_on_changed_data, suspend_process] {
+    for step in
+        [save_partners_data, end_process, change_data, start_on_changed_data, suspend_process, delete_open_files]
+    {
         for host in cluster.list_affected_hosts() {
             step(cluster, host);
         }
@@ -67,9 +69,9 @@ fn end_process(cluster: &Cluster, host: usize) {
 /// Gives the host's data directory the content that the state names.
 fn change_data(cluster: &Cluster, host: usize) {
     let action = match cluster.state_of(host).data {
-        Data::Own => return,
+        Data::Own | Data::DeletedOpen => return,
         Data::Older => &format!("load-data=older-{host}"),
-        Data::None | Data::DeletedOpen => "delete-data",
+        Data::None => "delete-data",
         Data::Damaged => "damage-database",
         Data::Moved | Data::Copied => &format!("load-data=for-{host}"),
         Data::OtherCluster => "load-foreign-data",
@@ -91,6 +93,13 @@ fn suspend_process(cluster: &Cluster, host: usize) {
         Process::Frozen => cluster.site.lab.break_member(host, "freeze"),
         Process::Hung => cluster.site.lab.break_member(host, "hang"),
         Process::Serves | Process::Stopped | Process::FailedOnce | Process::KeepsCrashing => {}
+    }
+}
+
+/// Deletes the data under a process. This follows a freeze, since etcd exits once it notices that its folders are gone.
+fn delete_open_files(cluster: &Cluster, host: usize) {
+    if cluster.state_of(host).data == Data::DeletedOpen {
+        cluster.site.lab.break_member(host, "delete-data");
     }
 }
 
