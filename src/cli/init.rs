@@ -9,8 +9,9 @@ use common::error::{Error, ExitStatus};
 use etcd::version;
 use etcd_ha::desired::upgrade::Candidates;
 use etcd_ha::files::{from_ansible, parse_inventory};
+use etcd_ha::inventory::starter::{ExtraKey, build_starter};
 use etcd_ha::inventory::{Inventory, NewHost};
-use etcd_ha::inventory::{SCHEMA_FILE, json_schema, starter_for};
+use etcd_ha::inventory::{SCHEMA_FILE, json_schema};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -23,8 +24,8 @@ pub(super) struct Init {
     /// The hosts, as ADDRESS or NAME=ADDRESS; USER@ADDRESS names the user for SSH. The default names are node01, node02, …
     #[arg(long, value_name = "[NAME=]ADDRESS", required_unless_present = "from_ansible", num_args = 1..)]
     host: Vec<String>,
-    /// Take the hosts, their addresses and SSH settings from this INI or YAML inventory of Ansible.
-    #[arg(long, value_name = "FILE", conflicts_with = "host")]
+    /// Take the hosts, SSH settings and `etcd_*` variables from this inventory of Ansible: a file or a folder.
+    #[arg(long, value_name = "PATH", conflicts_with = "host")]
     from_ansible: Option<PathBuf>,
     /// Its group with the members. The default is `etcd`, or the only group.
     #[arg(long, value_name = "NAME", requires = "from_ansible", conflicts_with = "host")]
@@ -56,12 +57,24 @@ impl Init {
         }
         let defaults = ReleaseSource::from_env().applied_to(Inventory::without_cluster()?);
         let release = choose_without_hosts(&context, &defaults, &Candidates::new(version::for_starter(), &[]));
-        let text = starter_for(cluster, &hosts, &release, self.production);
-        imported.iter().flat_map(|imported| &imported.notes).for_each(|note| context.output.warn(note));
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
+        let build_text = |keys: &[ExtraKey]| build_starter(cluster, &hosts, &release, self.production, keys);
+        let mut text = build_text(&[]);
+        if let Some(imported) = &imported {
+            let carried = imported.etcd_variables.carry_over(|keys| parse_inventory(&path, &build_text(keys)).is_ok());
+            text = build_text(&carried.keys);
+            for note in imported.notes.iter().chain(&carried.notes) {
+                context.output.warn(note);
+            }
+        }
         // Do not write an invalid inventory, and say so where the file is named.
         let unwritten = PathBuf::from(format!("{} (not written)", path.display()));
         let inventory = parse_inventory(&path, &text).or_else(|_| parse_inventory(&unwritten, &text))?;
+        if imported.is_some()
+            && let Some(host) = hosts.first()
+        {
+            context.output.err(&advise_adoption(cluster, host));
+        }
         if let Some(warning) = version::age_warning(time::OffsetDateTime::now_utc().date()) {
             context.output.warn(&warning);
         }
@@ -95,6 +108,19 @@ impl Init {
         ));
         Ok(ExitStatus::Done)
     }
+}
+
+/// Points to `adopt`, since Ansible may have set up a cluster on the hosts already.
+fn advise_adoption(cluster: &str, host: &NewHost) -> String {
+    let mut login = host.ssh.get("address").unwrap_or(&host.address).clone();
+    if let Some(user) = host.ssh.get("user") {
+        login = format!("{user}@{login}");
+    }
+    format!(
+        "if etcd already runs on these hosts, adopt that cluster instead:\n  \
+         etcd-ha adopt {} --cluster {cluster} --file {cluster}-adopted.yaml\n",
+        common::shell::quote(&login)
+    )
 }
 
 /// Reads `[NAME=][USER@]ADDRESS`.

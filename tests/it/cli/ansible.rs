@@ -128,3 +128,83 @@ fn a_problem_has_its_line_and_nothing_is_written() {
         assert_eq!(desk.names(), ["hosts"]);
     }
 }
+
+/// An inventory folder in Kubespray's layout. Every secret is `hunter2`.
+const FOLDER: [(&str, &str); 10] = [
+    ("inventory.ini", "[etcd]\na ip=10.0.0.1\nb ip=10.0.0.2\n[etcd:vars]\netcd_data_dir=/srv/inline\n"),
+    ("more.yml", "etcd: { hosts: { c: { ip: 10.0.0.3 } } }\n"),
+    ("vault-password", "hunter2\n"),
+    ("credentials/hosts", "[etcd]\nhunter2\n"),
+    (
+        "group_vars/all/etcd.yml",
+        "\u{feff}etcd_version: v3.5.16\r\netcd_data_dir: /srv/all\r\netcd_deployment_type: host\r\n",
+    ),
+    ("group_vars/all/tuning/raft.yml", "etcd_heartbeat_interval: 50\netcd_election_timeout: 400\n"),
+    ("group_vars/all/vault.yml", "$ANSIBLE_VAULT;1.1;AES256\nhunter2\n"),
+    (
+        "group_vars/etcd.yml",
+        "etcd_data_dir: /srv/etcd\netcd_root_password: hunter2\netcd_extra_vars: { A: hunter2 }\netcd_max_wals: hunter2\n\
+         etcd_snapshot_count: '{{ 2 * 5 }}'\netcd_cors: !vault |\n  $ANSIBLE_VAULT;1.1;AES256\n  hunter2\netcd_empty:\n",
+    ),
+    ("group_vars/k8s_cluster/main.yml", "etcd_max_snapshots: 3\n"),
+    ("host_vars/b/main.yml", "etcd_log_level: debug\n"),
+];
+
+#[test]
+fn every_etcd_variable_is_carried_over_or_named() {
+    for (source, host_count) in [("site", 3), ("site/inventory.ini", 2)] {
+        let desk = Desk::new();
+        for (name, text) in FOLDER {
+            let path = desk.path("site").join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        let said = desk.run(&format!("init --from-ansible {source}"));
+        assert_eq!(said.status, 0, "{said:?}");
+        assert_eq!(hosts(&desk, "etcd.yaml").len(), host_count);
+        let written = desk.read("etcd.yaml");
+        for carried in [
+            "version: v3.5.16\n",
+            "\npaths:\n  data: \"/srv/etcd\"\n",
+            "heartbeat-interval: 50\n",
+            "election-timeout: 400\n",
+            "{ address: b }, etcd: { settings: { log-level: debug } }",
+        ] {
+            assert!(written.contains(carried), "{carried}: {written}");
+        }
+        for name in
+            "deployment_type root_password extra_vars max_wals snapshot_count cors empty max_snapshots".split(' ')
+        {
+            assert!(said.stderr.contains(&format!("`etcd_{name}`")), "{name}: {said:?}");
+        }
+        assert!(said.stderr.contains("vault.yml` was left out"), "{said:?}");
+        assert!(said.stderr.contains("etcd-ha adopt a --cluster etcd"), "{said:?}");
+        assert!(!format!("{said:?} {written}").contains("hunter2"));
+    }
+}
+
+#[test]
+fn the_json_of_ansible_inventory_is_read() {
+    let desk = Desk::new();
+    desk.write(
+        "list.json",
+        r#"{"_meta": {"hostvars": {"a": {"ansible_host": "10.0.0.1", "etcd_client_port": 12379,
+              "etcd_cors": {"__ansible_vault": "$ANSIBLE_VAULT;1.1;AES256\nhunter2"}}}},
+            "all": {"children": ["ungrouped", "etcd"]}, "etcd": {"children": ["db"]}, "db": {"hosts": ["a"]}}"#,
+    );
+    let said = desk.run("init --from-ansible list.json");
+    assert!(said.status == 0 && said.stderr.contains("encrypted): `etcd_cors`"), "{said:?}");
+    assert_eq!(hosts(&desk, "etcd.yaml"), ["a 10.0.0.1 @:22 "]);
+    assert!(desk.read("etcd.yaml").contains("\n  client_port: 12379\n"));
+}
+
+#[test]
+fn the_priority_of_a_group_counts_before_its_name() {
+    let desk = Desk::new();
+    desk.write(
+        "hosts",
+        "[db]\na\n[etcd]\na\n[db:vars]\nansible_group_priority=2\nansible_user=db\n[etcd:vars]\nansible_user=etcd\n",
+    );
+    assert_eq!(desk.run("init --from-ansible .").status, 0);
+    assert_eq!(hosts(&desk, "etcd.yaml"), ["a a db@:22 "]);
+}

@@ -1,5 +1,9 @@
 //! The inventory that `etcd-ha init` writes.
 
+mod extra_keys;
+
+pub use extra_keys::{ExtraKey, Section};
+use extra_keys::{format_host_keys, insert_shared_keys};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -32,6 +36,18 @@ pub fn starter(cluster: &str, hosts: &[(String, String)], version: &Version) -> 
 /// The same for hosts with SSH settings. Those that all hosts share are written once.
 #[must_use]
 pub fn starter_for(cluster: &str, hosts: &[NewHost], version: &Version, is_production: bool) -> String {
+    build_starter(cluster, hosts, version, is_production, &[])
+}
+
+/// Returns an inventory with comments, in which `extra_keys` override the defaults. Nothing is checked, so parse the result.
+#[must_use]
+pub fn build_starter(
+    cluster: &str,
+    hosts: &[NewHost],
+    version: &Version,
+    is_production: bool,
+    extra_keys: &[ExtraKey],
+) -> String {
     // Scripts append these keys to the plain file, and a key must not appear twice.
     let mark = if is_production { "" } else { "# " };
     let mut shared = hosts.first().map(|host| host.ssh.clone()).unwrap_or_default();
@@ -56,7 +72,7 @@ etcd:
     election-timeout: 1000
     # The maximum size of the database. etcd's default is 2GiB, and it recommends 8GiB at most.
     quota-backend-bytes: 8GiB
-    # Deletes old revisions after an hour; without compaction the database only grows.
+    # Deletes old revisions after this time; without compaction the database only grows.
     auto-compaction-mode: periodic
     auto-compaction-retention: 1h
   # client_port: 2379
@@ -109,11 +125,13 @@ hosts:
 ",
         scalar(cluster)
     );
-    for NewHost { name, address, ssh } in hosts {
+    text = insert_shared_keys(&text, extra_keys);
+    for (index, NewHost { name, address, ssh }) in hosts.iter().enumerate() {
+        let host_keys = format_host_keys(extra_keys, index);
         let own = ssh.iter().filter(|(key, _)| !shared.contains_key(*key));
         let own: Vec<String> = own.map(|(key, value)| format!("{key}: {}", scalar(value))).collect();
         let ssh = if own.is_empty() { String::new() } else { format!(", ssh: {{ {} }}", own.join(", ")) };
-        let _ = writeln!(text, "  - {{ name: {}, address: {}{ssh} }}", scalar(name), scalar(address));
+        let _ = writeln!(text, "  - {{ name: {}, address: {}{ssh}{host_keys} }}", scalar(name), scalar(address));
     }
     if hosts.is_empty() {
         text.push_str("  # - { name: node01, address: 10.0.0.1 }\n");

@@ -1,18 +1,22 @@
-//! Takes hosts, addresses and SSH settings from an inventory of Ansible. It runs nothing, and copies no password.
+//! Takes hosts, addresses, SSH settings and etcd's variables from an inventory of Ansible. It runs nothing, and copies no password.
 
+mod etcd_variables;
 mod groups;
 mod hosts;
 mod ini;
+mod sources;
 mod yaml;
 
-use crate::files::read_document;
 use common::words::{ValueProblem, quoted};
+use etcd_variables::EtcdVariables;
 use groups::{Groups, Variables};
 use model::inventory::starter::NewHost;
 use model::yaml::{DocumentError, Format, Problem};
+use sources::{Source, describe_problem, read_sources};
 use std::path::Path;
 
-const FORMAT: Format = Format { name: "Ansible inventory", starter: "name an INI or YAML file", respell: |_| {} };
+const FORMAT: Format =
+    Format { name: "Ansible inventory", starter: "name an INI or YAML file, or a folder", respell: |_| {} };
 /// The group that the usual playbooks for etcd have.
 const USUAL_GROUP: &str = "etcd";
 /// The group and the host through which Kubespray reaches the others.
@@ -23,37 +27,36 @@ const BASTION: &str = "bastion";
 pub struct Imported {
     pub group: String,
     pub hosts: Vec<NewHost>,
+    pub etcd_variables: EtcdVariables,
     /// What was left out, one sentence each.
     pub notes: Vec<String>,
 }
 
-/// Reads a group, also with the folders `group_vars` and `host_vars` beside the file. The default is `etcd`, or the only group.
+/// Reads a group from a file or a folder, with its `group_vars` and `host_vars`. The default is `etcd`, or the only group.
 ///
 /// # Errors
 /// The file cannot be read, has problems, or lacks the group.
 pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, DocumentError> {
-    if path.is_dir() {
-        let finding =
-            ValueProblem::new("it is a folder").help("name the file in it that has the hosts, such as `inventory.ini`");
-        return Err(FORMAT.unusable(path, finding));
-    }
-    let text = read_document(FORMAT, path)?;
-    let text = text.trim_start_matches('\u{feff}');
-    // Its lines may have passwords, so only the number of one is shown.
-    let invalid = |problem: Problem| {
-        let line = (problem.labels[0].0.end > 0).then(|| format!("line {}: ", problem.position(text).0));
-        FORMAT.unusable(path, ValueProblem { message: line.unwrap_or_default() + &problem.message, help: problem.help })
-    };
-    let mut groups = parse(path, text).map_err(invalid)?;
-    let group = choose(&groups, group).map_err(invalid)?;
     let mut notes = Vec::new();
-    let folder = path.parent().unwrap_or(Path::new(""));
+    let sources = read_sources(path, &mut notes)?;
+    let mut groups = Groups::default();
+    for source in &sources {
+        groups.merge(&source.groups);
+    }
+    let group = choose(&groups, group).map_err(|mut problem| {
+        // The missing hosts may be in a file that was left out.
+        for note in &notes {
+            problem.message += &format!("; {note}");
+        }
+        describe_problem(path, "", problem)
+    })?;
+    let folder = if path.is_dir() { path } else { path.parent().unwrap_or(Path::new("")) };
     groups.add_files(&group, |kind, name| yaml::variables_in(&folder.join(kind), name, &mut notes));
     let defaults = defaults(folder);
     let mut convert = |name: &str| {
         let variables = defaults.clone().into_iter().chain(groups.variables_of(name)).collect();
         let converted = hosts::convert(name, &variables, &mut notes);
-        converted.map_err(|finding| invalid(Problem::from_finding(finding, groups.place_of(name))))
+        converted.map_err(|finding| describe_host_problem(path, &sources, name, finding))
     };
     let members = groups.hosts_of(&group);
     let mut hosts = members.iter().map(|name| convert(name)).collect::<Result<Vec<_>, _>>()?;
@@ -61,9 +64,26 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
         let jump = hosts::as_jump(&convert(BASTION)?);
         hosts.iter_mut().for_each(|host| _ = host.ssh.entry("jump").or_insert_with(|| jump.clone()));
     }
+    let mut names = groups.list_variable_names();
+    for kind in ["group_vars", "host_vars"] {
+        names.extend(yaml::list_variable_names(&folder.join(kind), &mut notes));
+    }
+    let member_variables: Vec<_> = members.iter().map(|name| (*name, groups.variables_of(name))).collect();
+    let etcd_variables = EtcdVariables::collect(&names, &member_variables);
     let mut seen = std::collections::HashSet::new();
     notes.retain(|note| seen.insert(note.clone()));
-    Ok(Imported { group, hosts, notes })
+    Ok(Imported { group, hosts, etcd_variables, notes })
+}
+
+/// Turns the problem of a host into an error with the first file and line that name the host.
+fn describe_host_problem(inventory: &Path, sources: &[Source], host: &str, finding: ValueProblem) -> DocumentError {
+    for source in sources {
+        let place = source.groups.place_of(host);
+        if !place.is_empty() {
+            return describe_problem(&source.path, &source.text, Problem::from_finding(finding, place));
+        }
+    }
+    FORMAT.unusable(inventory, finding)
 }
 
 /// The variables that hosts have without the inventory: its folder, and the SSH settings of the `ansible.cfg` here or beside it.

@@ -27,6 +27,7 @@ pub struct Group {
     of_files: Variables,
 }
 
+#[derive(Default)]
 struct Host {
     variables: Variables,
     place: Range<usize>,
@@ -81,6 +82,31 @@ impl Groups {
         hosts
     }
 
+    /// Adds the groups and hosts of a later file, whose variables override the present ones.
+    pub fn merge(&mut self, later: &Self) {
+        for (name, group) in &later.groups {
+            let merged = self.group(name);
+            merged.hosts.extend_from_slice(&group.hosts);
+            merged.children.extend_from_slice(&group.children);
+            merged.variables.extend(group.variables.clone());
+        }
+        for (name, host) in &later.hosts {
+            self.hosts.entry(name.clone()).or_default().variables.extend(host.variables.clone());
+        }
+    }
+
+    /// Returns the names of the variables of all groups and hosts.
+    pub fn list_variable_names(&self) -> BTreeSet<String> {
+        let of_groups = self.groups.values().flat_map(|group| group.variables.keys().chain(group.of_files.keys()));
+        let of_hosts = self.hosts.values().flat_map(|host| host.variables.keys());
+        of_groups.chain(of_hosts).cloned().collect()
+    }
+
+    /// Returns `ansible_group_priority`, which orders the groups of one depth.
+    fn read_priority(&self, group: &str) -> Option<i64> {
+        self.groups.get(group)?.variables.get("ansible_group_priority")?.parse().ok()
+    }
+
     pub fn place_of(&self, host: &str) -> Range<usize> {
         self.hosts.get(host).map_or(0..0, |host| host.place.clone())
     }
@@ -103,7 +129,7 @@ impl Groups {
         of_groups.chain(self.hosts.get(host).map(|host| &host.variables)).flat_map(Variables::clone).collect()
     }
 
-    /// The groups of a host: `all` first, parents before their children, and otherwise by name.
+    /// The groups of a host: `all` first, parents before their children, and otherwise by priority and name.
     fn groups_of(&self, host: &str) -> Vec<&str> {
         let mut own: Vec<&str> = self.names().filter(|name| self.hosts_of(name).contains(&host)).collect();
         let mut depths: BTreeMap<&str, usize> = own.iter().map(|name| (*name, usize::from(*name != ALL))).collect();
@@ -116,7 +142,7 @@ impl Groups {
                 depths.entry(child).and_modify(|depth| *depth = below.max(*depth));
             }
         }
-        own.sort_by_key(|name| depths.get(name).copied());
+        own.sort_by_key(|name| (depths.get(name).copied(), self.read_priority(name).unwrap_or(1)));
         own
     }
 }

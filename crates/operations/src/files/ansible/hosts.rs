@@ -21,7 +21,7 @@ const PASSWORDS: [(&str, &[&str]); 2] = [
 ];
 
 /// A variable, with the templates resolved that only name another one. Returns the variable's name if it needs Ansible.
-fn value<'a>(host: &str, variables: &Variables, names: &[&'a str]) -> Result<Option<String>, &'a str> {
+pub fn value<'a>(host: &str, variables: &Variables, names: &[&'a str]) -> Result<Option<String>, &'a str> {
     let Some((name, text)) = names.iter().find_map(|name| Some((*name, variables.get(*name)?))) else {
         return Ok(None);
     };
