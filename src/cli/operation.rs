@@ -27,6 +27,7 @@ use common::error::{Error, ExitStatus};
 use etcd::version;
 use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::cluster::gate::gate;
+use etcd_ha::fleet::Purpose;
 use etcd_ha::host::RunName;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::{Intent, Request, Settings, next_pass, require_known_version};
@@ -147,6 +148,14 @@ impl Operation {
         host_options.direct = self.direct;
         host_options.may_borrow = matches!(options.intent, Intent::Certificates { .. });
         host_options.frozen_pki = context.global.frozen_pki;
+        host_options.purpose = match options.intent {
+            _ if !options.rolling.dry_run => Purpose::Use,
+            Intent::Deploy { .. } => Purpose::Plan,
+            _ => Purpose::DryRun,
+        };
+        if matches!(options.intent, Intent::Deploy { .. }) {
+            host_options.deploy_limit.clone_from(&self.limit);
+        }
         host_options.health_timeout = health_timeout;
         host_options.snapshots = snapshots;
         host_options.downgrade = options.intent.allows_downgrade();

@@ -22,9 +22,34 @@ pub(super) fn require_unfrozen(context: &Context, inventory: &Inventory, change:
     Ok(())
 }
 
+/// Writes an admin certificate into a PKI folder that has none, for a command that hands its files to another program.
+/// Does nothing without a CA, with an encrypted key, or under `--frozen-pki`; the caller then reports the missing files.
+pub(super) fn issue_missing_admin(context: &Context, inventory: &Inventory) -> Result<(), PkiError> {
+    let settings = &inventory.pki;
+    let admin_file = settings.dir.join("admin.pem");
+    if admin_file.exists() || context.global.frozen_pki || !settings.ca_files().certificate.exists() {
+        return Ok(());
+    }
+    match pki::update_folder(settings, &pki::Revocations::default(), None, time::OffsetDateTime::now_utc()) {
+        Ok(()) | Err(PkiError::NoPassphrase(_)) => {}
+        Err(error) => return Err(error),
+    }
+    if admin_file.exists() {
+        context.output.err(&format!("issued the admin certificate {}\n", admin_file.display()));
+    }
+    Ok(())
+}
+
+/// Has the hosts record the folder's clients, so that its other copies know them. Prints a warning if that fails.
+pub(super) fn record_clients(context: &Context, query: Query, inventory: &Inventory) {
+    if let Some(warning) = briefly(context, query, inventory, async |hosts| hosts.record_clients().await).flatten() {
+        context.output.warn(&warning);
+    }
+}
+
 /// The line that ends a run which has changed the folder.
 pub(super) fn changed(inventory: &Inventory) -> String {
-    format!("the PKI folder {} has changed: back it up, and update its other copies", inventory.pki.dir.display())
+    format!("the PKI folder {} has changed: back it up", inventory.pki.dir.display())
 }
 
 /// A query without passwords from flags.

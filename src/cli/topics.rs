@@ -3,7 +3,7 @@
 use crate::cli::commands::parser;
 use crate::cli::overview::all_commands;
 use common::error::ExitStatus;
-use etcd_ha::inventory::json_schema;
+use etcd_ha::inventory::build_usual_schema;
 use etcd_ha::report::{pad, width, wrap};
 use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind, VARIABLES};
 use serde_json::Value;
@@ -113,7 +113,7 @@ fn playbook(columns: usize) -> String {
 }
 
 fn inventory(columns: usize) -> String {
-    let schema: Value = serde_json::from_str(&json_schema()).unwrap_or_default();
+    let schema = build_usual_schema();
     let mut rows = Vec::new();
     keys(&schema, &schema, 0, &mut BTreeSet::new(), &mut rows);
     let head = "An inventory is a YAML file. `etcd-ha init` writes one to begin with, `etcd-ha schema` prints these keys \
@@ -208,7 +208,7 @@ mod tests {
             assert!(text.lines().any(|shown| shown.starts_with(line)), "{line}: {text}");
         }
         let mut rows = Vec::new();
-        let schema: Value = serde_json::from_str(&json_schema()).unwrap();
+        let schema = build_usual_schema();
         keys(&schema, &schema, 0, &mut BTreeSet::new(), &mut rows);
         for (key, about) in &rows {
             assert!(!about.trim().is_empty(), "{key}");

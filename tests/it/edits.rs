@@ -25,8 +25,8 @@ fn add_keys(schema: &Value, node: &Value, path: &str, keys: &mut BTreeSet<String
 
 #[test]
 fn every_key_has_one_treatment_and_an_edit_or_a_reason() {
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_etcd-ha")).arg("schema").output().unwrap();
-    let (schema, mut keys) = (serde_json::from_slice(&output.stdout).unwrap(), BTreeSet::new());
+    let schema = etcd_ha::inventory::build_usual_schema();
+    let mut keys = BTreeSet::new();
     add_keys(&schema, &schema, "", &mut keys);
     let rows = rows();
     let edited: BTreeSet<String> = table::edits().iter().flat_map(|edit| keys_in(&edit.edit)).collect();

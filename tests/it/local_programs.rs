@@ -27,7 +27,7 @@ const PROGRAMS: &[&str] = &[
     // The private etcd of `backup rewind` and `backup timeline`.
     "crates/backup/src/rewind/private.rs",
     // A `command` that prints credentials for backups.
-    "crates/storage/src/secret.rs",
+    "crates/common/src/storage.rs",
 ];
 
 #[test]

@@ -30,6 +30,7 @@ impl Fixture {
         let settings = Settings {
             dir: folder.path().join("prod.pki"),
             external_ca: None,
+            key_command: None,
             encrypt_ca_key: false,
             key: KeyAlgorithm::EcdsaP256,
             subject: Subject::default(),

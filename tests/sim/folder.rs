@@ -35,6 +35,7 @@ pub fn settings(dir: &Path) -> Settings {
     Settings {
         dir: dir.to_owned(),
         external_ca: None,
+        key_command: None,
         encrypt_ca_key: false,
         key: KeyAlgorithm::EcdsaP256,
         subject: Subject::default(),

@@ -350,6 +350,12 @@ fn every_mutant_of_an_edit_is_detected() {
         [
             mutant("a plan that hides a loss", "removed-name", |runner| runner.next_pass = unannounced, &[23]),
             mutant("a plan that hides an opening", "both", |runner| runner.next_pass = unannounced, &[23]),
+            mutant(
+                "a plan that ignores the hosts' certificates",
+                "removed-name",
+                |runner| runner.show = without_peer_certificate,
+                &[29],
+            ),
             mutant("a deploy that checks no files", "missing-key", |runner| runner.show = unchecked, &[24]),
             mutant(
                 "a rollback that leaves the member list",
@@ -587,4 +593,9 @@ fn delete_task(name: &str, playbook: &mut Playbook) {
             Tasks::Controller(tasks) => tasks.retain(|task| task.task.name() != name),
         }
     }
+}
+
+fn without_peer_certificate(mut facts: Arc<HostFacts>) -> Arc<HostFacts> {
+    Arc::make_mut(&mut facts).tls.certificates.remove("peer");
+    facts
 }

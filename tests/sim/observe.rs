@@ -219,6 +219,7 @@ impl Sim<'_> {
             wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
             downgrade: false,
             frozen_pki: false,
+            client_names: Vec::new(),
             lacks_ca_key: self.scope.inventory.pki.is_without_ca_key(),
             leaving: self.scope.leaving.as_deref(),
             rotation: folder.stage(),

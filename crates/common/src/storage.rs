@@ -1,8 +1,10 @@
 //! Where backups and secrets are. The crate `storage` reads and writes them.
 
 use std::fmt;
+use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use url::Url;
 
 /// Where a secret comes from.
@@ -21,6 +23,18 @@ impl fmt::Display for SecretSource {
             Self::Command(_) => f.write_str("the output of a `command` of the inventory"),
         }
     }
+}
+
+/// Runs a shell command that prints a secret, and returns its output. The user sees its messages and questions.
+///
+/// # Errors
+/// The command fails, or prints no text.
+pub fn run_secret_command(command: &str) -> io::Result<String> {
+    let output = Command::new("sh").args(["-c", command]).stderr(Stdio::inherit()).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(output.status.to_string()));
+    }
+    String::from_utf8(output.stdout).map_err(|error| io::Error::other(error.utf8_error()))
 }
 
 /// How a machine logs in.

@@ -6,7 +6,7 @@ use super::error::PkiError;
 use super::folder::{Folder, NewFile};
 use super::issue::{CLOCK_SKEW, extended};
 use super::key::SecretPem;
-use super::passphrase::{Passphrase, PassphraseRequest};
+use super::passphrase::Passphrase;
 use super::settings::{CA_CERTIFICATE, CA_KEY, Settings};
 use super::validity::{end_of, in_seconds};
 use super::{key_file, pem};
@@ -62,11 +62,7 @@ impl Signers {
             |(ca, key): &(String, Zeroizing<String>)| Authority::new(ca, key_file::read_plain(key).ok()?, now).ok()?;
         let mut authorities: Vec<Authority> = found.iter().filter_map(read).collect();
         if !settings.is_without_ca_key() {
-            let own = settings.authority(passphrase, now)?;
-            if own.key.is_none() {
-                return Err(PkiError::NoPassphrase(PassphraseRequest { key: settings.ca_files().key, new: false }));
-            }
-            authorities.push(own);
+            authorities.push(settings.signer(passphrase, now)?);
         }
         Ok(Self { authorities, settings: settings.clone(), now: in_seconds(now) })
     }

@@ -46,12 +46,15 @@ impl Authority {
     }
 
     /// Reads the certificates in `text` while the key is encrypted. The issuing one is the one that signed `leaf`, or
-    /// else the first.
+    /// else the first that has signed none of the others.
     pub(super) fn without_key(text: &str, leaf: Option<&[u8]>, now: OffsetDateTime) -> Result<Option<Self>, Flaw> {
         let leaf = leaf.and_then(|der| parse(der).ok());
         match Self::find(text, now, |ca| leaf.as_ref().is_some_and(|leaf| is_signed_by(leaf, ca))) {
             Ok(Some(authority)) => Ok(Some(authority)),
-            Ok(None) | Err(_) => Self::find(text, now, |_| true),
+            Ok(None) | Err(_) => match Self::find(text, now, |ca| !has_signed_other_ca(ca, text))? {
+                Some(lowest_ca) => Ok(Some(lowest_ca)),
+                None => Self::find(text, now, |_| true),
+            },
         }
     }
 
@@ -108,6 +111,13 @@ impl Authority {
     pub(super) fn issued(&self, leaf: &X509Certificate<'_>) -> bool {
         parse(&self.certificate).is_ok_and(|ca| is_signed_by(leaf, &ca))
     }
+}
+
+/// Whether `ca` is above another CA in this PEM bundle.
+fn has_signed_other_ca(ca: &X509Certificate<'_>, bundle: &str) -> bool {
+    let encoded_certificates = pem::certificates(bundle).unwrap_or_default();
+    let mut certificates = encoded_certificates.iter().filter_map(|der| parse(der).ok());
+    certificates.any(|other| !names_itself(&other) && is_signed_by(&other, ca))
 }
 
 /// Parses one certificate, which takes up all of `der`.

@@ -11,6 +11,7 @@ use super::rotation::Stage;
 use super::settings::{CA_CERTIFICATE, CA_KEY, CaFiles, Settings};
 use std::path::Path;
 use time::OffsetDateTime;
+use zeroize::Zeroizing;
 
 pub(super) enum CaState {
     Complete(Authority),
@@ -37,6 +38,16 @@ impl Settings {
             CaState::KeyOnly(_) | CaState::Missing => Err(PkiError::NoCertificates(self.dir.clone())),
         }
     }
+
+    /// Reads the CA with its key, in order to sign something. Fails if that takes a passphrase which is missing.
+    pub(super) fn signer(&self, passphrase: Option<&Passphrase>, now: OffsetDateTime) -> Result<Authority, PkiError> {
+        self.fetch_ca_key()?;
+        let authority = self.authority(passphrase, now)?;
+        if authority.key.is_none() {
+            return Err(PkiError::NoPassphrase(PassphraseRequest { key: self.ca_files().key, new: false }));
+        }
+        Ok(authority)
+    }
 }
 
 impl CaFiles {
@@ -50,7 +61,14 @@ impl CaFiles {
         let (certificate, key) = if self.external {
             let read = |path: &Path| read(path).map_err(|error| Flaw::Unreadable(error.to_string()));
             let certificate = read(&self.certificate).map_err(|flaw| self.unusable(CaProblem::Certificate(flaw)))?;
-            (certificate, read(&self.key).map_err(|flaw| self.unusable(CaProblem::Key(flaw)))?)
+            let key = match &self.key_command {
+                None => read(&self.key).map_err(|flaw| self.unusable(CaProblem::Key(flaw)))?,
+                Some(command) => match command.fetched_key() {
+                    Some(key) => Zeroizing::new(key.expose().to_owned()),
+                    None => return self.load_without_key(&certificate, folder, now).map(CaState::Complete),
+                },
+            };
+            (certificate, key)
         } else {
             let clients = folder.clients();
             let leaf = folder
@@ -70,15 +88,22 @@ impl CaFiles {
             }
         };
         let authority = match self.read_key(&key, passphrase)? {
-            Some(key) => Authority::new(&certificate, key, now),
-            None => {
-                // Every CA has issued an admin certificate.
-                let leaf = folder.read("admin.pem")?;
-                let leaf = leaf.and_then(|text| pem::first_certificate(&text));
-                Authority::without_key(&certificate, leaf.as_deref(), now)
-            }
+            Some(key) => self.checked(Authority::new(&certificate, key, now))?,
+            None => self.load_without_key(&certificate, folder, now)?,
         };
-        self.checked(authority).map(CaState::Complete)
+        Ok(CaState::Complete(authority))
+    }
+
+    /// Reads the CA from the text of its certificates, for as long as its key is not at hand.
+    pub(super) fn load_without_key(
+        &self,
+        certificates: &str,
+        folder: &Folder,
+        now: OffsetDateTime,
+    ) -> Result<Authority, PkiError> {
+        // The admin certificate shows which of several CAs is the issuing one.
+        let admin = folder.read("admin.pem")?.and_then(|text| pem::first_certificate(&text));
+        self.checked(Authority::without_key(certificates, admin.as_deref(), now))
     }
 
     /// Converts the result of [`Authority::new`] to one whose errors name the files.
@@ -104,7 +129,7 @@ impl CaFiles {
     pub(super) fn warnings(&self, not_encrypted: bool) -> Vec<String> {
         let key = self.key.display();
         let mut warnings = Vec::new();
-        if not_encrypted {
+        if not_encrypted && self.key_command.is_none() {
             let command = if self.external { "`openssl pkcs8 -topk8`" } else { "`etcd-ha certs encrypt-ca`" };
             warnings.push(format!(
                 "`pki.encrypt_ca_key` is set, but the CA key `{key}` is not encrypted: {command} does that"

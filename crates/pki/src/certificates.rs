@@ -1,22 +1,23 @@
 //! The certificates of a cluster.
 
-use super::authority::Authority;
-use super::ca_files::CaState;
+mod ca;
+mod leaves;
+
+use self::ca::{LoadedCa, is_ca_missing, load_ca_for_plan, load_or_create_ca};
 use super::error::PkiError;
 use super::folder::{Folder, NewFile};
-use super::issue::{ca_certificate, leaf_certificate};
-use super::key::{Pair, SecretPem, generate, generate_one};
-use super::key_file::encode;
+use super::key::{Pair, SecretPem};
 use super::kind::Kind;
-use super::leaf::{Desired, Leaf, Reason, Renewal, outdated};
+use super::leaf::{Desired, Reason};
 use super::names;
 use super::passphrase::{Passphrase, PassphraseRequest};
 use super::replaced::note_replaced;
 use super::revocation::Revocations;
 use super::rotation::Rotation;
-use super::settings::{CA_CERTIFICATE, CA_KEY, Member, Settings};
+use super::settings::{CA_CERTIFICATE, Member, Settings};
+use super::situation::Situation;
 use super::trust::{accepted_admin, not_after};
-use super::validity::{end_of, format_time, in_seconds, signed};
+use super::validity::{format_time, in_seconds, signed};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -43,6 +44,14 @@ pub enum Change {
     Merge(usize),
     /// Restricts a key or the folder to its owner.
     Restrict { path: PathBuf, mode: u32 },
+}
+
+impl Change {
+    /// Whether it only brings this copy of the PKI folder up to date, and does nothing for the members.
+    #[must_use]
+    pub fn is_upkeep(&self) -> bool {
+        matches!(self, Self::Issue { kind: Kind::Admin, .. } | Self::Merge(_) | Self::Restrict { .. })
+    }
 }
 
 impl fmt::Display for Change {
@@ -74,6 +83,10 @@ pub struct Pki {
     passphrase_request: Option<PassphraseRequest>,
     /// The folder's admin certificate, if it is to be replaced although members accept it.
     usable_admin: Option<Pair>,
+    /// The new admin certificate with a short life, for a run that does not write the folder.
+    admin_in_memory: Option<Pair>,
+    /// Whether files for the members have yet to be signed.
+    members_await_signature: bool,
     revocations: Revocations,
     rotation: Option<Rotation>,
     members_keep_theirs: bool,
@@ -95,25 +108,26 @@ impl Pki {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
-        Self::with_lists(settings, cluster, members, &[], passphrase, now)
+        Self::load_for_hosts(settings, cluster, members, &Situation::default(), passphrase, now)
     }
 
-    /// The same with the revocations of these lists, too.
+    /// Reads the folder, and issues in memory what neither the folder nor the hosts have. `situation` describes the hosts.
     ///
     /// # Errors
     /// As [`Pki::load_or_issue`].
-    pub fn with_lists(
+    pub fn load_for_hosts(
         settings: &Settings,
         cluster: &str,
         members: &[Member],
-        lists: &[Revocations],
+        situation: &Situation,
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
-        Self::load(settings, cluster, desired(members, false)?, lists, passphrase, in_seconds(now))
+        let forces_renewal = false;
+        Self::load(settings, cluster, desired(members, forces_renewal)?, situation, passphrase, in_seconds(now))
     }
 
-    /// The same with new certificates for all members.
+    /// Reads the folder, and issues new certificates for all members in memory.
     ///
     /// # Errors
     /// As [`Pki::load_or_issue`].
@@ -124,20 +138,27 @@ impl Pki {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
-        Self::load(settings, cluster, desired(members, true)?, &[], passphrase, in_seconds(now))
+        settings.fetch_ca_key()?;
+        Self::load(settings, cluster, desired(members, true)?, &Situation::default(), passphrase, in_seconds(now))
     }
 
     fn load(
         settings: &Settings,
         cluster: &str,
         mut desired: Vec<Desired>,
-        lists: &[Revocations],
+        situation: &Situation,
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
         let folder = Folder::open(&settings.dir)?;
         let rotation = Rotation::read(settings)?;
+        let lists = &situation.lists;
+        // A rotation belongs to one folder, which then decides alone.
+        let only_folder = Situation::default();
+        let situation = if rotation.is_some() { &only_folder } else { situation };
+        let plans_without_folder = situation.stand_in_ca.is_some() && !folder.file(CA_CERTIFICATE).exists();
         let (issuer, members_keep_theirs) = match &rotation {
+            None if plans_without_folder && desired.iter().any(Desired::is_server) => (Some(settings.clone()), false),
             None => ((!settings.is_without_ca_key()).then(|| settings.clone()), false),
             Some(rotation) => rotation.issuer_of_members(settings, now)?,
         };
@@ -150,7 +171,7 @@ impl Pki {
         let serials = lists.iter().fold(own.serials.clone(), |all, list| &all | &list.serials);
         let empty = Self { revocations: Revocations { serials, der: Vec::new() }, ..Self::empty(folder.clone()) };
         let mut pki = match issuer {
-            Some(issuer) => empty.with_ca_key(&issuer, cluster, desired, passphrase, now)?,
+            Some(issuer) => empty.with_ca_key(&issuer, cluster, &desired, situation, passphrase, now)?,
             None => empty.without_ca_key(now)?,
         };
         if let Some(rotation) = &rotation {
@@ -188,12 +209,15 @@ impl Pki {
         match merged {
             Ok(merged) => self.revocations = merged,
             Err(PkiError::NoPassphrase(request)) => {
+                self.members_await_signature = true;
                 (self.passphrase_request, self.revocations.serials) = (Some(request), all)
             }
             // No host gets a list that is shorter than its own.
             Err(_) => return Ok(()),
         }
-        self.warnings.push("the PKI folder is an old copy, which lacks revocations of the cluster".to_owned());
+        if self.has_admin_file() {
+            self.warnings.push("the PKI folder is an old copy, which lacks revocations of the cluster".to_owned());
+        }
         self.changes.push(Change::Merge(count));
         Ok(())
     }
@@ -215,6 +239,8 @@ impl Pki {
             new_leaves: Vec::new(),
             passphrase_request: None,
             usable_admin: None,
+            admin_in_memory: None,
+            members_await_signature: false,
             revocations: Revocations::default(),
             rotation: None,
             members_keep_theirs: false,
@@ -225,18 +251,25 @@ impl Pki {
         self,
         settings: &Settings,
         cluster: &str,
-        desired: Vec<Desired>,
+        desired: &[Desired],
+        situation: &Situation,
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
         let folder = &self.folder;
         let exposed = folder.exposed()?;
         let mut changes: Vec<_> = exposed.into_iter().map(|(path, mode)| Change::Restrict { path, mode }).collect();
-        let LoadedCa { authority, new_files: new_ca, passphrase_request } =
-            load_or_create_ca(settings, cluster, folder, passphrase, now)?;
+        let stand_in_ca = if is_ca_missing(settings) { situation.stand_in_ca.as_deref() } else { None };
+        let LoadedCa { authority, new_files: new_ca, passphrase_request } = match stand_in_ca {
+            Some(ca_of_members) => load_ca_for_plan(settings, folder, ca_of_members, now)?,
+            None => load_or_create_ca(settings, cluster, folder, passphrase, now)?,
+        };
         let is_new = !new_ca.is_empty();
         let is_plain = authority.key.is_some() && !is_new && passphrase.is_none();
         let mut warnings = settings.ca_files().warnings(settings.encrypt_ca_key && is_plain);
+        if stand_in_ca.is_some() {
+            warnings.push("this machine lacks the CA's certificate or key; a deploy needs both".to_owned());
+        }
         if is_new {
             let reason = Reason::Unusable(NONE_YET.to_owned());
             changes.push(Change::Issue { kind: Kind::Authority, file: folder.file(CA_CERTIFICATE), reason });
@@ -252,8 +285,9 @@ impl Pki {
             ));
         }
         let trusted = authority.trusted.clone();
-        let mut pki = Self { trusted, changes, warnings, new_ca, passphrase_request, ..self };
-        pki.load_or_issue_leaves(settings, &authority, desired, now)?;
+        let members_await_signature = passphrase_request.is_some();
+        let mut pki = Self { trusted, changes, members_await_signature, warnings, new_ca, passphrase_request, ..self };
+        pki.load_or_issue_leaves(settings, &authority, desired, situation, now)?;
         Ok(pki)
     }
 
@@ -280,63 +314,6 @@ impl Pki {
         })
     }
 
-    /// Reads the certificates of the members and the admin, and replaces those that are missing or outdated.
-    fn load_or_issue_leaves(
-        &mut self,
-        settings: &Settings,
-        authority: &Authority,
-        desired: Vec<Desired>,
-        now: OffsetDateTime,
-    ) -> Result<(), PkiError> {
-        let not_after = end_of(now, settings.leaf_lifetime).min(authority.not_after);
-        let renewal = Renewal { now, before: signed(settings.renew_before), not_after };
-        let existing =
-            desired.iter().map(|desired| self.load_leaf(authority, desired, renewal)).collect::<Result<Vec<_>, _>>()?;
-        let outdated = existing.iter().filter(|(_, reason)| reason.is_some()).count();
-        let mut keys = generate(settings.key, if authority.key.is_some() { outdated } else { 0 })?.into_iter();
-        for (desired, (mut pair, reason)) in desired.into_iter().zip(existing) {
-            if let Some(reason) = reason {
-                let (stem, kind) = (desired.stem(), desired.kind.clone());
-                self.changes.push(Change::Issue { kind, file: self.folder.file(&format!("{stem}.pem")), reason });
-                if let Some(key) = keys.next() {
-                    let certificate = leaf_certificate(settings, authority, &desired, &key, not_after, now)?;
-                    pair = Pair { certificate, key: SecretPem::of(&key) };
-                    self.new_leaves.extend(NewFile::pair(&stem, &pair));
-                } else {
-                    self.passphrase_request = Some(PassphraseRequest { key: settings.ca_files().key, new: false });
-                    // The old admin certificate may still be valid for requests to the members.
-                    if desired.kind != Kind::Admin {
-                        pair = Pair::default();
-                    }
-                }
-            }
-            self.pairs.insert(desired.kind, pair);
-        }
-        Ok(())
-    }
-
-    /// Reads a certificate with its key, and returns why it has to be replaced, if it does.
-    fn load_leaf(
-        &self,
-        authority: &Authority,
-        desired: &Desired,
-        renewal: Renewal,
-    ) -> Result<(Pair, Option<Reason>), PkiError> {
-        let unusable = |problem| Ok((Pair::default(), Some(Reason::Unusable(problem))));
-        let (der, pair) = match self.folder.read_pair(&desired.stem()) {
-            Ok(Some(existing)) => existing,
-            Ok(None) => return unusable(NONE_YET.to_owned()),
-            Err(PkiError::Unusable { problem, .. }) => return unusable(problem),
-            Err(error) => return Err(error),
-        };
-        match Leaf::read(&der, &[], desired.is_server(), authority, renewal.now) {
-            Ok(_) if desired.is_renewed => unusable("it is renewed on request".to_owned()),
-            Ok(_) if self.revocations.has(&pair.certificate) => Ok((pair, Some(Reason::Revoked))),
-            Ok(leaf) => Ok((pair, outdated(&leaf, desired, renewal))),
-            Err(problem) => unusable(problem),
-        }
-    }
-
     /// Whether [`persist`](Self::persist) creates a CA.
     #[must_use]
     pub fn creates_ca(&self) -> bool {
@@ -361,6 +338,15 @@ impl Pki {
         &self.warnings
     }
 
+    /// # Errors
+    /// If a certificate still waits for the passphrase of the CA key.
+    pub fn require_signed(&self) -> Result<(), PkiError> {
+        match &self.passphrase_request {
+            Some(request) => Err(PkiError::NoPassphrase(request.clone())),
+            None => Ok(()),
+        }
+    }
+
     /// Writes the new certificates. Without changes, it writes nothing.
     ///
     /// The folder is created with mode 0700 and a `.gitignore` for all its files; keys have mode 0600.
@@ -368,9 +354,7 @@ impl Pki {
     /// # Errors
     /// If a file cannot be written, another run has created a CA, or a passphrase is missing.
     pub fn persist(&self) -> Result<(), PkiError> {
-        if let Some(request) = &self.passphrase_request {
-            return Err(PkiError::NoPassphrase(request.clone()));
-        }
+        self.require_signed()?;
         if self.changes.is_empty() {
             return Ok(());
         }
@@ -418,7 +402,31 @@ impl Pki {
     /// The admin certificate that was issued in memory by the folder's CA, if there is one.
     #[must_use]
     pub fn new_admin(&self) -> Option<&Pair> {
-        (self.admin_reason().is_some() && self.passphrase_request.is_none() && !self.creates_ca()).then(|| self.admin())
+        self.admin_in_memory.as_ref()
+    }
+
+    /// Whether the folder has an admin certificate, valid or not. A folder with only the CA has none.
+    #[must_use]
+    pub fn has_admin_file(&self) -> bool {
+        self.folder.file("admin.pem").exists()
+    }
+
+    /// Whether the members' files are incomplete until the CA key is at hand.
+    #[must_use]
+    pub fn members_await_signature(&self) -> bool {
+        self.members_await_signature
+    }
+
+    /// The members' certificates that were issued in memory, with their keys.
+    #[must_use]
+    pub fn issued_for_members(&self) -> BTreeMap<Kind, Pair> {
+        let mut issued = BTreeMap::new();
+        for change in &self.changes {
+            if let Change::Issue { kind: kind @ (Kind::Server { .. } | Kind::Peer { .. }), .. } = change {
+                issued.insert(kind.clone(), self.pairs[kind].clone());
+            }
+        }
+        issued
     }
 
     /// The client certificates that members refuse.
@@ -466,43 +474,4 @@ fn desired(members: &[Member], is_renewed: bool) -> Result<Vec<Desired>, PkiErro
         desired.extend(kinds.map(|kind| Desired { is_renewed, ..Desired::new(kind, names.clone()) }));
     }
     Ok(desired)
-}
-
-struct LoadedCa {
-    authority: Authority,
-    /// The files to write if the CA is new.
-    new_files: Vec<NewFile>,
-    passphrase_request: Option<PassphraseRequest>,
-}
-
-fn load_or_create_ca(
-    settings: &Settings,
-    cluster: &str,
-    folder: &Folder,
-    passphrase: Option<&Passphrase>,
-    now: OffsetDateTime,
-) -> Result<LoadedCa, PkiError> {
-    let files = settings.ca_files();
-    let request = |new| Some(PassphraseRequest { key: files.key.clone(), new });
-    let mut new_files = Vec::new();
-    let (key, passphrase_request) = match files.load(folder, passphrase, now)? {
-        CaState::Complete(authority) => return Ok(LoadedCa { authority, new_files, passphrase_request: None }),
-        CaState::KeyOnly(Some(key)) => (key, None),
-        // A temporary key takes the place of the encrypted one. Nothing that it signs is written.
-        CaState::KeyOnly(None) => (generate_one(settings.key)?, request(false)),
-        CaState::Missing => {
-            let key = generate_one(settings.key)?;
-            if settings.encrypt_ca_key && passphrase.is_none() {
-                (key, request(true))
-            } else {
-                let passphrase = passphrase.filter(|_| settings.encrypt_ca_key);
-                new_files.push(NewFile::private(CA_KEY, encode(&key, passphrase)?));
-                (key, None)
-            }
-        }
-    };
-    let certificate = ca_certificate(settings, cluster, "", &key, now)?;
-    let authority = files.checked(Authority::new(&certificate, key, now))?;
-    new_files.push(NewFile::public(CA_CERTIFICATE, certificate));
-    Ok(LoadedCa { authority, new_files, passphrase_request })
 }

@@ -56,6 +56,7 @@ pub fn issue_client(
     passphrase: Option<&Passphrase>,
     now: OffsetDateTime,
 ) -> Result<IssuedClient, PkiError> {
+    settings.issuing()?.fetch_ca_key()?;
     let (settings, authority) = issuer(settings, passphrase, now)?;
     issue_with(&settings, &authority, request, in_seconds(now))
 }

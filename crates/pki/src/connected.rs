@@ -6,7 +6,7 @@ use super::folder::{Folder, NewFile};
 use super::settings::Settings;
 use std::path::PathBuf;
 
-const FOLDER: &str = "connected";
+pub(super) const FOLDER: &str = "connected";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Connected {
@@ -17,7 +17,13 @@ pub struct Connected {
 }
 
 impl Connected {
-    fn file_name(&self) -> String {
+    /// Whether both describe one client, whatever its endpoints.
+    #[must_use]
+    pub fn is_same_client(&self, other: &Self) -> bool {
+        self.name == other.name && self.kind == other.kind
+    }
+
+    pub(super) fn file_name(&self) -> String {
         format!("{}.{}", self.name, self.kind)
     }
 

@@ -41,6 +41,10 @@ pub enum PkiError {
         if .0.new { "to be " } else { "" }
     )]
     NoPassphrase(PassphraseRequest),
+    #[error("the command of `pki.ca_key` has failed: {0}")]
+    KeyCommandFailed(String),
+    #[error("the new CA in `{folder}` has to be stored before any member trusts it")]
+    NewCaNotStored { folder: PathBuf, ca_cert: PathBuf },
     #[error("there is no new passphrase for CA key `{0}`")]
     NoNewPassphrase(PathBuf),
     #[error("the passphrase of CA key `{0}` is wrong")]
@@ -159,6 +163,16 @@ impl Explain for PkiError {
                     known.join(", ")
                 ));
             }
+            Self::KeyCommandFailed(_) => "something has to be signed, so the command has to print the CA key",
+            Self::NewCaNotStored { folder, ca_cert } => {
+                return Some(format!(
+                    "store `{}` so that the command of `pki.ca_key` prints it, copy `{}` to `{}`, and run this command again. \
+                     Keep the old CA until the rotation has ended",
+                    folder.join("ca-key.pem").display(),
+                    folder.join("ca.pem").display(),
+                    ca_cert.display()
+                ));
+            }
             Self::NotTrusted(_) => {
                 "put back the cluster's PKI folder; if it is lost, move this one away, and run `etcd-ha certs rotate-ca`"
             }
@@ -181,7 +195,7 @@ impl Explain for PkiError {
                  `--new-ca-pass-fd`"
             }
             Self::NoCertificates(_) => {
-                "`etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+                "`etcd-ha deploy` makes them; on another controller, copy the CA from the one that deployed; \
                  `etcd-ha adopt` reads a cluster that was set up otherwise"
             }
             Self::NoCaKey(_) => {
@@ -220,7 +234,8 @@ impl Explain for PkiError {
                 ExitStatus::Refused
             }
             Self::NotTrusted(_) | Self::AlreadyTrusted(_) | Self::IssuedElsewhere(_) => ExitStatus::Refused,
-            Self::OtherNewCa(_) | Self::Rotating => ExitStatus::Refused,
+            Self::KeyCommandFailed(_) => ExitStatus::Failed,
+            Self::NewCaNotStored { .. } | Self::OtherNewCa(_) | Self::Rotating => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,
             Self::CaExists(_) => ExitStatus::Locked,
             _ => ExitStatus::Usage,
@@ -246,6 +261,9 @@ impl CaProblem {
         Some(match self {
             Self::Certificate(Flaw::NotYetValid { .. }) => "check this machine's clock".to_owned(),
             Self::Certificate(Flaw::Expired { .. }) if !files.external => EXPIRED_CA.to_owned(),
+            Self::Key(_) | Self::Mismatch if files.key_command.is_some() => {
+                format!("the command of `pki.ca_key` has to print the key of `{certificate}` as PEM")
+            }
             Self::Key(Flaw::Unsupported(label)) if label != ENCRYPTED_KEY => format!(
                 "RSA of 2048 to 4096 bits, ECDSA P-256 and P-384 and Ed25519 work; \
                  `openssl pkcs8 -topk8 -nocrypt -in {key} -out PLAIN` converts the key to the most common format"

@@ -272,6 +272,11 @@ impl Folder {
         folder.sync_all().map_err(failed)
     }
 
+    /// Creates the folder with its `.gitignore`, and restricts it to its owner.
+    pub(super) fn create_if_missing(&self) -> Result<(), PkiError> {
+        self.write(&[], &[])
+    }
+
     fn create(&self) -> io::Result<()> {
         if !self.path.is_dir() {
             DirBuilder::new().recursive(true).mode(0o700).create(&self.path)?;

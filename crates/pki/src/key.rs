@@ -45,6 +45,25 @@ pub struct Pair {
     pub key: SecretPem,
 }
 
+impl Pair {
+    /// A member's certificate whose key only its host has.
+    pub(super) fn with_key_on_host(certificate: &str) -> Self {
+        Self { certificate: certificate.to_owned(), key: SecretPem::default() }
+    }
+
+    /// Whether only the member's host has the key.
+    #[must_use]
+    pub fn is_key_on_host(&self) -> bool {
+        !self.certificate.is_empty() && self.key.expose().is_empty()
+    }
+
+    /// Whether this PEM text begins with the same certificate.
+    #[must_use]
+    pub fn has_certificate(&self, text: &str) -> bool {
+        pem::first_certificate(text).is_some_and(|der| pem::first_certificate(&self.certificate) == Some(der))
+    }
+}
+
 /// A private key whose DER bytes are wiped from memory when dropped. The crypto library's own copy is not.
 pub(super) type Key = Zeroizing<KeyPair>;
 

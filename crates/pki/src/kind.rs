@@ -36,3 +36,14 @@ impl fmt::Display for Kind {
         }
     }
 }
+
+impl Kind {
+    /// The member that uses a certificate of this kind, if a member does.
+    #[must_use]
+    pub fn member_name(&self) -> Option<&str> {
+        match self {
+            Self::Server { member } | Self::Peer { member } => Some(member),
+            Self::Authority | Self::Admin | Self::Client { .. } => None,
+        }
+    }
+}

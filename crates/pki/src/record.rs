@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! issued NAME SERIAL     a client certificate
+//! expires SERIAL TIME    its end, in seconds since the epoch
+//! endpoints NAME KIND TIME URL...   what `connect KIND` has given a client at that millisecond; no URL if the client is gone
 //! begun ID DIGEST        a rotation to the CA file with this SHA-256
 //! finished ID
 //! aborted ID
@@ -10,14 +12,17 @@
 //! Lines are only added, so two records merge into their union.
 
 use super::client::client_names;
-use super::client_name::ClientName;
+use super::client_name::{ADMIN, ClientName};
+use super::endpoints::{EndpointsLine, list_lines_of_folder};
 use super::error::PkiError;
 use super::folder::Folder;
 use super::former::digest;
 use super::replaced::{REPLACED, serial_in};
 use super::rotation::{Rotation, Stage};
 use super::settings::Settings;
+use super::trust::not_after;
 use std::collections::BTreeSet;
+use time::OffsetDateTime;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record(BTreeSet<String>);
@@ -31,8 +36,14 @@ impl Record {
         let (folder, mut record) = (Folder::open(&settings.dir)?, Self::default());
         let mut issued = folder.lines(REPLACED)?;
         for name in client_names(settings)?.iter().filter_map(|name| name.parse::<ClientName>().ok()) {
-            let serial = folder.holding(&name).read(&format!("{name}.pem"))?.and_then(|text| serial_in(&text));
-            issued.extend(serial.map(|serial| format!("{name} {serial}")));
+            let certificate = folder.holding(&name).read(&format!("{name}.pem"))?.unwrap_or_default();
+            let Some(serial) = serial_in(&certificate) else { continue };
+            issued.insert(format!("{name} {serial}"));
+            if !name.is_admin()
+                && let Some(end) = not_after(&certificate)
+            {
+                record.add(&format!("expires {serial} {}", end.unix_timestamp()));
+            }
         }
         issued.iter().for_each(|line| record.add(&format!("issued {line}")));
         Ok(record)
@@ -49,6 +60,8 @@ impl Record {
                     && serial.len() % 2 == 0
                     && is_hexadecimal(serial)
             }
+            ["expires", serial, time] => is_hexadecimal(serial) && time.parse::<i64>().is_ok(),
+            ["endpoints", ..] => EndpointsLine::parse(line).is_some(),
             ["begun", id, digest] => is_digest(id) && is_digest(digest),
             ["finished" | "aborted", id] => is_digest(id),
             _ => false,
@@ -60,6 +73,55 @@ impl Record {
     pub fn merged(mut self, other: &Self) -> Self {
         self.0.extend(other.0.iter().cloned());
         self
+    }
+
+    /// Merges the records of several hosts. An expiry or new endpoints can lift a refusal, so such a line counts only if most of
+    /// the hosts with a record have it. One host cannot spread a false one.
+    #[must_use]
+    pub fn agreed_by(hosts: &[&Self]) -> Self {
+        let record_count = hosts.iter().filter(|record| !record.0.is_empty()).count();
+        let mut agreed = Self::default();
+        for line in hosts.iter().flat_map(|record| &record.0) {
+            let needs_majority = line.starts_with("expires ") || line.starts_with("endpoints ");
+            let witness_count = hosts.iter().filter(|record| record.0.contains(line)).count();
+            if !needs_majority || 2 * witness_count > record_count {
+                agreed.0.insert(line.clone());
+            }
+        }
+        agreed
+    }
+
+    /// Adds the endpoints that the PKI folder has given to clients, unless the record has the same or later ones.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn with_endpoints_of_folder(mut self, settings: &Settings) -> Result<Self, PkiError> {
+        let recorded_lines = self.newest_endpoints();
+        for line in list_lines_of_folder(settings)? {
+            if line.is_news_beside(&recorded_lines) {
+                self.add(&line.to_string());
+            }
+        }
+        Ok(self)
+    }
+
+    /// The last line with the endpoints of each client.
+    pub(super) fn newest_endpoints(&self) -> Vec<EndpointsLine> {
+        EndpointsLine::parse_newest(&self.0)
+    }
+
+    /// The applications that have a certificate which is neither among the `revoked` serial numbers, nor known to have expired.
+    #[must_use]
+    pub fn list_valid_clients(&self, revoked: &BTreeSet<String>, now: OffsetDateTime) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for (name, serial) in self.after("issued").filter_map(|rest| rest.split_once(' ')) {
+            let end = self.after(&format!("expires {serial}")).filter_map(|time| time.parse::<i64>().ok()).max();
+            let has_expired = end.is_some_and(|end| end <= now.unix_timestamp());
+            if name != ADMIN && !has_expired && !revoked.contains(serial) {
+                names.insert(name.to_owned());
+            }
+        }
+        names
     }
 
     /// Adds how far a rotation has come. It takes the place of any other.

@@ -88,6 +88,7 @@ pub(super) fn add(
     if serials.is_subset(&known) {
         return Ok(());
     }
+    issuer.fetch_ca_key()?;
     Revocations::signed(&known | serials, issuer, passphrase, now)?.write(folder)
 }
 
@@ -126,6 +127,7 @@ pub fn revoke(
         return Err(PkiError::NoCaKey(settings.dir.clone()));
     }
     require_known(settings, name)?;
+    issuer.fetch_ca_key()?;
     let mut places = vec![Rotation::old_files(&folder).holding(name)];
     if reissue {
         let request = ClientRequest { name: name.clone(), common_name: None, lifetime: None, replace: true };

@@ -9,13 +9,14 @@ use super::folder::{Folder, NewFile};
 use super::issue::ca_certificate;
 use super::key::generate_one;
 use super::key_file::encode;
+use super::next_ca::require_stored_ca;
 use super::passphrase::{Passphrase, PassphraseRequest};
 use super::record::Record;
 use super::replaced::note_replaced;
 use super::revocation::Revocations;
 use super::rotation::{FOLDER, ID, NEW_TRUST, OLD_PEER_TRUST, OLD_TRUST, Rotation, STAGE, Stage};
 use super::settings::{CA_CERTIFICATE, CA_KEY, Settings};
-use super::trust::{ends_with_a_ca, has_key_of, is_issued_by, union};
+use super::trust::{ends_with_a_ca, has_key_of, is_issued_by, shared_cas, union};
 use super::validity::{format_time, in_seconds, period};
 use super::{former, pem, revocation};
 use std::collections::BTreeSet;
@@ -50,7 +51,12 @@ pub fn begin_rotation(
     now: OffsetDateTime,
 ) -> Result<(), PkiError> {
     let (now, folder) = (in_seconds(now), Folder::open(&settings.dir)?);
-    let old_file = folder.read(CA_CERTIFICATE)?.map(|text| text.to_string());
+    let mut old_file = folder.read(CA_CERTIFICATE)?.map(|text| text.to_string());
+    if settings.key_command.is_some() {
+        require_stored_ca(settings, cluster, &members.clients, passphrase, now)?;
+        // The folder's file is only a leftover, and may be from before a colleague's rotation.
+        old_file.take_if(|text| shared_cas(&[text, &members.clients]).is_empty());
+    }
     let old_cas = pem::certificates(old_file.as_deref().unwrap_or_default()).unwrap_or_default();
     if !old_cas.is_empty() && !old_cas.iter().any(|der| has_key_of(&members.clients, der)) {
         return Err(PkiError::NotTrusted(folder.file(CA_CERTIFICATE)));
@@ -106,8 +112,18 @@ fn new_ca(
             new: true,
         }));
     }
+    create_successor(settings, cluster, if encrypts { passphrase } else { None }, now)
+}
+
+/// Creates a CA in memory, and returns it with its files. A passphrase encrypts its key.
+pub(super) fn create_successor(
+    settings: &Settings,
+    cluster: &str,
+    passphrase: Option<&Passphrase>,
+    now: OffsetDateTime,
+) -> Result<(Authority, Vec<NewFile>), PkiError> {
     let key = generate_one(settings.key)?;
-    let key_file = NewFile::private(CA_KEY, encode(&key, passphrase.filter(|_| encrypts))?);
+    let key_file = NewFile::private(CA_KEY, encode(&key, passphrase)?);
     // The date tells the two CAs apart.
     let certificate = ca_certificate(settings, cluster, &format!(" {}", format_time(now)), &key, now)?;
     let authority = settings.ca_files().checked(Authority::new(&certificate, key, now))?;
@@ -152,10 +168,7 @@ fn write_new_client_files(
     now: OffsetDateTime,
 ) -> Result<(), PkiError> {
     let (issuer, old) = (rotation.new_issuer(settings)?, Rotation::old_files(folder));
-    let authority = issuer.authority(passphrase, now)?;
-    if authority.key.is_none() {
-        return Err(PkiError::NoPassphrase(PassphraseRequest { key: issuer.ca_files().key, new: false }));
-    }
+    let authority = issuer.signer(passphrase, now)?;
     // The old file may have a root above the CA, which clients with OpenSSL need.
     let old_cas = union(&old.read(CA_CERTIFICATE)?.unwrap_or_default(), &rotation.old);
     folder.write(&[], &[NewFile::public(CA_CERTIFICATE, union(&authority.pem, &old_cas))])?;

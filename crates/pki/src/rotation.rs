@@ -158,8 +158,7 @@ impl Rotation {
     /// The settings with the old CA, if the folder has its key and it has not expired.
     fn old_issuer(&self, settings: &Settings, now: OffsetDateTime) -> Option<Settings> {
         let folder = Folder::new(&settings.dir);
-        let files = (Self::old_files(&folder).file(CA_CERTIFICATE), folder.file(CA_KEY));
-        let old = Settings { external_ca: Some(files), encrypt_ca_key: false, ..settings.clone() };
+        let old = settings.with_ca(Self::old_files(&folder).file(CA_CERTIFICATE), folder.file(CA_KEY));
         old.authority(None, now).is_ok_and(|ca| has_key_of(&self.old, &ca.certificate)).then_some(old)
     }
 
@@ -167,8 +166,7 @@ impl Rotation {
     pub(super) fn new_issuer(&self, settings: &Settings) -> Result<Settings, PkiError> {
         let own = Self::new_ca(&Folder::new(&settings.dir));
         if own.file(CA_KEY).exists() {
-            let files = (own.file(CA_CERTIFICATE), own.file(CA_KEY));
-            return Ok(Settings { external_ca: Some(files), encrypt_ca_key: false, ..settings.clone() });
+            return Ok(settings.with_ca(own.file(CA_CERTIFICATE), own.file(CA_KEY)));
         }
         let named = settings.external_ca.as_ref().map(|_| settings.authority(None, OffsetDateTime::now_utc()));
         match named.transpose()? {

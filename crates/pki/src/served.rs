@@ -10,7 +10,6 @@ use super::names::{self, Name};
 use super::pem;
 use super::rotation::Rotation;
 use super::settings::{Member, Settings};
-use super::trust::is_renewal_of;
 use super::validity::{expires_soon, format_time, in_seconds, signed};
 use serde::Serialize;
 use std::fmt;
@@ -142,6 +141,17 @@ impl Inspector {
         Ok(Self { folder, authority, renew_before: signed(settings.renew_before), now, rotation })
     }
 
+    /// Whether the folder has this certificate for one of the member's ports.
+    fn is_in_folder(&self, member: &Member, der: &[u8]) -> Result<bool, PkiError> {
+        for port in ["server", "peer"] {
+            let text = self.folder.read(&format!("{}-{port}.pem", member.name))?.unwrap_or_default();
+            if pem::first_certificate(&text).as_deref() == Some(der) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Inspects the chain that `member` presents on a port, its own certificate first.
     ///
     /// # Errors
@@ -160,18 +170,20 @@ impl Inspector {
         let expected = pem::first_certificate(&own);
         let served = chain.split_first().ok_or_else(|| "there is none".to_owned()).and_then(|(der, intermediates)| {
             let leaf = Leaf::read(der, intermediates, true, &self.authority, self.now)?;
-            // Another copy of the folder may have renewed it.
-            let is_expected = expected.as_ref() == Some(der)
-                || is_renewal_of(&pem::encode_certificate(der), &own, &self.authority.pem, self.now);
-            Ok((leaf, Details::new(&parse(der)?, self.now)?, is_expected))
+            Ok((leaf, Details::new(&parse(der)?, self.now)?, der))
         });
-        let (leaf, details, is_expected) = match served {
+        let (leaf, details, served_der) = match served {
             Ok(served) => served,
             Err(problem) => {
                 let flaw = ServedFlaw::Foreign(format!("it cannot be read: {problem}"));
                 return Ok(Inspection { certificate: None, flaws: vec![flaw] });
             }
         };
+        // The folder is only a cache. Its certificate helps to explain a wrong one, but any other that fits is as good.
+        let own_flaws = flaws(&leaf, &details.issuer, &desired.names, None, self.renew_before, self.now);
+        let is_of_other_port = expected.as_ref() != Some(served_der) && self.is_in_folder(member, served_der)?;
+        let fits = own_flaws.iter().all(ServedFlaw::can_wait) && !is_of_other_port;
+        let is_expected = fits || expected.as_ref().is_none_or(|expected| expected == served_der);
         let other = (!is_expected).then(|| {
             let serial = expected.and_then(|der| parse(&der).ok().map(|certificate| serial(&certificate)));
             ServedFlaw::Other { file, serial }

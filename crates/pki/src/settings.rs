@@ -1,5 +1,6 @@
 //! What the inventory says about certificates.
 
+use super::key_command::KeyCommand;
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,6 +26,8 @@ pub struct Settings {
     pub dir: PathBuf,
     /// The certificate and the key of the user's own CA. Without them, etcd-ha creates a CA in `dir`.
     pub external_ca: Option<(PathBuf, PathBuf)>,
+    /// The command that prints the key of `external_ca`. The key's path is then only a label for messages.
+    pub key_command: Option<KeyCommand>,
     /// Whether the cluster can do without a CA key: members have certificates from elsewhere, or none. No CA is created then.
     pub key_is_optional: bool,
     /// Whether a passphrase encrypts the key of a new CA.
@@ -48,11 +51,23 @@ impl Settings {
         self.key_is_optional && self.external_ca.is_none() && !self.dir.join(CA_KEY).exists()
     }
 
+    /// These settings with the CA in these two files.
+    pub(super) fn with_ca(&self, certificate: PathBuf, key: PathBuf) -> Self {
+        Self { external_ca: Some((certificate, key)), key_command: None, encrypt_ca_key: false, ..self.clone() }
+    }
+
     #[must_use]
     pub fn ca_files(&self) -> CaFiles {
         match self.external_ca.clone() {
-            Some((certificate, key)) => CaFiles { certificate, key, external: true },
-            None => CaFiles { certificate: self.dir.join(CA_CERTIFICATE), key: self.dir.join(CA_KEY), external: false },
+            Some((certificate, key)) => {
+                CaFiles { certificate, key, key_command: self.key_command.clone(), external: true }
+            }
+            None => CaFiles {
+                certificate: self.dir.join(CA_CERTIFICATE),
+                key: self.dir.join(CA_KEY),
+                key_command: None,
+                external: false,
+            },
         }
     }
 }
@@ -62,6 +77,7 @@ pub struct CaFiles {
     /// The certificate and those of the CAs above it.
     pub certificate: PathBuf,
     pub key: PathBuf,
+    pub key_command: Option<KeyCommand>,
     /// Whether this is the user's own CA, named in the inventory.
     pub external: bool,
 }

@@ -58,6 +58,7 @@ pub fn show(settings: &Settings, now: OffsetDateTime) -> Result<Vec<CertificateI
     for stem in folder.certificate_stems()? {
         match kind_of(&stem) {
             Some(Kind::Authority) if !files.external => {}
+            Some(Kind::Authority) if folder.read("ca.pem")? == folder::read(&files.certificate).ok() => {}
             kind => shown.append(&mut of_file(&folder, &stem, kind, authority.as_ref(), now)),
         }
     }

@@ -3,10 +3,9 @@
 use super::authority::{is_signed_by, parse};
 use super::folder::Folder;
 use super::key::Pair;
+use super::pem;
 use super::settings::Settings;
 use super::validity::period;
-use super::{leaf, pem};
-use std::collections::BTreeSet;
 use time::OffsetDateTime;
 use x509_parser::error::X509Error;
 
@@ -75,24 +74,6 @@ pub(super) fn has_key_of(bundle: &str, certificate: &[u8]) -> bool {
 pub fn has_other_cas(bundle: &str, known: &str) -> bool {
     let (ours, others): (Vec<_>, Vec<_>) = certificates(bundle).into_iter().partition(|der| has_key_of(known, der));
     !ours.is_empty() && !others.is_empty()
-}
-
-/// Whether a CA of the bundle has issued the certificate `new` later than `old`, for the same names and for at least as long.
-#[must_use]
-pub fn is_renewal_of(new: &str, old: &str, bundle: &str, now: OffsetDateTime) -> bool {
-    let read = |text: &str| {
-        let der = pem::first_certificate(text)?;
-        let certificate = parse(&der).ok()?;
-        Some((
-            period(&certificate),
-            leaf::common_name(&certificate),
-            BTreeSet::from_iter(leaf::names(&certificate).ok()?),
-        ))
-    };
-    let is_later = |((start, end), name, names), ((old_start, old_end), old_name, old_names)| {
-        old_start < start && start <= now && old_end <= end && name == old_name && names == old_names
-    };
-    new != old && read(new).zip(read(old)).is_some_and(|(new, old)| is_later(new, old)) && is_issued_by(new, bundle)
 }
 
 /// The CAs of the first bundle that all bundles have.

@@ -87,10 +87,11 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
     if fleet.inventory.pki.is_without_ca_key() {
         pki_warnings.extend(pki.iter().flat_map(|pki| pki.warnings()).cloned());
     }
-    let connected = pki::Connected::all(&fleet.inventory.pki).unwrap_or_else(|error| {
-        pki_warnings.push(format!("the clients' endpoints are unknown: {}", line(&error)));
-        Vec::new()
-    });
+    let connected =
+        hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await.unwrap_or_else(|error| {
+            pki_warnings.push(format!("the clients' endpoints are unknown: {}", line(&error)));
+            Vec::new()
+        });
     Upkeep {
         pki,
         pki_warnings,

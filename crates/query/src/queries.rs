@@ -7,7 +7,9 @@ use common::error::NewerFormat;
 use diagnosis::certificates::PortReport;
 use diagnosis::check::Report;
 use futures::future::join_all;
-use hosts::fleet::{Note, PkiRecordScope, TaskError, merge_pki_records, read_host_log, update_pki_records};
+use hosts::fleet::{
+    Note, PkiRecordScope, TaskError, list_recorded_clients, merge_pki_records, read_host_log, update_pki_records,
+};
 use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;
 use model::host::{LockHolder, RunName};
@@ -50,6 +52,12 @@ impl Hosts {
     pub async fn know_client(&self, name: &pki::ClientName) -> bool {
         self.observe_briefly().await;
         !merge_pki_records(&self.fleet.inventory, &self.fleet.facts_cache).await.serials_of(name).is_empty()
+    }
+
+    /// The clients that `connect` has given endpoints, as far as the PKI folder and the hosts tell without a long wait.
+    pub async fn list_clients(&self) -> Vec<pki::Connected> {
+        self.observe_briefly().await;
+        list_recorded_clients(&self.fleet.inventory, &self.fleet.facts_cache).await.unwrap_or_default()
     }
 
     /// Has the hosts record the folder's client certificates. Returns a warning if none does, or if the folder is an old copy.

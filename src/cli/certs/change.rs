@@ -28,6 +28,8 @@ pub(super) struct Change {
     allow_outage: bool,
     #[command(flatten)]
     take_over: TakeOverFlag,
+    #[arg(skip)]
+    pub cuts_off_clients: bool,
 }
 
 impl Change {
@@ -43,6 +45,7 @@ impl Change {
         let written = inventory.clone();
         let options = RunOptions {
             rolling: self.rolling,
+            cuts_off_clients: self.cuts_off_clients,
             provisioning: Some(self.provisioning),
             confirmation: Confirmation::Changes,
             on_success: Box::new(|_| notes(&written)),

@@ -51,6 +51,9 @@ pub(crate) fn client_certificate(
     inventory: &Inventory,
     name: &ClientName,
 ) -> Result<ClientCertificate, PkiError> {
+    if name.is_admin() {
+        crate::cli::pki_folder::issue_missing_admin(context, inventory)?;
+    }
     let client = pki::client_certificate(&inventory.pki, name, OffsetDateTime::now_utc())?;
     for warning in &client.warnings {
         context.output.warn(warning);

@@ -7,7 +7,6 @@ use crate::cli::flags::change::{ChangeFlags, would};
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use crate::cli::pki_folder;
-use crate::cli::query::Query;
 use crate::cli::terminal::confirm::{CONTINUE, ask_first, declined, is_yes};
 use clap::Args;
 use common::error::{Error, ExitStatus};
@@ -81,7 +80,8 @@ impl Issue {
                 return Ok(declined(&context.output));
             }
         }
-        let issued = issue(context, pki_folder::query(&self.target), &inventory, &request, &self.passphrase)?;
+        let issued = issue(context, &inventory, &request, &self.passphrase)?;
+        pki_folder::record_clients(context, pki_folder::query(&self.target), &inventory);
         let needs = [
             ("certificate", issued.certificate.display().to_string()),
             ("key", issued.key.display().to_string()),
@@ -127,7 +127,6 @@ pub(crate) fn require_issuable(context: &Context, inventory: &Inventory, request
 /// Issues a client certificate, and asks for the CA key's passphrase if necessary. Prints warnings.
 pub(crate) fn issue(
     context: &Context,
-    query: Query,
     inventory: &Inventory,
     request: &ClientRequest,
     passphrase: &CaPassphrase,
@@ -141,8 +140,7 @@ pub(crate) fn issue(
         }
         issued => issued?,
     };
-    let of_hosts = pki_folder::briefly(context, query, inventory, async |hosts| hosts.record_clients().await).flatten();
-    for warning in warnings(&issued).into_iter().chain(of_hosts) {
+    for warning in warnings(&issued) {
         context.output.warn(&warning);
     }
     Ok(issued)

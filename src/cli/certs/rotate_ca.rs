@@ -20,6 +20,9 @@ pub(super) struct RotateCa {
     /// Begin a rotation in the place of one that another PKI folder has begun, if that folder is lost.
     #[arg(long, conflicts_with_all = ["finish", "abort"])]
     supersede: bool,
+    /// Finish although the hosts have recorded clients for which this PKI folder has no new files.
+    #[arg(long, requires = "finish")]
+    cut_off_clients: bool,
     #[command(flatten)]
     change: Change,
 }
@@ -41,6 +44,7 @@ impl RotateCa {
             // With `confirm: always`, the plan and its question follow.
             self.change.operation.yes = inventory.confirm == Confirm::Auto;
         }
+        self.change.cuts_off_clients = self.cut_off_clients;
         let action = match (self.finish, self.abort) {
             (true, _) => CertificateAction::Finish,
             (_, true) => CertificateAction::Abort,

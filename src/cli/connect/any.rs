@@ -90,12 +90,12 @@ impl AnyClient {
 }
 
 /// Prints a client's configuration with the inventory's endpoints. A client with a password also has that configuration in a file of
-/// the PKI folder, which gets the same endpoints. Needs no host.
+/// the PKI folder, which gets the same endpoints. Also works without the hosts.
 fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<ExitStatus, Error> {
     let Connecting { context, inventory, .. } = connecting;
     let configuration = configuration(inventory, name);
     context.output.out(&configuration)?;
-    if !connecting.is_recorded {
+    if !connecting.is_recorded && !connecting.is_recorded_on_hosts() {
         context.output.warn(&format!(
             "the PKI folder shows no earlier `connect client` for `{name}`; `--prefix KEY` gives a new client its certificate and user"
         ));

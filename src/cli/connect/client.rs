@@ -5,7 +5,7 @@ use crate::cli::certs::issue::{issue, require_issuable};
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
-use crate::cli::pki_folder::{changed, require_unfrozen};
+use crate::cli::pki_folder::{briefly, changed, record_clients, require_unfrozen};
 use crate::cli::query::Query;
 use common::error::{Error, ExitStatus, line};
 use diagnosis::refusal::CertificateObstacle;
@@ -14,6 +14,8 @@ use etcd_ha::desired::config::client_url;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
 use pki::{ClientName, ClientRequest, Connected, Fingerprint, PkiError};
+use std::cell::Cell;
+use time::OffsetDateTime;
 
 /// A run of `connect` for one client.
 pub(super) struct Connecting<'a> {
@@ -25,6 +27,7 @@ pub(super) struct Connecting<'a> {
     pub is_recorded: bool,
     client: Connected,
     folder: Fingerprint,
+    has_unrecorded_certificate: Cell<bool>,
 }
 
 impl<'a> Connecting<'a> {
@@ -48,7 +51,16 @@ impl<'a> Connecting<'a> {
         if !records.contains(&client) {
             require_unfrozen(context, inventory, &format!("note the endpoints of `{name}`"))?;
         }
-        Ok(Self { context, inventory, query, change, is_recorded, client, folder: Fingerprint::of(&inventory.pki) })
+        Ok(Self {
+            context,
+            inventory,
+            query,
+            change,
+            is_recorded,
+            client,
+            folder: Fingerprint::of(&inventory.pki),
+            has_unrecorded_certificate: Cell::new(false),
+        })
     }
 
     /// Issues the client's certificate if there is none, and returns its common name, which may be empty. `common_name` is that of
@@ -85,7 +97,8 @@ impl<'a> Connecting<'a> {
                     context.output.err(&format!("would issue a client certificate for `{name}`\n"));
                     return Ok(request.common_name.unwrap_or_else(|| name.to_string()));
                 }
-                let issued = issue(context, self.query.clone(), inventory, &request, passphrase)?;
+                let issued = issue(context, inventory, &request, passphrase)?;
+                self.has_unrecorded_certificate.set(true);
                 context.output.err(&format!("issued the client certificate {}\n", issued.certificate.display()));
                 issued.common_name
             }
@@ -117,13 +130,48 @@ impl<'a> Connecting<'a> {
             output.err("would note the client's endpoints; nothing was changed\n");
             return ExitStatus::Done;
         }
-        if let Err(error) = self.client.write(settings) {
+        if let Err(error) = self.write_endpoints() {
             output.warn(&format!("the client's endpoints are not recorded: {}", line(&error)));
         }
         if self.folder != Fingerprint::of(settings) {
+            self.record_on_hosts();
             output.err(&(changed(self.inventory) + "\n"));
         }
         ExitStatus::Done
+    }
+
+    /// Writes the client's endpoints into the PKI folder. A frozen folder has them already, or the run was refused.
+    fn write_endpoints(&self) -> Result<(), PkiError> {
+        if self.context.global.frozen_pki {
+            return Ok(());
+        }
+        self.client.write(&self.inventory.pki)?;
+        pki::note_endpoint_times(&self.inventory.pki, std::slice::from_ref(&self.client), OffsetDateTime::now_utc())
+    }
+
+    /// Has the hosts record the client. Without a new certificate, a failure needs no warning: the next deploy makes up for it.
+    fn record_on_hosts(&self) {
+        if self.has_unrecorded_certificate.take() {
+            record_clients(self.context, self.query.clone(), self.inventory);
+        } else {
+            briefly(self.context, self.query.clone(), self.inventory, async |hosts| hosts.record_clients().await);
+        }
+    }
+
+    /// Whether the hosts have recorded an earlier run for this client, from another copy of the PKI folder.
+    pub fn is_recorded_on_hosts(&self) -> bool {
+        let clients =
+            briefly(self.context, self.query.clone(), self.inventory, async |hosts| hosts.list_clients().await);
+        clients.unwrap_or_default().iter().any(|client| client.is_same_client(&self.client))
+    }
+}
+
+impl Drop for Connecting<'_> {
+    /// A certificate stays valid if a later step fails, so colleagues have to be able to revoke it.
+    fn drop(&mut self) {
+        if self.has_unrecorded_certificate.get() {
+            self.record_on_hosts();
+        }
     }
 }
 

@@ -43,6 +43,7 @@ pub(crate) struct Tunnel {
 impl Tunnel {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
+        crate::cli::pki_folder::issue_missing_admin(&context, &inventory)?;
         let ports = ports(self.port, inventory.hosts.len())?;
         self.query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, stop| {
             let inventory = hosts.inventory();

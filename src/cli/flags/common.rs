@@ -29,7 +29,7 @@ pub(crate) struct Global {
     /// Report only warnings, failures and the result.
     #[arg(short, long, global = true, conflicts_with = "verbose", help_heading = "Output")]
     pub quiet: bool,
-    /// Refuse a run that would change the PKI folder, as in a CI job that would lose the change.
+    /// Never write the PKI folder, as in a CI job. A run is refused if it would create a CA or a client's key.
     #[arg(long, global = true, help_heading = "Certificates", hide_short_help = true)]
     pub frozen_pki: bool,
 }

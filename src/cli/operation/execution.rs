@@ -185,6 +185,7 @@ impl Execution<'_> {
             notes.extend(self.notes_on_endpoints(outcome, finished));
         }
         notes.extend(outcome.passes.iter().flat_map(|planned| planned.pass.closing_notes.clone()));
+        notes.extend(finished.folder_changes.iter().cloned());
         notes.extend(after_refusal(&finished.findings, &inventory.shell_path()));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
         Conclusion { exit, message, notes }
@@ -195,7 +196,7 @@ impl Execution<'_> {
         let inventory = &self.request.inventory;
         let removes =
             |planned: &Planned| matches!(planned.pass.step, Step::Leave(_)) || planned.pass.leaves_hosts_out();
-        let clients = pki::Connected::all(&inventory.pki).unwrap_or_default();
+        let clients = &finished.clients;
         // Another port or protocol changes the endpoints, too.
         let deploys = matches!(self.request.intent, Intent::Deploy { .. }) && !outcome.run.plan.is_empty();
         let is_stale = deploys && clients.iter().any(|client| !endpoints::stale(client, &inventory.hosts).is_empty());
@@ -212,7 +213,7 @@ impl Execution<'_> {
                 .and_then(|health| health.member(&host.name))
                 .is_none_or(|member| member.id.is_some())
         });
-        let mut notes = endpoints::notes(&clients, inventory, &hosts);
+        let mut notes = endpoints::notes(clients, inventory, &hosts);
         if moves && !self.request.limit.is_empty() {
             notes.insert(0, "once all hosts are deployed:".to_owned());
         } else if outcome.dry {

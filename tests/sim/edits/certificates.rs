@@ -22,7 +22,7 @@ pub struct Issued {
 }
 
 pub struct Authority {
-    settings: Settings,
+    pub settings: Settings,
     created: OffsetDateTime,
     /// The CA and the admin certificate.
     pub pki: Pki,

@@ -1,12 +1,13 @@
 //! The controller's PKI folder and desired files, which follow the inventory and the hosts' facts.
 
+use super::copies::load_from_copy;
 use super::{Issued, Workplace};
 use crate::controller::Sim;
 use crate::host_files::{archive, place};
 use etcd_ha::cluster::LocalPki;
 use etcd_ha::desired::former::former_names;
 use etcd_ha::desired::{Desired, Membership};
-use etcd_ha::fleet::certificate_names;
+use etcd_ha::fleet::{certificate_names, summarize_pki};
 use etcd_ha::host::HostFacts;
 use etcd_ha::inventory::Host;
 use std::collections::BTreeSet;
@@ -40,6 +41,9 @@ impl Sim<'_> {
     }
 
     pub fn pki_in(&self, workplace: &Workplace) -> LocalPki {
+        if let Some(pki) = load_from_copy(self, workplace) {
+            return summarize_pki(&self.scope.inventory, &pki).unwrap();
+        }
         let authority = &workplace.authority;
         let (ca, admin) = (authority.pki.ca_pem().to_owned(), authority.pki.admin().certificate.clone());
         let mut local = LocalPki { ca, admin, ..LocalPki::default() };
@@ -66,8 +70,9 @@ impl Sim<'_> {
         let mut known = self.hosts[place(&host.address)].desired.borrow_mut();
         known.take_if(|(by, _)| !Arc::ptr_eq(by, &facts));
         let (_, desired) = known.get_or_insert_with(|| {
-            let (inventory, pki) =
-                (&self.scope.inventory, workplace.authority.with_member(&self.certificates_of(host)));
+            let inventory = &self.scope.inventory;
+            let pki = load_from_copy(self, workplace)
+                .unwrap_or_else(|| workplace.authority.with_member(&self.certificates_of(host)));
             let desired = Desired::of(
                 inventory,
                 host,

@@ -6,6 +6,7 @@
 mod certificates;
 mod client;
 mod controller;
+mod copies;
 mod host;
 mod peers;
 mod play;

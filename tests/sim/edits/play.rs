@@ -1,6 +1,7 @@
 //! Plays edits: plan, deploy, empty plan, rollback, old inventory.
 
 use super::client::{connections_to, find_unannounced_effect, working_calls};
+use super::copies::{CopyKind, FolderCopy};
 use super::peers::can_call;
 use super::table::{Outcome, Rollback};
 use super::workplace::HOSTS;
@@ -30,6 +31,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const DEPLOY: Command = Command::Deploy { prune: false };
+
+/// The number of the invariant that all copies of the PKI folder give the same plan.
+const SAME_PLAN: u8 = 29;
 
 type Checked<T = ()> = Result<T, Violation>;
 
@@ -123,7 +127,17 @@ impl Player<'_> {
         if cuts_off {
             self.require_refusal(&deploy(false), ExitStatus::Refused).await?;
         }
+        // Neither a kill nor a password concerns the PKI folder.
+        let compares_copies = !case.has_kills && !case.has_auth;
+        if compares_copies {
+            self.plan_with_all_copies(&deploy(cuts_off)).await?;
+        }
         self.apply(&deploy(cuts_off), &plan, case.has_kills).await?;
+        if compares_copies {
+            let left = self.plan_with_all_copies(&deploy(cuts_off)).await?;
+            require(left.is_empty(), SAME_PLAN, format!("after the deploy, copies of the PKI folder plan {left:?}"))?;
+            self.plan_with_all_copies(&Request { cuts_off_clients: true, ..DEPLOY.request(old.clone(), 0) }).await?;
+        }
         let rollback = Command::Rollback.request(new, 0);
         if case.edits.iter().any(|edit| edit.rollback == Rollback::Refused) {
             self.require_refusal(&rollback, ExitStatus::Refused).await?;
@@ -141,6 +155,27 @@ impl Player<'_> {
             (false, false) => Outcome::Announced,
             (false, true) => Outcome::Unnoticed,
         })
+    }
+
+    /// Plans a deploy with each kind of copy of the PKI folder, and returns the changes and errors on which all agree.
+    async fn plan_with_all_copies(&self, request: &Request) -> Checked<String> {
+        let has_ca = self.site.borrow().machines[0].disk.files().is_some_and(|files| files.certificates.is_some());
+        let mut first_plan = None;
+        // Members without TLS show no CA that could stand in for a missing folder.
+        for kind in CopyKind::ALL.into_iter().filter(|kind| has_ca || *kind != CopyKind::Missing) {
+            self.workplace.copy.replace(Some(FolderCopy::create(kind, &self.workplace, &request.inventory)));
+            let ended = self.plan(request).await;
+            self.workplace.copy.take();
+            let ended = ended?;
+            let plan = changes_in(&ended).join("; ") + &errors_in(&ended);
+            let first_plan = first_plan.get_or_insert_with(|| plan.clone());
+            require(
+                plan == *first_plan,
+                SAME_PLAN,
+                format!("the copy {kind:?} plans {plan:?}, and another {first_plan:?}"),
+            )?;
+        }
+        Ok(first_plan.unwrap_or_default())
     }
 
     /// `None` if it is refused when it is read.

@@ -25,6 +25,8 @@ const FILES: [(&str, &str); 3] = [
 pub struct Workplace {
     folder: TempDir,
     pub authority: Authority,
+    /// The copy of the PKI folder with which the present plan is made, in the place of the simulated folder.
+    pub copy: RefCell<Option<super::copies::FolderCopy>>,
     /// By the keys that they depend on. The table has only a few.
     jobs: RefCell<HashMap<String, &'static BackupJob>>,
 }
@@ -35,7 +37,12 @@ impl Workplace {
         for (name, text) in FILES {
             std::fs::write(folder.path().join(name), text).unwrap();
         }
-        Self { authority: Authority::new(&folder.path().join("lab.pki")), folder, jobs: RefCell::default() }
+        Self {
+            authority: Authority::new(&folder.path().join("lab.pki")),
+            folder,
+            copy: RefCell::default(),
+            jobs: RefCell::default(),
+        }
     }
 
     /// Replaces the variables of the table for the host at this place.

@@ -10,6 +10,7 @@ use crate::rewind::find_bases_of_saved_logs;
 use crate::verify::{ManifestUpdates, verify_in_store};
 use crate::workspace::Workspace;
 use common::error::line;
+use etcd::snapshot::Manifest;
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
 use etcd::snapshot::manifest::Proof;
 use hosts::fleet::{Fleet, TaskError};
@@ -103,9 +104,17 @@ impl PlaceReview<'_> {
         // Which backups may go depends on all of them, so one from a newer release stops the work.
         backups.iter().try_for_each(Stored::require_known_format)?;
         let own_cas = self.fleet.credentials.all_ca_digests().await?;
+        let has_own_ca = |manifest: &Manifest| manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
+        // Only the folder that has changed the CA knows the former one, but the cluster keeps its ID. etcd-ha makes that ID unique.
+        let mut own_ids = Vec::new();
+        if self.fleet.inventory.adopted().is_none() {
+            let manifests = backups.iter().filter_map(|backup| backup.manifest.as_ref());
+            own_ids
+                .extend(manifests.filter(|manifest| has_own_ca(manifest)).map(|manifest| manifest.cluster_id.clone()));
+        }
         backups.retain(|backup| {
-            let ca = backup.manifest.as_ref().and_then(|manifest| manifest.ca.as_ref());
-            ca.is_some_and(|ca| own_cas.contains(ca))
+            let Some(manifest) = &backup.manifest else { return false };
+            has_own_ca(manifest) || (manifest.ca.is_some() && own_ids.contains(&manifest.cluster_id))
         });
         Ok(backups)
     }

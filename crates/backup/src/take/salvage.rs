@@ -14,11 +14,13 @@ use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::manifest::Manifest;
 use etcd::snapshot::{add_checksum, cut_reserved_space};
 use hosts::fleet::{
-    Connections, FactsCache, Fleet, MemberClients, TaskError, read_cluster_from_database, read_wal_in_folder,
+    Connections, FactsCache, Fleet, MemberClients, TaskError, is_log_cut, read_cluster_from_database,
+    read_wal_in_folder,
 };
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
+use model::host::DataFile;
 use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER};
 use model::inventory::Host;
 use std::time::Duration;
@@ -114,7 +116,7 @@ pub(crate) async fn copy_member_data(
 }
 
 /// Makes a snapshot by applying the write-ahead log to a working copy of the data on `host`, and then deletes that copy.
-/// `None` if the host is read-only or, with a warning, if the attempt fails. Only a failed deletion is an error.
+/// `None` if the host is read-only, if its log is cut or, with a warning, if the attempt fails. Only a failed deletion is an error.
 async fn try_snapshot_with_log(
     connections: &Connections,
     workspace: &Workspace<'_>,
@@ -123,6 +125,13 @@ async fn try_snapshot_with_log(
 ) -> Result<Option<Opened>, TaskError> {
     if host.is_read_only() {
         return Ok(None);
+    }
+    // The database is ahead of a cut log, and etcd would not become ready with both.
+    if facts.data_files.damaged() == Some(DataFile::Log) {
+        let log = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+        if log.is_some_and(|log| is_log_cut(&log, facts)) {
+            return Ok(None);
+        }
     }
     let attempt = apply_current_log(connections, workspace, host, facts).await;
     let snapshot = attempt.inspect_err(|error| workspace.notifier.warn(line(error))).ok();

@@ -88,8 +88,14 @@ fn issue_throwaway_pki(folder: &StateFolder, cluster_settings: &Settings) -> Res
     folder.create_temporary()?;
     // `load_or_issue` finds nothing at this random path, and so issues new certificates. They stay in memory.
     let dir = folder.scratch().join(format!("{:016x}.pki", rand::random::<u64>()));
-    let settings =
-        Settings { dir, external_ca: None, key_is_optional: false, encrypt_ca_key: false, ..cluster_settings.clone() };
+    let settings = Settings {
+        dir,
+        external_ca: None,
+        key_command: None,
+        key_is_optional: false,
+        encrypt_ca_key: false,
+        ..cluster_settings.clone()
+    };
     let member = Member { name: "drill".to_owned(), names: Vec::new() };
     let cluster_name = "drill";
     let no_passphrase = None;

@@ -20,6 +20,12 @@ pub enum CertificateObstacle {
     NotTrusted { ca: PathBuf, since: String },
     #[error("the members have certificates of etcd-ha now, but the inventory names others")]
     InventoryNamesOthers,
+    #[error("the hosts have recorded clients that this PKI folder lacks, and that get no new files: {}", names.join(", "))]
+    ClientsOfOtherFolder { names: Vec<String>, file: String },
+    #[error(
+        "etcd's authentication hides the member list, the alarms and the data, so it is unknown which members would join, leave or restart"
+    )]
+    PlanNeedsLogin,
     #[error("the members cannot restart one at a time: {why}")]
     NeedsOutage { why: String },
     #[error("the member on `{host}` asks clients for no certificate")]
@@ -72,6 +78,18 @@ impl From<CertificateObstacle> for Refusal {
             CertificateObstacle::NotTrusted { ca, .. } => {
                 refusal.text(Also, PkiError::NotTrusted(ca).hint().unwrap_or_default())
             }
+            CertificateObstacle::ClientsOfOtherFolder { file, .. } => refusal.text(
+                Also,
+                format!(
+                    "give each client the files of `etcd-ha certs issue -i {file} --name NAME`, with `--cn` if its common name is \
+                     another or none; `--cut-off-clients` goes on nevertheless"
+                ),
+            ),
+            CertificateObstacle::PlanNeedsLogin => refusal.text(
+                Also,
+                "a plan needs one of these: the password of a user with the role `root` in the inventory's `auth`; `admin.pem` \
+                 and `admin-key.pem` in the PKI folder; or the CA key",
+            ),
             CertificateObstacle::InventoryNamesOthers => refusal.text(Also, REMOVE_CERTIFICATES),
             CertificateObstacle::NeedsOutage { .. } => refusal.text(
                 Also,

@@ -77,7 +77,7 @@ impl From<ConnectionObstacle> for Refusal {
                 Also,
                 format!(
                     "add any new host to the inventory and deploy first; then {remedy}; if the client is \
-                 gone, delete `{file}`; `--cut-off-clients` goes on nevertheless"
+                 gone, delete `{file}` where `connect` has run last, or revoke the client; `--cut-off-clients` goes on nevertheless"
                 ),
             ),
             ConnectionObstacle::LosesNames { names, .. } => refusal.text(

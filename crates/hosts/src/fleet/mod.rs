@@ -21,18 +21,21 @@ mod state;
 pub use certificates::access::{MemberCredentials, admin_access};
 pub use certificates::credentials_input;
 pub use certificates::found_certificates::renew_adopted_certificates;
+pub use certificates::local_pki::summarize_pki;
 pub use certificates::pki_record::{
     PkiRecordScope, find_longest_revocation_list, has_certificates_on_hosts, is_pki_older_than_backup,
-    merge_pki_records, update_pki_records,
+    list_recorded_clients, merge_pki_records, update_pki_records,
 };
 pub use connections::Connections;
 pub use connections::boot::{reboot_controller_if_requested, wait_for_boot};
 pub use controller::Controller;
 pub use controller::backup_job::load_backup_job;
-pub use controller::certified_names::{NameClaims, certificate_names, members_to_certify};
+pub use controller::certified_names::{NameClaim, certificate_names};
 pub use controller::chosen_release::choose_release;
+pub use controller::pki_inputs::{PkiInputs, PkiMemory, Purpose};
 pub use data::database::read_cluster_from_database;
 pub use data::encryption::{check_backup_identity, encrypt_backup_file};
+pub use data::examine::is_log_cut;
 pub use data::snapshot::{Taken, download_snapshot, find_cluster_with_most_answers, on_disk};
 pub use data::survivors::survivors;
 pub use data::v2_keys::{V2Keys, find_v2_keys};

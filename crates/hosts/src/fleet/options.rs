@@ -1,5 +1,6 @@
 //! How a run reaches its hosts, and what it works on.
 
+use crate::fleet::Purpose;
 use crate::host::Password;
 use model::cluster::SnapshotPlace;
 use model::cluster::restore::Restore;
@@ -20,8 +21,11 @@ pub struct FleetOptions {
     /// Whether a member's own certificate stands in for an admin certificate that is lost. Without this, it does so only if
     /// its host has this cluster's name.
     pub may_borrow: bool,
-    /// Whether a run that would change the PKI folder is refused.
+    /// Whether the PKI folder must not be written.
     pub frozen_pki: bool,
+    pub purpose: Purpose,
+    /// The only hosts for which a deploy issues certificates; empty means all.
+    pub deploy_limit: Vec<String>,
     /// The timeout of a call to a member.
     pub call_limit: Duration,
     /// How long a member may take to become healthy.
@@ -62,6 +66,8 @@ impl FleetOptions {
             direct: false,
             may_borrow: false,
             frozen_pki: false,
+            purpose: Purpose::Use,
+            deploy_limit: Vec::new(),
             call_limit,
             health_timeout: call_limit,
             snapshots: SnapshotPlace::Unwanted,

@@ -280,6 +280,7 @@ impl Scene {
                 kept: Fact::requested(needs.snapshots, "snapshots", self.kept.clone()),
                 wals: Fact::requested(needs.snapshots, "snapshots", self.wals.clone()),
                 frozen_pki: false,
+                client_names: Vec::new(),
                 lacks_ca_key: self.inventory.pki.is_without_ca_key(),
                 downgrade: self.downgrade,
                 leaving: self.leaving.as_deref(),
@@ -343,6 +344,7 @@ pub fn other_pki() -> Pki {
     let settings = Settings {
         dir: "/nonexistent/prod.pki".into(),
         external_ca: None,
+        key_command: None,
         encrypt_ca_key: false,
         key: KeyAlgorithm::EcdsaP256,
         subject: Subject::default(),

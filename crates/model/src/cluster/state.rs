@@ -90,6 +90,8 @@ pub struct Local<'a> {
     pub backup_job: Fact<Option<&'a BackupJob>>,
     /// The stage of the CA rotation that is under way.
     pub rotation: Option<pki::Stage>,
+    /// The names of the clients whose certificates the PKI folder has.
+    pub client_names: Vec<String>,
     /// When the run began.
     pub begun: OffsetDateTime,
 }
@@ -99,6 +101,8 @@ pub struct Local<'a> {
 pub struct LocalPki {
     /// The certificates to issue, one phrase each.
     pub issue: Vec<String>,
+    /// What only brings this copy of the folder up to date, such as a new admin certificate. No plan depends on it.
+    pub upkeep: Vec<String>,
     pub warnings: Vec<String>,
     /// The CA certificates, as PEM.
     pub ca: String,
@@ -115,7 +119,7 @@ pub struct LocalPki {
     pub rotation: Option<(String, bool)>,
     /// If a member trusts another CA: who last changed the members' certificates, and when.
     pub last_change: Option<String>,
-    /// Whether `issue` has more than corrections of file modes.
+    /// Whether `issue` has to be written to the folder, as for a new CA or in a rotation.
     pub changes_folder: bool,
     /// The serial numbers of revoked certificates.
     pub revoked: BTreeSet<String>,

@@ -4,7 +4,7 @@ use super::config::REVOCATIONS;
 use super::sha256::sha256;
 use crate::host::{FileKind, FileState, Generation, HostFacts, Installation, USER};
 use crate::inventory::Host;
-use pki::{MemberCertificates, Pki, Rotation};
+use pki::{HeldCertificates, Holding, MemberCertificates, Pki, Rotation};
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
@@ -45,14 +45,12 @@ impl CertificateFile {
             return Self::list_kept(host, facts, list);
         }
         let from_elsewhere = || Self::list_managed_elsewhere(host, facts);
-        let issued = || Some(Self::of_member(pki.member(&host.name)?).into());
+        let issued = || Self::list_chosen(host, facts, pki.member(&host.name)?);
         let is_external = host.tls.files.is_some();
         let mut files = match pki.rotation() {
             None if is_external => from_elsewhere()?,
             Some(rotation) if is_external && rotation.stage == pki::Stage::Abort => from_elsewhere()?,
-            None => {
-                [Self::of_ca(pki)].into_iter().chain(Self::renewed(host, facts, pki, now).or_else(issued)?).collect()
-            }
+            None => [Self::of_ca(pki)].into_iter().chain(issued()?).collect(),
             Some(rotation) => {
                 let leaves = if is_external && !rotation.stage.is_finishing() {
                     from_elsewhere()?.into_iter().filter(|file| !file.is_ca()).collect()
@@ -66,7 +64,9 @@ impl CertificateFile {
                 [Self::of_ca(pki)].into_iter().chain(of_peers).chain(leaves).collect()
             }
         };
-        let list = &pki.revocations().der;
+        // Two copies of the PKI folder may have signed the same list, and another signature is no reason for a restart.
+        let has_same_list = facts.tls.revoked == pki.revocations().serials && !facts.tls.revocation_list.is_empty();
+        let list = if has_same_list { &facts.tls.revocation_list } else { &pki.revocations().der };
         files.extend((!list.is_empty()).then(|| Self::new(REVOCATIONS, list)));
         Some(files)
     }
@@ -119,18 +119,17 @@ impl CertificateFile {
         if are_replaced { None } else { Self::active(host, facts) }
     }
 
-    /// Copies of the certificates that the member has, if another copy of the PKI folder has renewed them.
-    fn renewed(host: &Host, facts: &HostFacts, pki: &Pki, now: OffsetDateTime) -> Option<Vec<Self>> {
-        let own = pki.member(&host.name)?;
-        let is_newer = |(name, own): (&str, &pki::Pair)| {
-            facts
-                .tls
-                .certificates
-                .get(name)
-                .is_some_and(|new| pki::is_renewal_of(new, &own.certificate, pki.ca_pem(), now))
-        };
-        ([("server", own.server), ("peer", own.peer)].into_iter().all(is_newer) && is_as_staged(facts))
-            .then(|| Self::active(host, facts))?
+    /// Lists the files of the member's chosen certificates. Those whose key only the host has are copies of its active files.
+    fn list_chosen(host: &Host, facts: &HostFacts, chosen: MemberCertificates<'_>) -> Option<Vec<Self>> {
+        let mut files = Vec::from(Self::of_member(chosen));
+        for file in &mut files {
+            let pair = if file.name.starts_with("server") { chosen.server } else { chosen.peer };
+            if pair.is_key_on_host() {
+                let copy = Self::active(host, facts)?.into_iter().find(|copy| copy.name == file.name)?;
+                *file = Self { mode: file.mode, ..copy };
+            }
+        }
+        Some(files)
     }
 
     /// Copies of the certificates and keys that the member has.
@@ -187,6 +186,22 @@ impl CertificateFile {
 /// The end of a generation's name: a digest of its environment file, and of the certificate files with these digests.
 pub(super) fn name_suffix<'a>(digests: impl Iterator<Item = &'a str>, environment: &'a str) -> String {
     sha256(digests.chain([environment]).collect::<String>()).chars().take(8).collect()
+}
+
+/// Describes the certificates that the host's member could keep. Those of another tool's installation do not count.
+#[must_use]
+pub fn describe_holding(host: &Host, facts: &HostFacts) -> Holding {
+    if facts.installation().is_foreign() || CertificateFile::active(host, facts).is_none() {
+        return Holding::Nothing;
+    }
+    let text_of = |name: &str| facts.tls.certificates.get(name).cloned().unwrap_or_default();
+    Holding::Certificates(HeldCertificates {
+        ca: text_of("ca"),
+        server: text_of("server"),
+        peer: text_of("peer"),
+        are_unaltered: is_as_staged(facts),
+        may_change: true,
+    })
 }
 
 /// Whether nobody has changed the active certificates and keys, as the generation's name shows.

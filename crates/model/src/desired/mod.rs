@@ -18,7 +18,7 @@ pub mod upgrade;
 mod without_spec;
 
 pub use backup_job::{BackupJob, JobFiles};
-pub use certificates::{CertificateFile, have_expired};
+pub use certificates::{CertificateFile, describe_holding, have_expired};
 pub use files::Desired;
 pub use membership::{Founding, Membership};
 pub use sha256::sha256;

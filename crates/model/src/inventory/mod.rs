@@ -27,8 +27,9 @@ pub use model::{
     WHY_NOT_ROOT,
 };
 pub use rules::{is_extra_name, is_loopback, is_unit_line};
-pub use schema::json_schema;
+pub use schema::build_usual_schema;
 pub use select::NoSuchHost;
 pub use spec::{KeyChange, MemberSpec, SharedSpec, Treatment};
+pub use spellings::json_schema;
 pub use starter::{NewHost, SCHEMA_FILE, scalar, starter, starter_for};
 pub use tls::{CertificateFiles, ClientCertificates, ClientSchemes, PeerScheme, Tls};

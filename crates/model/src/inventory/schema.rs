@@ -2,7 +2,7 @@
 
 use super::model::{Become, Confirm, Firewall, Hardening};
 use super::tls::{ClientCertificates, ClientSchemes, PeerScheme};
-use super::values::{HostKeyChecking, ReleaseDigest, Scheme, Settings, Time};
+use super::values::{HostKeyChecking, PathOrSecret, ReleaseDigest, Scheme, Settings, Time};
 use crate::yaml::{Entries, Field, Texts};
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -10,12 +10,12 @@ use serde::Deserialize;
 use std::borrow::Cow;
 use std::num::NonZeroU16;
 
-/// The JSON Schema (draft 2020-12) of an inventory. Editors use it to complete and check the file.
+/// Returns the JSON Schema of an inventory in which each key and value has its usual spelling.
 #[must_use]
-pub fn json_schema() -> String {
+pub fn build_usual_schema() -> serde_json::Value {
     let mut schema = SchemaSettings::draft2020_12().into_generator().into_root_schema_for::<Inventory>();
     schema.insert("title".to_owned(), "etcd-ha inventory".into());
-    format!("{:#}\n", schema.to_value())
+    schema.to_value()
 }
 
 impl<T: JsonSchema> JsonSchema for Field<T> {
@@ -37,7 +37,7 @@ impl<T: JsonSchema> JsonSchema for Field<T> {
 #[serde(default, deny_unknown_fields)]
 #[schemars(extend("required" = ["cluster", "hosts"]))]
 pub(super) struct Inventory {
-    /// Name of the cluster, also used for its token and, by default, its PKI folder.
+    /// Name of the cluster, also used for its token.
     #[schemars(regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"))]
     pub(super) cluster: Field<String>,
     /// Version, options and ports of etcd.
@@ -57,7 +57,7 @@ pub(super) struct Inventory {
     /// Folders on the hosts. Each host can override each key.
     pub(super) paths: Field<Paths>,
     /// Name of the systemd unit. The folders on the hosts are named after it, too. For a second cluster on the same hosts: `etcd-events`, for example. Default: etcd.
-    #[schemars(regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$"))]
+    #[schemars(regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}(\.service)?$"))]
     pub(super) service: Field<String>,
     /// Further lines for the section `[Service]` of the unit, such as `Nice=-10`.
     pub(super) unit: Field<Texts>,
@@ -80,7 +80,7 @@ pub(super) struct Inventory {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Etcd {
     /// Version of etcd, for example 3.6.17. Default: the version that the cluster runs; for a new cluster, the newest known release of 3.5. `etcd-ha init` writes a release of 3.6.
-    #[schemars(regex(pattern = r"^v?[0-9]+\.[0-9]+\.[0-9]+$"))]
+    #[schemars(regex(pattern = r"^[vV]?[0-9]+\.[0-9]+\.[0-9]+$"))]
     pub(super) version: Field<String>,
     /// etcd's options by flag name without dashes, checked against the options of the version. Sizes can have a unit, as in 8GiB.
     pub(super) settings: Field<Settings>,
@@ -195,8 +195,8 @@ pub(super) struct Pki {
     pub(super) dir: Field<String>,
     /// Certificate of your own CA (PEM). Requires `ca_key`.
     pub(super) ca_cert: Field<String>,
-    /// Private key of `ca_cert` (PEM).
-    pub(super) ca_key: Field<String>,
+    /// Private key of `ca_cert` (PEM): a path, or a source with `file` or `command`. A command runs only when something has to be signed.
+    pub(super) ca_key: Field<PathOrSecret>,
     /// Encrypt the key of a new CA. The first deploy asks for the passphrase. Default: false.
     pub(super) encrypt_ca_key: Field<bool>,
     /// Algorithm of new keys. Default: ecdsa-p256.
@@ -217,7 +217,7 @@ pub(super) struct Pki {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Subject {
     /// C: two letters, for example DE.
-    #[schemars(regex(pattern = r"^[A-Z]{2}$"))]
+    #[schemars(regex(pattern = r"^[A-Za-z]{2}$"))]
     pub(super) country: Field<String>,
     /// ST: state or province.
     pub(super) state: Field<String>,

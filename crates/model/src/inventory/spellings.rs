@@ -3,16 +3,27 @@
 //! Each new value keeps the place of the written one. What has more than one meaning stays as it is, and is refused later.
 
 mod cron;
+mod editor_schema;
 mod hosts;
 mod nodes;
 
 use super::rules;
 use crate::yaml::{At, Entry, Node, folded};
 use common::units::boolean;
+pub use editor_schema::json_schema;
 use hosts::address;
 pub(super) use hosts::hosts;
 pub use hosts::name_for;
 use nodes::{change, change_if, each, entry, items, remove_if_off, rename, split, wrap};
+
+/// OpenSSH's names for keys of `ssh`, each with the usual name.
+const SSH_ALIASES: [(&str, &str); 3] =
+    [("identityfile", "identity"), ("proxyjump", "jump"), ("stricthostkeychecking", "host_key_checking")];
+/// Other names for keys of `pki.subject`, each with the usual name.
+const SUBJECT_ALIASES: [(&str, &str); 5] =
+    [("c", "country"), ("st", "state"), ("l", "locality"), ("o", "organization"), ("organisation", "organization")];
+/// Other names for `ecdsa-p256`.
+const ECDSA_NAMES: [&str; 4] = ["ecdsa", "p256", "prime256v1", "secp256r1"];
 
 pub(super) fn respell(root: &mut At<Node>) {
     each(root, |key, value| match key {
@@ -49,12 +60,12 @@ fn tls(section: &mut At<Node>) {
 fn pki(key: &str, value: &mut At<Node>) {
     match key {
         "key" => change(value, |name| match &*folded(name).replace(' ', "") {
-            "ecdsa" | "p256" | "prime256v1" | "secp256r1" => "ecdsa-p256".to_owned(),
+            other if ECDSA_NAMES.contains(&other) => "ecdsa-p256".to_owned(),
             _ => name.replace(' ', "-"),
         }),
+        "cakey" => rename(value, &[("file", "file"), ("command", "command")]),
         "subject" => {
-            let organization = ["o", "organisation"].map(|name| (name, "organization"));
-            rename(value, &[&[("c", "country"), ("st", "state"), ("l", "locality")], &organization[..]].concat());
+            rename(value, &SUBJECT_ALIASES);
             each(value, |key, value| {
                 change_if(key == "country" && value.value.text().len() == 2, value, str::to_ascii_uppercase)
             });
@@ -64,10 +75,7 @@ fn pki(key: &str, value: &mut At<Node>) {
 }
 
 fn ssh(section: &mut At<Node>) {
-    rename(
-        section,
-        &[("identityfile", "identity"), ("proxyjump", "jump"), ("stricthostkeychecking", "host_key_checking")],
-    );
+    rename(section, &SSH_ALIASES);
     each(section, |key, value| match key {
         "address" => change(value, address),
         "jump" | "config" if boolean(value.value.text()) == Some(false) => change(value, |_| "none".to_owned()),

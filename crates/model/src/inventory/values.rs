@@ -1,6 +1,7 @@
 //! Types of values in an inventory, and their JSON Schemas.
 
 use super::model::Become;
+use super::schema::Secret;
 use crate::yaml::{At, Entries, Texts};
 use common::units::duration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -81,6 +82,37 @@ impl<'de> Deserialize<'de> for ReleaseDigest {
     }
 }
 
+/// The path of a file on the controller, or the source of a secret.
+#[derive(Debug, Clone, JsonSchema)]
+#[schemars(untagged, inline)]
+pub(super) enum PathOrSecret {
+    Path(String),
+    Secret(Box<Secret>),
+}
+
+impl<'de> Deserialize<'de> for PathOrSecret {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct SourceVisitor;
+        impl<'de> Visitor<'de> for SourceVisitor {
+            type Value = PathOrSecret;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a path, or a mapping with `file` or `command`")
+            }
+
+            fn visit_str<E: Error>(self, path: &str) -> Result<PathOrSecret, E> {
+                Ok(PathOrSecret::Path(path.to_owned()))
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<PathOrSecret, A::Error> {
+                let secret = Secret::deserialize(MapAccessDeserializer::new(map))?;
+                Ok(PathOrSecret::Secret(Box::new(secret)))
+            }
+        }
+        deserializer.deserialize_any(SourceVisitor)
+    }
+}
+
 macro_rules! json_schemas {
     ($($type:ty: $schema:tt,)*) => {
         $(impl JsonSchema for $type {
@@ -101,16 +133,20 @@ macro_rules! json_schemas {
 
 json_schemas! {
     Become: { "enum": [true, false, "sudo", "doas"] },
-    Time: { "type": "string", "pattern": "^([0-9]+(ms|s|m|h|d))+$" },
-    Texts: { "oneOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }] },
-    Settings: { "type": "object", "additionalProperties": { "type": ["string", "number", "boolean"] } },
+    Time: { "type": "string", "pattern": r"^ *([0-9][0-9_]*(\.[0-9]{1,2})? *[YyWwDdHhMmSs][A-Za-z]* *)+$" },
+    Texts: { "type": ["string", "number", "boolean", "array"], "items": { "type": ["string", "number", "boolean"] } },
+    Settings: {
+        "type": ["object", "null"],
+        "patternProperties": { "[Gg][Aa][Tt][Ee][Ss]$": { "type": ["string", "array", "object"] } },
+        "additionalProperties": { "type": ["string", "number", "boolean", "array"] }
+    },
     Entries<ReleaseDigest>: {
-        "type": "object",
+        "type": ["object", "null"],
         "patternProperties": {
-            "^(amd64|arm64)$": { "type": "string", "pattern": "^[0-9A-Fa-f]{64}$" },
-            r"^[0-9]+\.[0-9]+\.[0-9]+$": {
+            "^(amd64|arm64|x86_64|aarch64)$": { "type": "string", "pattern": "^(sha256:)?[0-9A-Fa-f]{64}$" },
+            r"^[vV]?[0-9]+\.[0-9]+\.[0-9]+$": {
                 "type": "object",
-                "patternProperties": { "^(amd64|arm64)$": { "type": "string", "pattern": "^[0-9A-Fa-f]{64}$" } },
+                "patternProperties": { "^(amd64|arm64|x86_64|aarch64)$": { "type": "string", "pattern": "^(sha256:)?[0-9A-Fa-f]{64}$" } },
                 "additionalProperties": false
             }
         },

@@ -3,7 +3,9 @@
 // clippy.toml allows these in tests, but not in the functions that tests share.
 #![allow(clippy::panic, clippy::unwrap_used)]
 
+use crate::editor_schema::complete_fragment;
 use crate::expected::{compare_problems, files};
+use crate::schema_validator::is_accepted;
 use common::error::Error;
 use etcd::version;
 use model::inventory::{Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, starter};
@@ -110,6 +112,7 @@ fn defaults() {
         pki::Settings {
             dir: "prod.pki".into(),
             external_ca: None,
+            key_command: None,
             encrypt_ca_key: false,
             key: pki::KeyAlgorithm::EcdsaP256,
             subject: pki::Subject::default(),
@@ -269,6 +272,7 @@ fn spellings_with_one_meaning_are_accepted() {
         ("backup: { keep: 3, targets: 's3://b/c' }", "backup: { keep: { last: 3 }, targets: [{ to: 's3://b/c' }] }"),
     ] {
         assert_eq!(three_hosts(other), three_hosts(usual), "{other}");
+        assert!(is_accepted(&complete_fragment(other)), "{other}");
     }
     for user in [r"CORP\ada", "ada@corp.example", "Ada King", "web01$", "ada#root@psm", "zoë"] {
         assert_eq!(three_hosts(&format!("ssh: {{ user: '{user}' }}")).hosts[0].ssh.user.as_deref(), Some(user));
@@ -288,6 +292,7 @@ fn hosts_have_short_forms() {
         let hosts = parsed(&format!("cluster: c\nhosts: {written}")).hosts;
         let pairs: Vec<String> = hosts.iter().map(|host| format!("{}={}", host.name, host.address)).collect();
         assert_eq!(pairs.join(" "), want, "{written}");
+        assert!(is_accepted(&complete_fragment(&format!("hosts: {written}"))), "{written}");
     }
     for slip in [
         "\n  a 10.0.0.1\n  b 10.0.0.2",
@@ -435,7 +440,7 @@ fn keys<'a>(schema: &'a serde_json::Value, definition: Option<&str>) -> BTreeMap
 
 #[test]
 fn the_schema_describes_every_key() {
-    let schema: serde_json::Value = serde_json::from_str(&json_schema()).unwrap();
+    let schema = model::inventory::build_usual_schema();
     assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
     assert_eq!(schema["required"], serde_json::json!(["cluster", "hosts"]));
     assert_eq!(schema["$defs"]["Host"]["required"], serde_json::json!(["name", "address"]));

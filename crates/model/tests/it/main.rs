@@ -2,5 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests read their examples")]
 
+mod editor_schema;
 mod expected;
 mod inventory;
+mod schema_validator;

@@ -1,12 +1,14 @@
 //! The passes of `certs renew`, `revoke` and `rotate-ca`. One changes the PKI folder, and the next brings that to the members.
 
 mod checks;
+mod recorded_clients;
 mod rollout;
 mod rotation;
 
 use self::checks::{
     check_pki_folder_for_action, is_blocked_by_expiry, require_pki_folder_of_members, require_settled_cluster,
 };
+use self::recorded_clients::protect_clients_of_other_folders;
 use self::rollout::{Rollout, build_rollout_inventory, plan_pki_change_or_rollout, plan_rollout};
 use self::rotation::{
     announce_outage_of_rotation, plan_abort_of_rotation, plan_finish_of_rotation, plan_start_of_rotation,
@@ -47,6 +49,7 @@ pub(super) fn plan_certificates(
         return Ok(vec![pass]);
     }
     require_settled_cluster(cluster)?;
+    protect_clients_of_other_folders(request, cluster, action, remarks)?;
     let rollout = prepare_rollout(request, cluster, action, allow_outage, remarks)?;
     check_new_certificates_against_settings(cluster, &rollout.inventory, action, remarks)?;
     match action {

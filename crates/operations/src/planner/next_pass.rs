@@ -8,8 +8,8 @@ use super::evidence::{Evidence, Halt};
 use super::guards::adopted::check_request_on_adopted_cluster;
 use super::guards::clients::{protect_clients_of_leaving_members, warn_of_patroni_before_upgrade};
 use super::guards::credentials::{
-    keep_certificates_if_pki_is_unfit, refuse_change_of_frozen_pki, refuse_restarts_with_expired_ca,
-    require_etcd_login, withhold_refused_password,
+    keep_certificates_if_pki_is_unfit, refuse_change_of_frozen_pki, refuse_deploy_without_login,
+    refuse_restarts_with_expired_ca, require_etcd_login, withhold_refused_password,
 };
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
@@ -91,6 +91,7 @@ fn plan_request(
     let restriction = check_request_on_adopted_cluster(request, cluster, evidence, remarks)?;
     refuse_restarts_with_expired_ca(intent, cluster)?;
     require_etcd_login(intent, cluster, &evidence.done)?;
+    refuse_deploy_without_login(request, cluster, remarks)?;
     refuse_change_of_frozen_pki(intent, cluster, evidence)?;
     report_own_writes_before_data_loss(intent, cluster, evidence, remarks)?;
 

@@ -47,6 +47,17 @@ impl Playbook {
         self.has_task(|task| matches!(task, HostTaskKind::StageConfig(_)))
     }
 
+    /// Whether a play issues the certificates that are missing.
+    #[must_use]
+    pub fn issues_certificates(&self) -> bool {
+        self.plays.iter().any(|play| match &play.tasks {
+            Tasks::Controller(tasks) => {
+                tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Certificates(_)))
+            }
+            Tasks::Hosts { .. } => false,
+        })
+    }
+
     /// Whether a play has such a task for hosts.
     #[must_use]
     pub fn has_task(&self, is_wanted: fn(&HostTaskKind) -> bool) -> bool {

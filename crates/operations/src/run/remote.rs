@@ -1,6 +1,7 @@
 //! Real hosts as the site of a run.
 
 mod evidence;
+mod pki_folder;
 mod rewinds;
 
 use super::existing;
@@ -17,8 +18,8 @@ use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
 use hosts::fleet::{
-    Fleet, FleetOptions, PkiRecordScope, TaskError, reboot_controller_if_requested, store_first_specs,
-    update_pki_records,
+    Fleet, FleetOptions, PkiRecordScope, TaskError, list_recorded_clients, reboot_controller_if_requested,
+    store_first_specs, update_pki_records,
 };
 use model::cluster::health::{ClusterHealth, Verdict};
 use model::inventory::Inventory;
@@ -59,6 +60,10 @@ pub struct Finished {
     pub digests: BTreeMap<Arch, String>,
     /// What is wrong with the cluster, if the run was refused.
     pub findings: Vec<Finding>,
+    /// What was done to bring this machine's PKI folder up to date.
+    pub folder_changes: Vec<String>,
+    /// The clients that `connect` has given endpoints.
+    pub clients: Vec<pki::Connected>,
 }
 
 impl<'a> Remote<'a> {
@@ -89,7 +94,11 @@ impl<'a> Remote<'a> {
         let fleet = self.fleet.clone();
         let fleets = self.fleets();
         let mut finished = Finished::default();
-        if let Some(Outcome { run, dry, .. }) = outcome {
+        if let Some(outcome @ Outcome { run, dry, .. }) = outcome {
+            if !request.dry_run && run.exit() == ExitStatus::Done {
+                finished.folder_changes = Box::pin(pki_folder::update_folder_after(&fleet, outcome)).await;
+            }
+            finished.clients = list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await.unwrap_or_default();
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
                 finished.health = fleet.health_cache.get_health_for_end_of_run().await.ok();
             }

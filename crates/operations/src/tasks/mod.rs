@@ -163,7 +163,7 @@ tasks! {
     ControllerTaskKind: ControllerTask on Cluster<'_>, with Fleet {
         /// Fetch and check the release.
         install::fetch_release::FetchRelease,
-        /// Issue the certificates.
+        /// Issue the certificates. With `admin`, also renew the admin certificate now, and not after the run.
         install::certificates::Certificates,
         /// With `firewall: manage`, open the members' ports on all hosts. With `close: unused` or `all`, close ports instead.
         install::firewall::Firewall,

@@ -24,7 +24,8 @@ fn with_copy() -> (Controller, Settings) {
 }
 
 fn merged(settings: &Settings, list: &Revocations, passphrase: Option<&Passphrase>) -> Pki {
-    Pki::with_lists(settings, "prod", &[], std::slice::from_ref(list), passphrase, OffsetDateTime::now_utc()).unwrap()
+    let situation = pki::Situation { lists: vec![list.clone()], ..Default::default() };
+    Pki::load_for_hosts(settings, "prod", &[], &situation, passphrase, OffsetDateTime::now_utc()).unwrap()
 }
 
 #[test]

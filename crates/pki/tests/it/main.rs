@@ -9,6 +9,7 @@ mod external;
 mod folder;
 mod found;
 mod life;
+mod recorded_clients;
 
 use common::error::{ExitStatus, Explain as _};
 use common::testing::installed;
@@ -41,6 +42,7 @@ impl Controller {
         let settings = Settings {
             dir: home.path().join("prod.pki"),
             external_ca: None,
+            key_command: None,
             encrypt_ca_key: false,
             key: KeyAlgorithm::EcdsaP256,
             subject: Subject::default(),

@@ -39,6 +39,7 @@ impl Cluster {
         let settings = Settings {
             dir: folder.path().join("prod.pki"),
             external_ca: None,
+            key_command: None,
             encrypt_ca_key: false,
             key: KeyAlgorithm::EcdsaP256,
             subject: Subject::default(),

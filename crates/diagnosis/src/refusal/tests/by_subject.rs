@@ -100,6 +100,8 @@ fn certificates() {
         CertificateObstacle::NoCaKey,
         CertificateObstacle::NotTrusted { ca: "CA".into(), since: "SINCE".into() },
         CertificateObstacle::InventoryNamesOthers,
+        CertificateObstacle::ClientsOfOtherFolder { names: vec!["billing".into()], file: "prod.yaml".into() },
+        CertificateObstacle::PlanNeedsLogin,
         CertificateObstacle::NeedsOutage { why: "WHY".into() },
         CertificateObstacle::NoClientCertificates { host: "node02".into() },
         CertificateObstacle::FolderCannotIssue {

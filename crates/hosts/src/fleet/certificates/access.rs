@@ -1,22 +1,22 @@
 //! Chooses the credentials with which a run calls the members.
 //!
 //! The certificate is the first of these that there is: the admin's in the PKI folder, one that the folder's CA issues in memory, and
-//! a member's own from its host. The inventory's password goes with any of them.
+//! a member's own from its host. A CA key that is encrypted or comes from a command is used only if that one does not suffice.
+//! The inventory's password goes with any of them.
 
-use super::member_certificate::{MemberTlsFiles, read_member_tls_files};
-use super::pki_record::{
-    does_any_member_ca_differ_from_folder, is_configured_for_cluster, is_rotation_aborted_elsewhere,
-};
+mod borrowing;
+
+use super::pki_record::does_any_member_ca_differ_from_folder;
 use crate::fleet::{Connections, Controller, FactsCache, FleetOptions, TaskError};
 use common::boxed;
 use common::error::{Explain as _, line};
-use futures::future::select_ok;
 use model::cluster::health::AccessDenial;
 use model::desired::sha256;
 use model::inventory::{Host, Inventory};
 use pki::{Pair, Pki, PkiError};
 use rpc::Access;
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
 use tokio::sync::Mutex;
@@ -31,6 +31,9 @@ pub struct MemberCredentials {
     /// Whether a host's certificate may be used even if the host does not have this cluster's name.
     may_borrow_from_any_host: bool,
     borrowed: Mutex<BorrowedAccess>,
+    has_tried_to_sign_admin: AtomicBool,
+    /// Whether the run calls the members without SSH.
+    calls_directly: bool,
     /// The error of a host that has not given its member's key, because sudo would log it.
     withheld_key_error: OnceLock<TaskError>,
 }
@@ -59,6 +62,8 @@ impl MemberCredentials {
             may_borrow_from_any_host: options.may_borrow,
             borrowed: Mutex::new(BorrowedAccess::NotAsked),
             withheld_key_error: OnceLock::new(),
+            has_tried_to_sign_admin: AtomicBool::new(false),
+            calls_directly: options.direct,
         }
     }
 
@@ -78,7 +83,7 @@ impl MemberCredentials {
     /// Chooses an admin certificate when the stored one is unusable because of `problem`. `None` if there is no substitute.
     fn find_substitute_admin<'a>(&self, pki: &'a Pki, problem: &PkiError) -> Option<&'a Pair> {
         if let Some(reissued_in_memory) = pki.new_admin()
-            && is_admin_expired_or_revoked(problem)
+            && (is_admin_expired_or_revoked(problem) || !pki.has_admin_file())
         {
             return Some(reissued_in_memory);
         }
@@ -143,7 +148,14 @@ impl MemberCredentials {
     /// # Errors
     /// The host cannot be observed, or neither the folder nor the host has credentials.
     pub async fn get_for_program_on(&self, host: &Host) -> Result<Access, TaskError> {
-        let folder_access = self.load_from_pki_folder().await;
+        let mut folder_access = self.load_from_pki_folder().await;
+        // The program runs as etcd's user `root`, and cannot change its certificate after a refusal.
+        if folder_access.is_err()
+            && self.inventory.auth.is_none()
+            && let Some(admin) = self.controller.sign_admin_in_memory().await
+        {
+            folder_access = Ok(access_with(&*self.controller.pki().await?, &admin));
+        }
         let facts = self.facts_cache.get_or_observe(host).await?;
         let host_ca = facts.tls.certificates.get("ca");
         if let Ok(access) = &folder_access
@@ -177,138 +189,6 @@ impl MemberCredentials {
         Ok(Access { login: self.controller.login().await?.cloned(), ..access })
     }
 
-    /// Returns the credentials from a member's host that stand in for an unusable PKI folder. The hosts are asked only once.
-    /// `None` if this run has needed none, or no host has given any.
-    async fn borrow_if_needed(&self) -> Option<Access> {
-        let is_folder_unusable = self.does_folder_lack_valid_certificates().await;
-        let mut borrowed = self.borrowed.lock().await;
-        if is_folder_unusable && matches!(*borrowed, BorrowedAccess::NotAsked) {
-            *borrowed = match self.borrow_from_any_host().await {
-                Some(access) => BorrowedAccess::Available(access),
-                None => BorrowedAccess::Unavailable,
-            };
-        }
-        // Credentials that were borrowed earlier stay in use, even if the folder looks usable.
-        let BorrowedAccess::Available(access) = &*borrowed else { return None };
-        Some(copy_without_login(access))
-    }
-
-    /// Whether the certificates in the PKI folder are missing or damaged, or its admin certificate has expired or is revoked.
-    async fn does_folder_lack_valid_certificates(&self) -> bool {
-        let Err(TaskError::Pki(error)) = self.load_from_pki_folder().await else { return false };
-        error.is_of_lost_files() || is_admin_expired_or_revoked(&error)
-    }
-
-    /// Switches to credentials from a member's host if the `rejected` ones come from an outdated copy of the PKI folder.
-    /// Returns whether it has switched. The hosts are asked only once.
-    pub(crate) async fn borrow_instead_of(&self, rejected: &Access) -> bool {
-        let mut borrowed = self.borrowed.lock().await;
-        let were_hosts_asked = !matches!(*borrowed, BorrowedAccess::NotAsked);
-        let folder_has_no_certificate = rejected.certificate.is_empty();
-        if were_hosts_asked || folder_has_no_certificate {
-            return false;
-        }
-        *borrowed = self.borrow_if_folder_is_outdated(&rejected.ca).await;
-        matches!(*borrowed, BorrowedAccess::Available(_))
-    }
-
-    /// Returns credentials from a member's host if this machine's copy of the PKI folder is outdated. There are two signs:
-    /// - The user of another copy has aborted the folder's CA rotation.
-    /// - The member has none of the CAs in `folder_ca`.
-    ///
-    /// `Unavailable` is final: the folder is current, or no host gives credentials. `NotAsked` allows a later attempt.
-    async fn borrow_if_folder_is_outdated(&self, folder_ca: &str) -> BorrowedAccess {
-        let is_rotation_aborted = is_rotation_aborted_elsewhere(&self.inventory, &self.facts_cache).await;
-        let is_rotation_under_way = self.is_rotating_ca() && !is_rotation_aborted;
-        if is_rotation_under_way {
-            // A different CA proves nothing now, since the folder may be ahead of the members.
-            return BorrowedAccess::NotAsked;
-        }
-        let Some(host_access) = self.borrow_from_any_host().await else { return BorrowedAccess::Unavailable };
-        let is_folder_outdated = is_rotation_aborted || !have_common_ca(&host_access.ca, folder_ca);
-        if is_folder_outdated { BorrowedAccess::Available(host_access) } else { BorrowedAccess::Unavailable }
-    }
-
-    /// Keeps using what an earlier pass has borrowed. Its open connections would hide that the PKI folder does not fit.
-    pub(crate) async fn copy_borrowed_from(&self, earlier: &Self) {
-        if let BorrowedAccess::Available(access) = &*earlier.borrowed.lock().await {
-            *self.borrowed.lock().await = BorrowedAccess::Available(copy_without_login(access));
-        }
-    }
-
-    /// Drops the credentials from a host, so that the PKI folder is tried again.
-    pub(crate) async fn forget_borrowed(&self) {
-        *self.borrowed.lock().await = BorrowedAccess::NotAsked;
-    }
-
-    fn is_rotating_ca(&self) -> bool {
-        pki::Stage::read(&self.inventory.pki).is_ok_and(|stage| stage.is_some())
-    }
-
-    /// Asks all hosts at once for their members' credentials, and returns the first that arrive.
-    async fn borrow_from_any_host(&self) -> Option<Access> {
-        let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.borrow_from(host)));
-        let (access, _slower_attempts) = select_ok(attempts).await.ok()?;
-        Some(access)
-    }
-
-    /// Reads the CA of the host's member, and returns it with a client certificate that the member accepts: an admin
-    /// certificate of that CA if this machine has one, or else the member's own.
-    ///
-    /// # Errors
-    /// The host may belong to another cluster, its files cannot be read, or it withholds a key that is needed.
-    async fn borrow_from(&self, host: &Host) -> Result<Access, TaskError> {
-        if !self.may_borrow_from(host).await? {
-            return Err(TaskError::unobserved(host));
-        }
-        let connection = self.connections.get(host).await?;
-        let MemberTlsFiles { ca, certificate, key } = read_member_tls_files(&connection, host).await?;
-        // With etcd's authentication, only the admin certificate has all rights.
-        if let Some(admin) = self.find_admin_issued_by(&ca).await {
-            let key = Zeroizing::new(admin.key.expose().to_owned());
-            return Ok(Access { ca, certificate: admin.certificate, key, login: None });
-        }
-        let Some(key) = key else {
-            // The host has withheld the key, because sudo would log it. Later messages mention this error.
-            let error =
-                self.withheld_key_error.get_or_init(|| connection.output_logged("read the member's key").into());
-            return Err(TaskError::explained(error));
-        };
-        Ok(Access { ca, certificate, key, login: None })
-    }
-
-    /// Whether the run may use the certificate on `host` as its own. The host has to belong to this cluster, so that a wrong
-    /// address in the inventory gives no access to another one. The check is skipped if the command allows any host, and during
-    /// a CA rotation.
-    async fn may_borrow_from(&self, host: &Host) -> Result<bool, TaskError> {
-        if self.may_borrow_from_any_host || self.is_rotating_ca() {
-            return Ok(true);
-        }
-        let facts = self.facts_cache.get_or_observe(host).await?;
-        let has_etcd_data = facts.has_wal();
-        if has_etcd_data {
-            return Ok(is_configured_for_cluster(host, &facts, &self.inventory.cluster));
-        }
-        // Without data, only the inventory can tie the host's certificate to this cluster.
-        let inventory_names_certificate_files = host.tls.files.is_some();
-        Ok(inventory_names_certificate_files)
-    }
-
-    /// Finds an admin certificate that `ca` has issued: a stored one that is not revoked, or else one that exists only in memory.
-    async fn find_admin_issued_by(&self, ca: &str) -> Option<Pair> {
-        let loaded_pki = self.controller.pki().await;
-        let stored_admin = pki::admin_accepted_by(&self.inventory.pki, ca, OffsetDateTime::now_utc());
-        // If the PKI folder does not load as a whole, revocations are unknown, and there is no certificate in memory.
-        let Ok(pki) = loaded_pki else { return stored_admin };
-        if let Some(admin) = stored_admin
-            && !pki.revocations().has(&admin.certificate)
-        {
-            return Some(admin);
-        }
-        let admin_in_memory = pki.new_admin();
-        admin_in_memory.filter(|admin| pki::is_issued_by(&admin.certificate, ca)).cloned()
-    }
-
     /// Extends an error of the PKI folder if a member's key could have replaced the folder, but its host has withheld the key
     /// because sudo would log it. Returns any other error unchanged.
     fn mention_withheld_key(&self, error: TaskError) -> TaskError {
@@ -321,7 +201,7 @@ impl MemberCredentials {
         TaskError::problem(error.exit(), message, hint)
     }
 
-    /// Returns a warning if the run has to use a member's credentials, because the PKI folder lacks the admin certificate or the CA.
+    /// Returns a warning if the run has to use a member's credentials, because this machine lacks the CA or has a damaged admin certificate.
     pub async fn describe_lost_pki(&self) -> Option<String> {
         // A cluster with certificates from an external CA needs no PKI folder.
         if self.inventory.orders_certificates() {
@@ -332,6 +212,10 @@ impl MemberCredentials {
         let has_members_ca = self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &members_ca));
         if !has_members_ca {
             return Some(self.describe_lost_ca().await);
+        }
+        let has_only_ca = self.controller.pki().await.is_ok_and(|pki| !pki.has_admin_file());
+        if has_only_ca && !self.inventory.pki.is_without_ca_key() {
+            return None;
         }
         // An expired or revoked admin certificate has its own message.
         if self.explain_refused_admin().await.is_some() {

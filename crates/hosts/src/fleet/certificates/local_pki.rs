@@ -70,12 +70,11 @@ async fn do_hosts_record_a_rotation(inventory: &Inventory, facts_cache: &FactsCa
 }
 
 /// Copies the certificates, the pending changes and the state of a CA rotation into a plain value without private keys.
-fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError> {
-    let pending_changes = pki.changes().iter().map(ToString::to_string).collect();
-    let changes_only_file_modes = pki.changes().iter().all(|change| matches!(change, Change::Restrict { .. }));
+///
+/// # Errors
+/// The PKI folder cannot be read.
+pub fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError> {
     let mut summary = LocalPki {
-        issue: pending_changes,
-        changes_folder: !changes_only_file_modes,
         warnings: pki.warnings().to_vec(),
         ca: pki.ca_pem().to_owned(),
         new_ca: pki.creates_ca(),
@@ -84,6 +83,7 @@ fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError
         revoked: pki.revocations().serials.clone(),
         ..LocalPki::default()
     };
+    add_changes_to_summary(&mut summary, pki);
     for host in &inventory.hosts {
         if let Some(member) = pki.member(&host.name) {
             summary.members.insert(host.name.clone(), member.server.certificate.clone());
@@ -93,6 +93,25 @@ fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskError
         add_rotation_to_summary(&mut summary, rotation);
     }
     Ok(summary)
+}
+
+/// Sorts the pending changes into those that the cluster needs, and those that only bring this copy of the folder up to date.
+fn add_changes_to_summary(summary: &mut LocalPki, pki: &Pki) {
+    // A new CA and a rotation exist only in this folder, so the cluster depends on all of its changes.
+    let is_only_copy = pki.creates_ca() || pki.rotation().is_some();
+    for change in pki.changes() {
+        if is_only_copy || !change.is_upkeep() {
+            summary.issue.push(change.to_string());
+        } else {
+            summary.upkeep.push(change.to_string());
+        }
+        if is_only_copy && !matches!(change, Change::Restrict { .. }) {
+            summary.changes_folder = true;
+        }
+    }
+    if summary.issue.is_empty() && pki.members_await_signature() {
+        summary.issue.push("sign one list with the revocations of all members".to_owned());
+    }
 }
 
 /// Notes in `summary` that a CA rotation is under way, and which CA file the members have yet to get at its end.
@@ -125,7 +144,7 @@ async fn describe_last_ca_change(
 
 /// Lists the readable PKI folders beside the configured one, keyed by the SHA-256 of their CA file. One of them may be the
 /// right one, because renaming an inventory file changes its default PKI folder.
-fn find_sibling_pki_folders(inventory: &Inventory) -> BTreeMap<String, PathBuf> {
+pub(crate) fn find_sibling_pki_folders(inventory: &Inventory) -> BTreeMap<String, PathBuf> {
     let parent = inventory.pki.dir.parent().unwrap_or(Path::new(""));
     let is_next_to_inventory = inventory.path.parent() == Some(parent);
     // A bare folder name has an empty parent, which `read_dir` does not accept.

@@ -100,6 +100,7 @@ pub(crate) async fn load_peer_access(
 
     // The key crosses the network only if this machine does not have it.
     if let Some(local) = pki.member(&host.name)
+        && !local.peer.is_key_on_host()
         && has_peer_certificate(&facts, staged_generation, &local.peer.certificate)
     {
         return Some(access_without_ca(&local.peer.certificate, local.peer.key.expose()));

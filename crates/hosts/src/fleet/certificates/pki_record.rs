@@ -9,7 +9,7 @@ use model::cluster::bootstrap::Found;
 use model::desired::sha256;
 use model::host::{HostFacts, Installation};
 use model::inventory::{Host, Inventory};
-use pki::{Pki, Record, Rotation};
+use pki::{Connected, Pki, PkiError, Record, Rotation};
 use std::sync::Arc;
 
 /// What the hosts are to record about the PKI folder.
@@ -36,16 +36,12 @@ pub(super) async fn does_any_member_ca_differ_from_folder(controller: &Controlle
     }
 }
 
-/// Returns the observed hosts on which etcd-ha, with its current file layout, has set up a member of this cluster with TLS.
-/// Only those hosts keep a record of the certificates that were issued.
-async fn find_managed_tls_hosts<'a>(
-    inventory: &Inventory,
-    facts_cache: &'a FactsCache,
-) -> Vec<(&'a Host, Arc<HostFacts>)> {
+/// Returns the observed hosts on which etcd-ha, with its current file layout, has set up a member of this cluster.
+/// Only those hosts keep a record of the clients.
+async fn find_managed_hosts<'a>(inventory: &Inventory, facts_cache: &'a FactsCache) -> Vec<(&'a Host, Arc<HostFacts>)> {
     let mut hosts = facts_cache.observed_hosts().await;
     hosts.retain(|(host, facts)| {
-        let uses_tls = facts.trusted_ca().is_some();
-        has_current_layout(facts) && uses_tls && is_configured_for_cluster(host, facts, &inventory.cluster)
+        has_current_layout(facts) && is_configured_for_cluster(host, facts, &inventory.cluster)
     });
     hosts
 }
@@ -65,16 +61,27 @@ pub(super) fn is_configured_for_cluster(host: &Host, facts: &HostFacts, cluster_
 
 /// Whether an observed host has certificates that etcd-ha has installed for this cluster.
 pub async fn has_certificates_on_hosts(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
-    !find_managed_tls_hosts(inventory, facts_cache).await.is_empty()
+    find_managed_hosts(inventory, facts_cache).await.iter().any(|(_, facts)| facts.trusted_ca().is_some())
 }
 
-/// Returns the union of the observed hosts' records of client certificates and CA rotations.
+/// Merges the observed hosts' records of client certificates and CA rotations.
 pub async fn merge_pki_records(inventory: &Inventory, facts_cache: &FactsCache) -> Record {
-    let mut record = Record::default();
-    for (_, facts) in find_managed_tls_hosts(inventory, facts_cache).await {
-        record = record.merged(&facts.tls.pki_record);
-    }
-    record
+    let hosts = find_managed_hosts(inventory, facts_cache).await;
+    let records: Vec<&Record> = hosts.iter().map(|(_, facts)| &facts.tls.pki_record).collect();
+    Record::agreed_by(&records)
+}
+
+/// Lists the clients that `connect` has given endpoints, by the PKI folder and by the observed hosts' records.
+///
+/// # Errors
+/// The PKI folder cannot be read.
+pub async fn list_recorded_clients(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+) -> Result<Vec<Connected>, PkiError> {
+    let hosts = find_managed_hosts(inventory, facts_cache).await;
+    let records: Vec<&Record> = hosts.iter().map(|(_, facts)| &facts.tls.pki_record).collect();
+    pki::list_recorded_clients(&inventory.pki, &records)
 }
 
 /// Whether a run with another copy of the PKI folder has aborted the CA rotation that is under way in this copy.
@@ -134,7 +141,7 @@ pub async fn find_longest_revocation_list(
     // The folder may be an old copy, so get at least one host's list into the cache. If that fails, the other lists have to do.
     let _ = facts_cache.get_or_observe(backup_source).await;
     let folder_list = controller.pki().await.map(|pki| pki.revocations().clone()).unwrap_or_default();
-    let hosts = find_managed_tls_hosts(inventory, facts_cache).await;
+    let hosts = find_managed_hosts(inventory, facts_cache).await;
     let host_with_longest_list = hosts.iter().max_by_key(|(_, facts)| facts.tls.revoked.len());
     if let Some((_, facts)) = host_with_longest_list
         && facts.tls.revoked.len() > folder_list.serials.len()
@@ -155,12 +162,13 @@ pub async fn update_pki_records(
     facts_cache: &FactsCache,
     scope: PkiRecordScope,
 ) -> Result<usize, TaskError> {
-    let hosts = find_managed_tls_hosts(inventory, facts_cache).await;
+    let hosts = find_managed_hosts(inventory, facts_cache).await;
     if hosts.is_empty() {
         return Ok(0);
     }
     let record_of_hosts = merge_pki_records(inventory, facts_cache).await;
-    let mut complete_record = record_of_hosts.merged(&Record::of_clients(&inventory.pki)?);
+    let mut complete_record =
+        record_of_hosts.merged(&Record::of_clients(&inventory.pki)?).with_endpoints_of_folder(&inventory.pki)?;
     // If `scope` asks for it, the record also names the CA rotation that is under way.
     if let Some(rotation) = Rotation::read(&inventory.pki)?
         && scope == PkiRecordScope::ClientsAndRotation

@@ -19,7 +19,8 @@ pub type NameClaims = BTreeMap<String, NameClaim>;
 
 impl NameClaim {
     /// `None` if all names of the member come from the user.
-    pub(super) fn of(host: &Host, facts: &HostFacts) -> Option<Self> {
+    #[must_use]
+    pub fn of(host: &Host, facts: &HostFacts) -> Option<Self> {
         let mut former = former_names(host, facts).names;
         former.extend(addresses_to_inherit(host, facts).into_iter().filter(|address| !host.names().contains(address)));
         if former.is_empty() && host.unproven_names.is_empty() {
@@ -30,6 +31,11 @@ impl NameClaim {
             certificates.push(certificate.clone());
         }
         Some(Self { former, certificates })
+    }
+
+    /// Adds certificates that may prove the claimed names. They count only if the cluster's CA has issued them.
+    pub(super) fn add_evidence(&mut self, certificates: impl Iterator<Item = String>) {
+        self.certificates.extend(certificates);
     }
 }
 
@@ -53,9 +59,10 @@ fn proven_names(host: &Host, claim: &NameClaim, proofs: &[Profile]) -> Result<pk
 }
 
 /// The claim's certificates that our CA has issued, and the members' certificates in the PKI folder.
-fn proofs(inventory: &Inventory, claim: &NameClaim) -> Result<Vec<Profile>, PkiError> {
+fn proofs(inventory: &Inventory, claim: &NameClaim, stand_in_ca: Option<&str>) -> Result<Vec<Profile>, PkiError> {
     let settings = &inventory.pki;
-    let mut cas = std::fs::read_to_string(settings.ca_files().certificate).unwrap_or_default();
+    let mut cas = std::fs::read_to_string(settings.ca_files().certificate)
+        .unwrap_or_else(|_| stand_in_ca.unwrap_or_default().to_owned());
     cas.extend(pki::Rotation::read(settings)?.map(|rotation| rotation.old));
     let issued = claim.certificates.iter().filter(|text| pki::is_issued_by(text, &cas)).cloned();
     let stored = |host: &Host| std::fs::read_to_string(settings.dir.join(format!("{}-server.pem", host.name))).ok();
@@ -64,7 +71,11 @@ fn proofs(inventory: &Inventory, claim: &NameClaim) -> Result<Vec<Profile>, PkiE
 }
 
 /// The members whose certificates etcd-ha issues. The end of a rotation also replaces those from elsewhere.
-pub fn members_to_certify(inventory: &Inventory, claims: &NameClaims) -> Result<Vec<pki::Member>, PkiError> {
+pub(super) fn members_to_certify(
+    inventory: &Inventory,
+    claims: &NameClaims,
+    stand_in_ca: Option<&str>,
+) -> Result<Vec<pki::Member>, PkiError> {
     let replaces_all = pki::Stage::read(&inventory.pki)?.is_some_and(pki::Stage::is_finishing);
     let is_ours = |host: &&Host| if replaces_all { host.tls.has_certificates() } else { host.tls.is_issued() };
     let member = |host: &Host| {
@@ -72,7 +83,7 @@ pub fn members_to_certify(inventory: &Inventory, claims: &NameClaims) -> Result<
             return Ok(certificate_names(host));
         }
         let claim = claims.get(&host.name).cloned().unwrap_or_default();
-        proven_names(host, &claim, &proofs(inventory, &claim)?)
+        proven_names(host, &claim, &proofs(inventory, &claim, stand_in_ca)?)
     };
     inventory.hosts.iter().filter(is_ours).map(member).collect()
 }

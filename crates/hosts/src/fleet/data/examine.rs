@@ -121,7 +121,8 @@ async fn find_cut_in_open_log(
 }
 
 /// Whether the log ends before the member's newest raft snapshot. etcd cuts its log at a damaged record, and the rest looks intact.
-fn is_log_cut(log: &Wal, facts: &HostFacts) -> bool {
+#[must_use]
+pub fn is_log_cut(log: &Wal, facts: &HostFacts) -> bool {
     facts.data.as_ref().is_some_and(|data| log.end.last().index < data.raft_snapshot)
 }
 

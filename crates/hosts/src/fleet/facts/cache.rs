@@ -166,9 +166,10 @@ impl FactsCache {
         facts
     }
 
-    /// Passes the member's former names and its revocation list to the controller, which keeps both when it issues certificates.
+    /// Passes the member's certificates, former names and revocation list to the controller, which issues what is missing.
     async fn remember_for_new_certificates(&self, host: &Host, facts: &HostFacts) {
         self.controller.remember_former_names(host, facts).await;
+        self.controller.remember_held_certificates(host, facts).await;
         if let Some(ca) = facts.tls.certificates.get("ca") {
             self.controller.remember_revocation_list(Some(ca), &facts.tls.revocation_list).await;
         }

@@ -122,6 +122,12 @@ impl HealthCache {
                 probes = self.clients.probe_all(&access).await;
             }
         }
+        let is_denied = probes.iter().any(|probe| probe.report.as_ref().is_ok_and(|report| report.denied));
+        if is_denied && self.credentials.switch_to_admin().await {
+            self.clients.disconnect_all().await;
+            access = self.credentials.get_even_if_invalid().await?;
+            probes = self.clients.probe_all(&access).await;
+        }
         Ok(self.assess_answers(probes, &access).await)
     }
 

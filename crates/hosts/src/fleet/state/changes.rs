@@ -94,9 +94,7 @@ impl Fleet {
     pub async fn refresh(&self) {
         self.health_cache.forget_all_comparisons().await;
         self.connections.forget_failures().await;
-        // The next observations of the hosts collect these names again.
-        let names_to_keep_in_certificates = &self.controller.claims;
-        names_to_keep_in_certificates.lock().await.clear();
+        self.controller.forget_certificates_of_hosts().await;
         // Another run may have changed the PKI folder.
         self.controller.forget_pki().await;
         self.credentials.forget_borrowed().await;

@@ -22,6 +22,8 @@ impl Fleet {
             leaving: self.options.leaving.as_deref(),
             restore: self.options.restore.as_ref(),
             rotation: pki::Stage::read(&self.inventory.pki)?,
+            // A folder that cannot be read is reported where its certificates are needed.
+            client_names: pki::client_names(&self.inventory.pki).unwrap_or_default(),
             ..requested_files
         })
     }
@@ -65,6 +67,7 @@ impl Fleet {
             restore: None,
             backup_job: Fact::Unknown(Reason::NotRequested("backup_job")),
             rotation: None,
+            client_names: Vec::new(),
             begun: self.started,
         }
     }

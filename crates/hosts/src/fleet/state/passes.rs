@@ -1,7 +1,7 @@
 //! Creates the fleet of each pass. A run consists of passes, and each pass applies one playbook with its own inventory.
 
 use crate::fleet::connections::{ConnectionRules, Link};
-use crate::fleet::controller::SeenList;
+use crate::fleet::controller::pki_inputs::PkiMemory;
 use crate::fleet::facts::cache::CachedHost;
 use crate::fleet::facts::membership::MembershipCache;
 use crate::fleet::members::clients::ClientSlot;
@@ -30,7 +30,7 @@ pub(super) struct SharedByPasses {
     /// The hosts of all passes so far.
     pool: Vec<PooledHost>,
     connection_rules: Arc<ConnectionRules>,
-    revocation_lists: Arc<Mutex<Vec<SeenList>>>,
+    pki_memory: Arc<Mutex<PkiMemory>>,
     open_records: Arc<OpenRecords>,
     /// The settings of a new cluster, in case the hosts have none. They stay while the hosts stay the same.
     founding: Founding,
@@ -74,7 +74,7 @@ impl Fleet {
         let shared = SharedByPasses {
             pool: hosts.clone(),
             connection_rules: Arc::new(ConnectionRules::new(options.forks)),
-            revocation_lists: Arc::default(),
+            pki_memory: Arc::default(),
             open_records: Arc::default(),
             founding: generate_new_cluster_settings(&inventory),
             started: OffsetDateTime::now_utc(),
@@ -98,14 +98,15 @@ impl Fleet {
         }
         // Keep using any credentials that were read from a host in place of an unusable PKI folder.
         next.credentials.copy_borrowed_from(&self.credentials).await;
-        next.remember_former_member_names().await;
+        next.remember_certificates_of_hosts().await;
         next
     }
 
-    /// Tells the controller, which issues the certificates, which names the members had. New certificates must keep them.
-    async fn remember_former_member_names(&self) {
+    /// Tells the controller, which issues the certificates, which certificates and former names the members have.
+    async fn remember_certificates_of_hosts(&self) {
         for (host, facts) in self.facts_cache.observed_hosts().await {
             self.controller.remember_former_names(host, &facts).await;
+            self.controller.remember_held_certificates(host, &facts).await;
         }
     }
 
@@ -121,7 +122,7 @@ impl Fleet {
         let cached_hosts = hosts.iter().map(|host| (host.id.name.clone(), host.facts.clone())).collect();
         let client_slots = hosts.iter().map(|host| (host.id.name.clone(), host.client.clone())).collect();
 
-        let controller = Arc::new(Controller::new(&inventory, &reporter, &options, &shared.revocation_lists));
+        let controller = Arc::new(Controller::new(&inventory, &reporter, &options, &shared.pki_memory));
         let connections = Arc::new(Connections::new(&inventory, &reporter, &options, links, &shared.connection_rules));
         let facts_cache = Arc::new(FactsCache::new(&inventory, &controller, &connections, cached_hosts));
         let membership = MembershipCache::new(&facts_cache, options.restore.as_ref(), &shared.founding);

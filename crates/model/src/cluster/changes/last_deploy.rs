@@ -169,16 +169,30 @@ impl Cluster<'_> {
 }
 
 impl HostNode<'_> {
+    /// Whether a deploy leaves the host's spec as it is, and only renews certificates or repairs files. A rollback then still
+    /// undoes the deploy before it.
+    fn has_nothing_to_undo(&self, deploy: &Deploy, generation: &str) -> bool {
+        let Some(state) = self.facts.spec_state() else { return false };
+        let inventory = self.cluster.inventory;
+        if state.deployed.spec != MemberSpec::of(inventory, self.host) {
+            return false;
+        }
+        if state.deployed.generation == generation {
+            return true;
+        }
+        // A deploy with several passes may change the spec in another pass.
+        let is_last_pass = deploy.target == digest_of_specs(inventory);
+        let has_changed_host_already = state.deploy.number == deploy.number;
+        is_last_pass && !has_changed_host_already
+    }
+
     /// The record with which the host activates this generation.
     #[must_use]
     pub fn next_record(&self, occasion: &Occasion, generation: &str) -> SpecRecord {
-        let has_both = self.facts.spec_state().is_some_and(|state| {
-            state.deployed.generation == generation
-                && state.deployed.spec == MemberSpec::of(self.cluster.inventory, self.host)
-        });
-        // A deploy that only deletes leftovers or repairs a link has nothing for a rollback to undo.
-        let occasion =
-            if has_both && matches!(occasion, Occasion::Deploy(_)) { &Occasion::Maintenance } else { occasion };
+        let occasion = match occasion {
+            Occasion::Deploy(deploy) if self.has_nothing_to_undo(deploy, generation) => &Occasion::Maintenance,
+            other => other,
+        };
         let mut record = next_record(occasion, self.cluster.inventory, self.host, self.facts, generation);
         if matches!(occasion, Occasion::Deploy(_))
             && let Some(newest) = record.states.first_mut()

@@ -1,12 +1,14 @@
 //! The source of the binaries, and the certificates.
 
 use super::checker::{Checker, HOUR};
-use crate::inventory::values::{ReleaseDigest, Time};
+use crate::inventory::values::{PathOrSecret, ReleaseDigest, Time};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field};
 use common::release::{Arch, OFFICIAL, Source};
+use common::storage::SecretSource;
 use common::units::show_duration;
 use common::words::quoted;
+use pki::KeyCommand;
 use semver::Version;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -80,12 +82,23 @@ impl Checker<'_> {
         Some((known?, digest.value.to_ascii_lowercase()))
     }
 
+    /// Returns where `pki.ca_key` comes from. `None` if the inventory lacks that key, or its value is wrong.
+    fn find_source_of_ca_key(&mut self, written: &Field<PathOrSecret>) -> Option<SecretSource> {
+        let At { value, span } = written.at.as_ref()?;
+        match value {
+            PathOrSecret::Path(path) => Some(SecretSource::File(self.local_path(&At::new(path.clone(), span.clone())))),
+            PathOrSecret::Secret(secret) => self.secret(&secret.file, &secret.command, span),
+        }
+    }
+
     pub(super) fn pki(&mut self, written: &schema::Pki, path: &Path) -> pki::Settings {
         let (cert, key) = (&written.ca_cert, &written.ca_key);
-        for (given, missing) in [(("ca_cert", cert), ("ca_key", key)), (("ca_key", key), ("ca_cert", cert))] {
-            if let (Some(at), None) = (&given.1.at, &missing.1.at) {
+        let cert_place = ("ca_cert", cert.at.as_ref().map(|at| &at.span));
+        let key_place = ("ca_key", key.at.as_ref().map(|at| &at.span));
+        for (given, missing) in [(cert_place, key_place), (key_place, cert_place)] {
+            if let (Some(span), None) = (given.1, missing.1) {
                 let message = format!("`pki.{}` is given without `pki.{}`", given.0, missing.0);
-                self.refuse(&at.span, message, "etcd-ha needs both to issue the members' certificates");
+                self.refuse(span, message, "etcd-ha needs both to issue the members' certificates");
             }
         }
         let subject = written.subject.clone().value().unwrap_or_default();
@@ -124,9 +137,17 @@ impl Checker<'_> {
                 "every run would renew all certificates: make `pki.renew_before` shorter than `pki.leaf_lifetime`";
             self.refuse(&at.span, message, help);
         }
+        let (key_path, key_command) = match self.find_source_of_ca_key(key) {
+            Some(SecretSource::File(path)) => (Some(path), None),
+            Some(SecretSource::Command(command)) => {
+                (Some(KeyCommand::LABEL.into()), Some(KeyCommand::from_shell_line(command)))
+            }
+            None => (None, None),
+        };
         pki::Settings {
             dir: self.optional_path(&written.dir).unwrap_or_else(|| path.with_extension("pki")),
-            external_ca: self.optional_path(cert).zip(self.optional_path(key)),
+            external_ca: self.optional_path(cert).zip(key_path),
+            key_command,
             key_is_optional: false,
             encrypt_ca_key: written.encrypt_ca_key.clone().value().unwrap_or_default(),
             key: written.key.clone().value().unwrap_or_default(),

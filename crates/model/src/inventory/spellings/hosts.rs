@@ -4,9 +4,11 @@ use super::nodes::{entry, items, split, wrap};
 use crate::yaml::{At, Entry, Node};
 use std::net::Ipv6Addr;
 
-const HOST_KEYS: [&str; 8] = ["name", "address", "extra_names", "listen", "ssh", "paths", "hardening", "etcd"];
+pub(super) const HOST_KEYS: [&str; 8] =
+    ["name", "address", "extra_names", "listen", "ssh", "paths", "hardening", "etcd"];
 /// The other keys of an inventory, and those of Ansible. Among the hosts, they are indented too far.
-const OTHER_KEYS: [&str; 8] = ["cluster", "release", "pki", "service", "backup", "hosts", "vars", "children"];
+pub(super) const OTHER_KEYS: [&str; 8] =
+    ["cluster", "release", "pki", "service", "backup", "hosts", "vars", "children"];
 
 fn is_among(key: &At<Node>, names: &[&str]) -> bool {
     names.iter().any(|name| key.value.is_key(name))

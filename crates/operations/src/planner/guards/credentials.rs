@@ -9,10 +9,11 @@ use crate::request::{Intent, Request};
 use crate::tasks::require_unfrozen;
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::TaskError;
+use model::cluster::health::AccessDenial;
 use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::{CertificateFile, have_expired};
 use model::host::Installation;
-use model::inventory::{Host, Inventory};
+use model::inventory::{Host, Inventory, MemberSpec};
 use std::sync::Arc;
 
 /// Whether the host's member needs certificates that the PKI folder cannot issue.
@@ -64,6 +65,31 @@ pub(crate) fn require_etcd_login(intent: &Intent, cluster: &Cluster<'_>, done_st
         return Err(access_error.into());
     }
     Ok(())
+}
+
+/// Refuses a deploy and its plan if etcd's authentication keeps this machine out, and no admin certificate could be signed.
+/// Tells the user the changed keys first, which the hosts' files show without a login.
+pub(crate) fn refuse_deploy_without_login(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let denial = cluster.members.as_ref().and_then(|health| health.denial());
+    let is_denied_deploy = matches!(request.intent, Intent::Deploy { .. }) && denial == Some(AccessDenial::Rights);
+    // The checks of the CA have a more precise refusal for a wrong PKI folder.
+    if !is_denied_deploy || cluster.unfit_folder().is_some() {
+        return Ok(());
+    }
+    if !request.dry_run && request.inventory.pki.key_command.is_none() {
+        return Ok(());
+    }
+    for (host, facts) in cluster.observed() {
+        let Some(state) = facts.spec_state() else { continue };
+        for change in state.deployed.spec.changes_to(&MemberSpec::of(cluster.inventory, host)) {
+            remarks.push(Remark::Note(format!("{}: {change}\n", host.name)));
+        }
+    }
+    Err(refused(CertificateObstacle::PlanNeedsLogin))
 }
 
 /// Whether this machine's login to etcd has to work before the intent starts.

@@ -3,4 +3,5 @@ name: repair-certificates
 plays:
   - name: Renew the certificates
     hosts: controller
-    tasks: [certificates]
+    tasks:
+      - certificates: { admin: true }

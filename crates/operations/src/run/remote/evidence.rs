@@ -107,7 +107,10 @@ impl Remote<'_> {
                 let chosen = self.unless_stopped(choice).await?;
                 evidence.releases.insert(candidates, chosen);
             }
-            Need::Clients => evidence.clients = Some(pki::Connected::all(&fleet.inventory.pki)?),
+            Need::Clients => {
+                evidence.clients =
+                    Some(hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await?)
+            }
             Need::Connections(mut leaving) => {
                 leaving.retain(|host| !fleet.inventory.hosts.contains(host));
                 let mut connections =

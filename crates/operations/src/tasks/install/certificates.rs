@@ -4,7 +4,7 @@ use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use diagnosis::cause::{Obstacle, RightFolder};
 use diagnosis::refusal::CertificateObstacle;
-use hosts::fleet::{Fleet, TaskError, blocking};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster, Fact, LocalPki, Needs};
 use model::desired::config::REVOCATION_OPTIONS;
 use model::desired::sha256;
@@ -15,7 +15,11 @@ use serde::Deserialize;
 /// Issue the certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Certificates {}
+pub struct Certificates {
+    /// Also renew the admin certificate in the PKI folder. Otherwise that happens after the run, and is no part of its plan.
+    #[serde(default)]
+    pub admin: bool,
+}
 
 impl ControllerTask for Certificates {
     fn needs(&self) -> Needs {
@@ -42,10 +46,11 @@ impl ControllerTask for Certificates {
             }
         }
         require_tls_fit(cluster, cluster.inventory, Issued::InFolder(pki))?;
-        if pki.changes_folder {
-            require_unfrozen(cluster, &pki.issue.join("; "))?;
+        let changes = if self.admin { [&pki.upkeep[..], &pki.issue].concat() } else { pki.issue.clone() };
+        if pki.changes_folder || (self.admin && !pki.upkeep.is_empty()) {
+            require_unfrozen(cluster, &changes.join("; "))?;
         }
-        Ok(Decision::all(Change::Harmless, pki.issue.iter().map(Summary::new).collect()))
+        Ok(Decision::all(Change::Harmless, changes.iter().map(Summary::new).collect()))
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
@@ -56,7 +61,7 @@ impl ControllerTask for Certificates {
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let pki = fleet.controller.issued_pki().await?;
-        blocking(move || pki.persist()).await??;
+        fleet.controller.keep_issued(pki).await?;
         fleet.forget_certificates().await;
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::files::is_client_of_etcd_ha;
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
-use hosts::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify, renew_adopted_certificates};
+use hosts::fleet::{Fleet, TaskError, renew_adopted_certificates};
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
@@ -48,33 +48,53 @@ impl ChangePki {
         .to_owned()
     }
 
-    fn make(
-        &self,
-        inventory: &Inventory,
-        members: &Trusted,
-        claims: &NameClaims,
-        passphrase: Option<&Passphrase>,
-    ) -> Result<(), PkiError> {
-        let (settings, cluster, now) = (&inventory.pki, &inventory.cluster, OffsetDateTime::now_utc());
-        let renew =
-            || Pki::renewed(settings, cluster, &members_to_certify(inventory, claims)?, passphrase, now)?.persist();
+    /// Makes the change in the folder, except for new certificates of the members.
+    fn make(&self, inventory: &Inventory, members: &Trusted, passphrase: Option<&Passphrase>) -> Result<(), PkiError> {
+        let settings = &inventory.pki;
+        let now = OffsetDateTime::now_utc();
         match self {
-            Self::RenewMembers => renew(),
-            // Only a folder with the CA key has anything to issue.
-            Self::RenewFound => {
-                Pki::load_or_issue(settings, cluster, &members_to_certify(inventory, claims)?, passphrase, now)?
-                    .persist()
-            }
-            Self::RenewCa => pki::renew_ca(settings, members, passphrase, now).and_then(|()| renew()),
+            Self::RenewMembers | Self::RenewFound => Ok(()),
+            Self::RenewCa => pki::renew_ca(settings, members, passphrase, now),
             Self::Revoke(name) => {
+                let is_reissued = is_client_of_etcd_ha(inventory, name);
                 members.record.note_serials_of(name, settings)?;
-                pki::revoke(settings, name, is_client_of_etcd_ha(inventory, name), passphrase, now)
+                pki::revoke(settings, name, is_reissued, passphrase, now)?;
+                if is_reissued { Ok(()) } else { pki::withdraw_endpoints(settings, &members.record, name, now) }
             }
-            Self::Enter(Stage::Trust) => pki::begin_rotation(settings, cluster, members, passphrase, now),
+            Self::Enter(Stage::Trust) => pki::begin_rotation(settings, &inventory.cluster, members, passphrase, now),
             Self::Enter(stage) => pki::enter_stage(settings, *stage, passphrase, now),
             Self::EndRotation => pki::end_rotation(settings),
         }
     }
+}
+
+/// Gives a folder with only the CA an admin certificate, with which a rotation calls the members. A failure is only a warning,
+/// since a lost key of the old CA is a reason for a rotation.
+async fn store_admin_of_old_ca(fleet: &Fleet, cluster: &Cluster<'_>) {
+    let Ok(pki) = fleet.controller.pki().await else { return };
+    let has_admin = pki.stored_admin(OffsetDateTime::now_utc()).is_ok();
+    if has_admin || cluster.trusts_none_of(pki.ca_pem()) {
+        return;
+    }
+    if let Err(error) = fleet.controller.update_pki_folder().await {
+        fleet.warn(
+            "controller",
+            format!("there is no admin certificate of the old CA: {}", common::error::line(&error)),
+        );
+    }
+}
+
+/// Issues new certificates for all members, whatever they have.
+async fn renew_member_certificates(fleet: &Fleet) -> Result<(), TaskError> {
+    let inputs = fleet.controller.collect_pki_inputs().await;
+    let renew = move |passphrase: Option<&Passphrase>| {
+        let Inventory { pki: settings, cluster, .. } = &*inputs.inventory;
+        let pki = Pki::renewed(settings, cluster, &inputs.list_members()?, passphrase, OffsetDateTime::now_utc())?;
+        pki.require_signed()?;
+        Ok(pki)
+    };
+    let pki = fleet.controller.with_passphrase(renew).await?;
+    fleet.controller.keep_issued(pki.into()).await
 }
 
 /// Refuses a stage that would cut off a member or the backup job.
@@ -110,20 +130,27 @@ impl ControllerTask for ChangePki {
         if let (Self::Enter(stage), Some(rotation)) = (self, Rotation::read(&fleet.inventory.pki)?) {
             require_trusted(*stage, &rotation, cluster)?;
         }
+        let controller = &fleet.controller;
+        if matches!(self, Self::RenewMembers | Self::Revoke(_) | Self::Enter(Stage::Clients)) {
+            controller.fetch_ca_key().await?;
+        }
+        if *self == Self::Enter(Stage::Trust) {
+            store_admin_of_old_ca(fleet, cluster).await;
+        }
         // Otherwise the change would drop revocations, or give a revoked client new files.
-        if fleet.controller.pki().await.is_ok_and(|pki| pki.merges()) {
-            let pki = fleet.controller.issued_pki().await?;
-            blocking(move || pki.persist()).await??;
+        if controller.pki().await.is_ok_and(|pki| pki.merges()) {
+            controller.update_pki_folder().await?;
         }
         if *self == Self::RenewFound {
             renew_adopted_certificates(fleet).await?;
+            // Only a folder with the CA key has anything to issue.
+            controller.keep_issued(controller.issued_pki().await?).await?;
         }
         let (change, inventory, members) = (self.clone(), fleet.inventory.clone(), cluster.trusted());
-        let claims = fleet.controller.claims.lock().await.clone();
-        fleet
-            .controller
-            .with_passphrase(move |passphrase| change.make(&inventory, &members, &claims, passphrase))
-            .await?;
+        controller.with_passphrase(move |passphrase| change.make(&inventory, &members, passphrase)).await?;
+        if matches!(self, Self::RenewMembers | Self::RenewCa) {
+            renew_member_certificates(fleet).await?;
+        }
         fleet.forget_certificates().await;
         Ok(())
     }

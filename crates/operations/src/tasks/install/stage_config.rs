@@ -11,7 +11,6 @@ use model::cluster::{Change, HostNode, Needs};
 use model::desired::Desired;
 use model::desired::config::REVOCATION_OPTIONS;
 use model::host::USER;
-use pki::PkiError;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
@@ -52,10 +51,11 @@ impl HostTask for StageConfig {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // A playbook may lack the task that issues the certificates.
-        if node.host.kept_certificates.is_none()
-            && let Some(request) = context.fleet.controller.pki().await?.passphrase_request()
-        {
-            return Err(PkiError::NoPassphrase(request.clone()).into());
+        if node.host.kept_certificates.is_none() {
+            let pki = context.fleet.controller.pki().await?;
+            if pki.members_await_signature() {
+                pki.require_signed()?;
+            }
         }
         let desired = node.desired()?;
         let (text, data) = script(node, desired);

@@ -376,5 +376,5 @@ fn a_missing_comparison_or_snapshot_is_reported() {
 #[test]
 fn warnings_about_certificates() {
     let scene = Scene { pki_warnings: vec!["the CA expires on 2027-01-01".into()], ..Scene::fresh() };
-    assert_eq!((Certificates {}).warnings(&scene.cluster()), ["the CA expires on 2027-01-01"]);
+    assert_eq!((Certificates { admin: false }).warnings(&scene.cluster()), ["the CA expires on 2027-01-01"]);
 }

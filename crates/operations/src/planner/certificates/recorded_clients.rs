@@ -1,0 +1,52 @@
+//! The clients that only another copy of the PKI folder has. A rotation from this copy cannot give them new files.
+
+use super::checks::list_members_with_data;
+use crate::planner::evidence::{Halt, refused};
+use crate::planner::next_pass::Remark;
+use crate::request::{CertificateAction, Request};
+use diagnosis::refusal::CertificateObstacle;
+use model::cluster::Cluster;
+use model::cluster::health::quorum;
+use pki::{Record, Stage};
+use std::collections::BTreeSet;
+
+/// Names the recorded clients that would get no new files in a rotation. `--finish` cuts them off only if the user allows that.
+pub(super) fn protect_clients_of_other_folders(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    action: &CertificateAction,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let begins = matches!(action, CertificateAction::Rotate | CertificateAction::Supersede);
+    let ends_pause = *action == CertificateAction::Finish && cluster.local.rotation == Some(Stage::Clients);
+    if !begins && !ends_pause {
+        return Ok(());
+    }
+    let names = list_clients_missing_in_folder(cluster);
+    if names.is_empty() {
+        return Ok(());
+    }
+    let obstacle = CertificateObstacle::ClientsOfOtherFolder { names, file: request.inventory.shell_path() };
+    if ends_pause && !request.cuts_off_clients {
+        return Err(refused(obstacle));
+    }
+    remarks.push(Remark::Warning(obstacle.to_string()));
+    Ok(())
+}
+
+/// Lists the recorded clients that this PKI folder lacks. One that most members call revoked or expired does not count; the word
+/// of a single host must not let a rotation go on.
+fn list_clients_missing_in_folder(cluster: &Cluster<'_>) -> Vec<String> {
+    let members = list_members_with_data(cluster);
+    let mut revoked_serials = BTreeSet::new();
+    for serial in members.iter().flat_map(|facts| &facts.tls.revoked) {
+        let refusing_members = members.iter().filter(|facts| facts.tls.revoked.contains(serial)).count();
+        if refusing_members >= quorum(members.len()) {
+            revoked_serials.insert(serial.clone());
+        }
+    }
+    let records: Vec<&Record> = members.iter().map(|facts| &facts.tls.pki_record).collect();
+    let mut names = Record::agreed_by(&records).list_valid_clients(&revoked_serials, cluster.local.begun);
+    names.retain(|name| !cluster.local.client_names.contains(name));
+    Vec::from_iter(names)
+}

@@ -1,0 +1,42 @@
+//! What a run knows beside the PKI folder when it chooses the certificates.
+
+use super::key::Pair;
+use super::kind::Kind;
+use super::revocation::Revocations;
+use std::collections::BTreeMap;
+
+/// With the default value, only the folder counts.
+#[derive(Debug, Clone, Default)]
+pub struct Situation {
+    /// The revocation lists of hosts and backups.
+    pub lists: Vec<Revocations>,
+    /// What the hosts have, by the names of their members. For any other member, only the folder counts.
+    pub holdings: BTreeMap<String, Holding>,
+    /// The certificates that the run has issued already. They need not be in the folder.
+    pub issued: BTreeMap<Kind, Pair>,
+    /// Whether nothing will be changed. The result then names the same changes, whatever the folder has cached.
+    pub is_dry_run: bool,
+    /// For a plan, which signs nothing: the members' CA file. It takes the place of a CA that this machine lacks.
+    pub stand_in_ca: Option<String>,
+}
+
+/// What a member's host has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Holding {
+    /// The host was not observed, or the run gives it no certificates.
+    Unknown,
+    Nothing,
+    Certificates(HeldCertificates),
+}
+
+/// A member's active certificates, as PEM. Their host may lie, so they count only if they verify against this machine's CA.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldCertificates {
+    pub ca: String,
+    pub server: String,
+    pub peer: String,
+    /// Whether the files and their keys are as etcd-ha has written them.
+    pub are_unaltered: bool,
+    /// Whether the user's `--limit` lets the run change the host.
+    pub may_change: bool,
+}
