@@ -187,6 +187,8 @@ fn the_ca_key_is_encrypted(site: &Site) {
 
     // A missing certificate: a plan does not ask for the passphrase. A deploy asks once, and again after a wrong one.
     fs::remove_file(site.path("lab.pki/node03-peer.pem")).unwrap();
+    site.run("plan --detailed-exitcode").exits(0);
+    site.lab.read("node03", "rm /etc/etcd/active/ssl/peer-key.pem");
     site.run("plan --detailed-exitcode")
         .exits(10)
         .says(&["issue peer certificate of node03", "stage configuration, certificates and unit"]);

@@ -170,7 +170,8 @@ pub fn an_old_copy_undoes_nothing() {
 
     load(&site, "old");
     assert_status_names(&site, "is revoked");
-    site.run("deploy --frozen-pki").exits(4).says(&["revocations from another copy", "nothing was changed"]);
+    site.run("plan --frozen-pki").exits(0).says(&["lacks revocations"]).never_says(&["issue ", CHANGED]);
+    site.run("repair --frozen-pki").says(&["would change the PKI folder", "revocations from another copy"]);
     site.lab.read("node02", WIPE);
     site.run("replace node02").exits(0).says(&["the inventory differs", "`snapshot-count`", CHANGED]);
     members.assert_variable("ETCD_SNAPSHOT_COUNT", Some("9000"));

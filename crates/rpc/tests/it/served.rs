@@ -190,9 +190,9 @@ async fn flaws_of_wrong_certificates() {
     let late = cluster.flaws(&handshake, now + time::Duration::days(366));
     assert!(late.len() == 1 && late[0].starts_with("it expired on "), "{late:?}");
 
-    // The file in the PKI folder is missing.
+    // The file in the PKI folder is only a cache.
     std::fs::remove_file(cluster.folder.path().join("prod.pki/node01-server.pem")).unwrap();
-    assert_eq!(cluster.flaws(&handshake, now), ["there is no `node01-server.pem` in the PKI folder"]);
+    assert_eq!(cluster.flaws(&handshake, now), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
