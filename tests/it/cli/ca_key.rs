@@ -5,7 +5,7 @@ use common::testing::installed;
 use std::process::Command;
 
 const ENCRYPTED: &str = "prod.pki/ca-key.pem: encrypted; older copies, for example in backups, are not\n\
-                         the PKI folder prod.pki has changed: back it up, and update its other copies\n";
+                         the PKI folder prod.pki has changed: back it up\n";
 const ENCRYPTED_KEY: &str = "error: CA key `prod.pki/ca-key.pem` is encrypted, and there is no passphrase for it\n\n\
      hint: etcd-ha asks for it on a terminal; otherwise use `--ca-pass-command` or `--ca-pass-fd`\n";
 const WRONG: &str = "error: the passphrase of CA key `prod.pki/ca-key.pem` is wrong\n";
@@ -39,7 +39,7 @@ fn the_key_is_encrypted_and_decrypted() {
     let to_wrong = "certs encrypt-ca -i prod.yaml --new-ca-pass-command cat<wrong --ca-pass-command";
     assert_eq!(desk.run(&format!("{to_wrong} cat<wrong")), said(2, "", WRONG));
     let anew = "prod.pki/ca-key.pem: encrypted under the new passphrase; older copies have the old one\n\
-                the PKI folder prod.pki has changed: back it up, and update its other copies\n";
+                the PKI folder prod.pki has changed: back it up\n";
     assert_eq!(desk.run(&format!("{to_wrong} cat<right")), said(0, "", anew));
     assert!(openssl_opens(&desk, "battery") && !openssl_opens(&desk, "c0rrect horse"));
     let decrypt = "-o json certs decrypt-ca -i prod.yaml --ca-pass-command cat<wrong";

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 const NO_PKI: &str = "error: there are no usable certificates in `prod.pki`\n\n\
-     hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+     hint: `etcd-ha deploy` makes them; on another controller, copy the CA from the one that deployed; \
                  `etcd-ha adopt` reads a cluster that was set up otherwise\n";
 
 fn mode(path: &Path) -> u32 {
@@ -39,7 +39,7 @@ fn issued() -> Desk {
   CA           prod.pki/ca.pem
   endpoints    https://192.0.2.1:2379,https://192.0.2.2:2379,https://192.0.2.3:2379
   test it      `etcd-ha etcdctl -i prod.yaml --client app1 endpoint health`
-the PKI folder prod.pki has changed: back it up, and update its other copies
+the PKI folder prod.pki has changed: back it up
 "
     );
     desk

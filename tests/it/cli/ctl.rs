@@ -7,7 +7,7 @@ use std::net::TcpListener;
 fn ctl_errors() {
     let desk = Desk::with_inventory();
     let certificates = "error: there are no usable certificates in `prod.pki`\n\n\
-         hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+         hint: `etcd-ha deploy` makes them; on another controller, copy the CA from the one that deployed; \
                  `etcd-ha adopt` reads a cluster that was set up otherwise\n";
     assert_eq!(desk.run("etcdctl -i prod.yaml get x"), said(1, "", certificates));
     desk.make_certificates();

@@ -224,7 +224,7 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
 fn health_without_certificates() {
     let desk = Desk::with_inventory();
     let words = "error: there are no usable certificates in `prod.pki`\n\n\
-                 hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+                 hint: `etcd-ha deploy` makes them; on another controller, copy the CA from the one that deployed; \
                  `etcd-ha adopt` reads a cluster that was set up otherwise\n";
     assert_eq!(desk.run("health -i prod.yaml"), said(1, "", words));
     assert_eq!(desk.run("-o json health -i prod.yaml"), said(1, "", words));
@@ -269,7 +269,7 @@ fn health_of_unreachable_members() {
 fn explain_without_certificates() {
     let desk = Desk::with_inventory();
     let words = "error: there are no usable certificates in `prod.pki`\n\n\
-                 hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+                 hint: `etcd-ha deploy` makes them; on another controller, copy the CA from the one that deployed; \
                  `etcd-ha adopt` reads a cluster that was set up otherwise\n";
     assert_eq!(desk.run("explain -i prod.yaml"), said(1, "", words));
     assert_eq!(desk.names(), ["prod.yaml"]);
