@@ -322,7 +322,8 @@ pub fn a_rotation_leads_to_the_user_s_ca_and_keeps_the_backup_job() {
     fs::remove_dir_all(site.path("lab.pki")).unwrap();
     site.run("certs rotate-ca").exits(4).says(&["--allow-outage"]);
     site.run("certs rotate-ca --allow-outage").exits(0).is_healthy(3);
-    site.run("certs rotate-ca --finish --yes").exits(0).is_healthy(3);
+    site.run("certs rotate-ca --finish --yes").exits(4).says(&["get no new files: backup"]);
+    site.run("certs rotate-ca --finish --yes --cut-off-clients").exits(0).is_healthy(3);
 }
 
 /// Lets the CA end in a moment, on the controller and in the running members.
