@@ -1,0 +1,24 @@
+cluster: staging
+etcd:
+  version: 3.6.17
+  settings:
+    quota-backend-bytes: 2GiB
+pki:
+  ca_cert: staging-ca.pem
+  ca_key: { command: age -d -i ~/.config/age/key.txt staging-ca-key.age }
+ssh:
+  user: root
+  identity: ~/.ssh/etcd-ha
+  known_hosts: [known_hosts]
+  host_key_checking: strict
+backup:
+  schedule: daily
+  keep: { last: 3 }
+  targets:
+    - to: s3://backups/staging
+      endpoint: https://s3.example.com
+      member_credentials: { command: printenv MEMBER_S3_CREDENTIALS }
+hosts:
+  - { name: node01, address: 192.0.2.1 }
+  - { name: node02, address: 192.0.2.2 }
+  - { name: node03, address: 192.0.2.3 }
