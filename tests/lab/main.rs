@@ -26,11 +26,12 @@ mod soak;
 #[path = "../states/mod.rs"]
 mod states;
 mod support;
+mod team;
 
 // A test is named `module::test`, without its folder. The tiers, the Makefile and the fault catalogue use these names.
 use self::{
     access::*, all_commands::*, changes::*, compatibility::*, data::*, deployment::*, environments::*, inspection::*,
-    recovery::*, security::*, support::*,
+    recovery::*, security::*, support::*, team::*,
 };
 
 use libtest_mimic::{Arguments, Trial};
@@ -60,6 +61,13 @@ fn main() -> ExitCode {
         life::every_command_works_on_hardened_hosts,
         life::every_command_works_with_uutils,
         life::the_main_commands_work_on_hardened_hosts,
+        random_changes::three_controllers_share_only_the_inventory_and_the_ca,
+        ci_jobs::the_jobs_for_github_manage_staging,
+        ci_jobs::the_jobs_for_gitlab_manage_production,
+        team_rotation::a_rotation_from_an_empty_folder_waits_for_a_colleague_s_client,
+        lying_host::a_false_record_lifts_no_refusal,
+        lying_host::a_foreign_certificate_is_neither_kept_nor_copied,
+        only_ca::the_ca_is_enough_and_a_plan_needs_no_key,
         setups::a_company_hands_out_certificates_but_no_ca_key,
         setups::the_controller_is_a_member,
         soak::the_same_command_finishes_a_killed_run_without_data_loss,

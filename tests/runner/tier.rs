@@ -42,6 +42,7 @@ const CI: &[&str] = &[
     "mishaps::a_disconnected_host",
     "old_commands::",
     "one_cluster::the_mark",
+    "only_ca::",
     "outvoted::the_only_member",
     "playbooks::the_deploy_playbook",
     "probe::a_drill",
