@@ -20,6 +20,7 @@ pub fn json_schema() -> String {
     if let Some(definitions) = schema["$defs"].as_object_mut() {
         for (name, section) in definitions {
             accept_all_spellings(section, name, &format!("#/$defs/{name}"));
+            require_keys_in_any_spelling(section);
         }
     }
     format!("{schema:#}\n")
@@ -41,6 +42,16 @@ fn accept_all_spellings(section: &mut Value, name: &str, pointer: &str) {
     // A section that requires no key may be left empty.
     if list_items(&section["required"]).is_empty() {
         section["type"] = json!(["object", "null"]);
+    }
+}
+
+/// Replaces a mapping's `required`, which knows only one spelling. The top level keeps that field, since scripts may read it.
+fn require_keys_in_any_spelling(section: &mut Value) {
+    let keys = list_items(&section["required"]).iter().filter_map(Value::as_str);
+    let conditions: Vec<Value> = keys.map(require_key).collect();
+    if !conditions.is_empty() {
+        section["required"] = json!([]);
+        section["allOf"] = Value::Array(conditions);
     }
 }
 
