@@ -107,6 +107,6 @@ pub fn a_log_that_etcd_has_cut_leads_to_a_recovery() {
          dd if=/dev/zero of=$(ls *.wal) bs=512 seek=2 count=1 conv=notrunc; timeout 5 systemctl start etcd || :",
     );
     site.run("explain").exits(3).says(&["etcd-ha recover"]).never_says(&["rollback", "unknown reason"]);
-    site.run("recover --from node01 --yes-restore lab").exits(0);
+    site.run("recover --from node01 --yes-restore lab").exits(0).says(&["may lack the last writes"]);
     assert_eq!(members.etcdctl(1, "get key --print-value-only").trim(), "40");
 }

@@ -12,7 +12,7 @@ use common::error::{ExitStatus, line};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::wal::Wal;
 use hosts::fleet::{
-    Connections, FactsCache, Fleet, TaskError, check_backup_identity, read_member_wal, read_wal_in_folder,
+    Connections, FactsCache, Fleet, TaskError, check_backup_identity, is_log_cut, read_member_wal, read_wal_in_folder,
 };
 use model::host::{HostFacts, RestoreRecord, USER};
 use model::inventory::{Host, Inventory};
@@ -65,6 +65,8 @@ async fn fall_back_to_database(
         fetch_database(fleet, workspace, host).await.map_err(|error| explain_unusable_survivor(log_error, &error))?;
     // An unreadable log proves no loss, so it only leads to the warning at the end.
     let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await.ok().flatten();
+    // The rest of a cut log looks intact, but tells nothing of the last writes.
+    let log = log.filter(|log| !is_log_cut(log, facts));
     // A member that serves has applied all that it knows to be committed.
     let is_serving = facts.unit.ready();
     let would_lose_writes = !is_serving && log.as_ref().is_some_and(|log| has_writes_beyond(log, &database));

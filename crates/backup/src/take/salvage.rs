@@ -7,7 +7,7 @@ use crate::scripts::SalvageScript;
 use crate::snapshot::{LocalFile, Opened, open_snapshot};
 use crate::verify::proof::prove_without_members;
 use crate::workspace::{Notifier, Workspace};
-use common::error::line;
+use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
@@ -116,7 +116,7 @@ pub(crate) async fn copy_member_data(
 }
 
 /// Makes a snapshot by applying the write-ahead log to a working copy of the data on `host`, and then deletes that copy.
-/// `None` if the host is read-only, if its log is cut or, with a warning, if the attempt fails. Only a failed deletion is an error.
+/// `None` if the host is read-only or, with a warning, if the attempt fails. Only a failed deletion is an error.
 async fn try_snapshot_with_log(
     connections: &Connections,
     workspace: &Workspace<'_>,
@@ -125,13 +125,6 @@ async fn try_snapshot_with_log(
 ) -> Result<Option<Opened>, TaskError> {
     if host.is_read_only() {
         return Ok(None);
-    }
-    // The database is ahead of a cut log, and etcd would not become ready with both.
-    if facts.data_files.damaged() == Some(DataFile::Log) {
-        let log = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
-        if log.is_some_and(|log| is_log_cut(&log, facts)) {
-            return Ok(None);
-        }
     }
     let attempt = apply_current_log(connections, workspace, host, facts).await;
     let snapshot = attempt.inspect_err(|error| workspace.notifier.warn(line(error))).ok();
@@ -250,7 +243,7 @@ pub(crate) async fn delete_working_copy(connections: &Connections, files: &Membe
 }
 
 /// Makes a snapshot with all writes in the log of the member on `host`, by running the host's etcd on a copy of the data.
-/// Refuses if that etcd is newer than the data, and would upgrade it.
+/// Refuses if that etcd is newer than the data, and would upgrade it, or if the log is cut.
 pub(crate) async fn apply_current_log(
     connections: &Connections,
     workspace: &Workspace<'_>,
@@ -258,7 +251,22 @@ pub(crate) async fn apply_current_log(
     facts: &HostFacts,
 ) -> Result<Opened, TaskError> {
     refuse_upgrade_of_data(connections, host, facts).await?;
+    refuse_cut_log(connections, host, facts).await?;
     apply_log_to_copy(connections, workspace, &MemberFiles::current(host, facts)).await
+}
+
+/// Fails if etcd has cut the member's log at a damaged record. The database is ahead of such a log, and etcd would not become
+/// ready with both.
+async fn refuse_cut_log(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
+    if facts.data_files.damaged() != Some(DataFile::Log) {
+        return Ok(());
+    }
+    let log = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+    if log.is_some_and(|log| is_log_cut(&log, facts)) {
+        let problem = format!("etcd has cut the write-ahead log of {} at a damaged record", host.name);
+        return Err(TaskError::problem(ExitStatus::Failed, problem, "only its database can be used"));
+    }
+    Ok(())
 }
 
 /// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
