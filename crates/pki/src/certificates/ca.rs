@@ -38,7 +38,7 @@ pub(super) fn load_or_create_ca(
             if settings.encrypt_ca_key && passphrase.is_none() {
                 (key, request(true))
             } else {
-                let passphrase = passphrase.filter(|_| settings.encrypt_ca_key);
+                let passphrase = if settings.encrypt_ca_key { passphrase } else { None };
                 new_files.push(NewFile::private(CA_KEY, encode(&key, passphrase)?));
                 (key, None)
             }
