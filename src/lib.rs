@@ -8,7 +8,7 @@ pub mod clients;
 pub use backup;
 pub use diagnosis;
 pub use hosts::{fleet, probe};
-pub use model::{cluster, desired, inventory, kubernetes};
+pub use model::{cluster, desired, inventory, kubernetes, users};
 pub use operations;
 pub use operations::{engine, files, playbook, tasks};
 pub use query;

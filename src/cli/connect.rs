@@ -2,6 +2,7 @@
 
 mod any;
 mod client;
+mod declared;
 mod kubeadm;
 mod patroni;
 mod prometheus;

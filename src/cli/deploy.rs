@@ -36,9 +36,13 @@ pub(super) struct Deploy {
     /// Also remove the members that the inventory lacks. Their data stays on their hosts.
     #[arg(long, conflicts_with_all = ["limit", "hosts"])]
     prune: bool,
-    /// Go on although no member would keep what a connected or recorded client uses.
+    /// Go on although no member would keep what a connected or recorded client uses, or turn authentication on in a cluster
+    /// that is in use.
     #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
+    /// Let `auth.enabled: false` turn etcd's authentication off.
+    #[arg(long, hide_short_help = true)]
+    disable_auth: bool,
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
     take_over: bool,
@@ -65,9 +69,13 @@ pub(super) struct Plan {
     /// Also remove the members that the inventory lacks.
     #[arg(long, conflicts_with_all = ["limit", "hosts"])]
     prune: bool,
-    /// Go on although no member would keep what a connected or recorded client uses.
+    /// Go on although no member would keep what a connected or recorded client uses, or turn authentication on in a cluster
+    /// that is in use.
     #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
+    /// Let `auth.enabled: false` turn etcd's authentication off.
+    #[arg(long, hide_short_help = true)]
+    disable_auth: bool,
     /// Plan the takeover of an adopted cluster.
     #[arg(long, hide_short_help = true)]
     take_over: bool,
@@ -96,6 +104,7 @@ impl Deploy {
             rolling: self.rolling,
             take_over,
             cuts_off_clients: self.cut_off_clients,
+            may_disable_auth: self.disable_auth,
             detailed_exitcode: self.detailed_exitcode,
             provisioning: Some(self.provisioning),
             confirmation: if self.allow_outage { Confirmation::ByInventory } else { Confirmation::Restarts },
@@ -125,6 +134,7 @@ impl Plan {
             detailed_exitcode,
             prune,
             cut_off_clients,
+            disable_auth,
             take_over,
             playbook,
         } = self;
@@ -140,6 +150,7 @@ impl Plan {
             playbook,
             take_over,
             cut_off_clients,
+            disable_auth,
             allow_outage: false,
         }
         .run(context)

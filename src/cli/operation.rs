@@ -169,6 +169,7 @@ impl Operation {
             intent,
             take_over: options.take_over,
             cuts_off_clients: options.cuts_off_clients,
+            may_disable_auth: options.may_disable_auth,
             discards_writes: options.discards_writes,
             as_inventory: options.as_inventory,
             dry_run,

@@ -151,7 +151,8 @@ fn definition(value: &Value) -> Option<&str> {
     let direct = value.get("$ref").and_then(Value::as_str);
     let any = || value.get("anyOf")?.as_array()?.iter().find_map(|one| one.get("$ref")?.as_str());
     let items = || value.get("items")?.get("$ref")?.as_str();
-    direct.or_else(any).or_else(items)?.strip_prefix("#/$defs/")
+    let entries = || value.get("additionalProperties")?.get("$ref")?.as_str();
+    direct.or_else(any).or_else(items).or_else(entries)?.strip_prefix("#/$defs/")
 }
 
 /// Formats names and their descriptions in two columns.

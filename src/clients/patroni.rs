@@ -2,6 +2,7 @@
 
 use super::files::copies;
 use etcd::api::url_host;
+pub use model::inventory::patroni_prefix as keys;
 use model::inventory::{Host, Inventory};
 use operations::files::ca_without_client_certificate;
 use pki::ClientName;
@@ -9,12 +10,6 @@ use pki::ClientName;
 const CA: &str = "/etc/patroni/etcd/ca.pem";
 const CERTIFICATE: &str = "/etc/patroni/etcd/cert.pem";
 const KEY: &str = "/etc/patroni/etcd/key.pem";
-/// The beginning of the keys that Patroni uses.
-pub fn keys(namespace: &str, scope: Option<&str>) -> String {
-    let parts = [namespace, scope.unwrap_or_default()].map(|part| part.trim_matches('/'));
-    let keys: String = parts.iter().filter(|part| !part.is_empty()).map(|part| format!("/{part}")).collect();
-    keys + "/"
-}
 
 /// Patroni takes hosts without `https://`, and refuses them with it.
 pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {

@@ -272,7 +272,7 @@
       restarts: false
       says: ["backup.targets: none → [ssh://ops@"]
 
-- keys: [auth, backup.client, backup.targets.member_credentials, backup.targets.ca]
+- keys: [auth.user, auth.password, backup.client, backup.targets.member_credentials, backup.targets.ca]
   treatment: applied
   does: With a schedule, the backup job gets the new credentials. No spec has credentials, so `rollback` keeps the new ones.
   edits:
@@ -286,6 +286,30 @@
       base: { auth: { password: { file: password } } }
       edit: { auth: { user: second, password: { file: null, command: cat password } } }
       restarts: false
+
+- keys: [clients]
+  treatment: applied
+  does: Users and rights change last, without a restart. Only `absent` removes a user. `rollback` changes none.
+  edits:
+    - name: new-clients
+      edit:
+        clients:
+          web: { write: [/web/], gateway: true, password: { file: password } }
+          pg-main: { kind: patroni, scope: main, password: { command: cat password } }
+          k8s: { kind: kubernetes, user: apiserver-etcd-client }
+      restarts: false
+      says: ["add the user `apiserver-etcd-client` with all rights", "may read and write the keys below /service/main/"]
+    - name: fewer-rights
+      base: { clients: { shop: { write: [/shop/, /shared/] }, old: { read: [/] } } }
+      edit: { clients: { shop: { write: [/shop/], read: [/shared/] }, old: { absent: true } } }
+      restarts: false
+      says: [loses the right to write the keys below /shared/, "delete the user `old`"]
+
+- keys: [auth.enabled]
+  treatment: applied
+  does: "`true` needs `--cut-off-clients` in a cluster that is in use, and `false` needs `--disable-auth`. `rollback` changes neither."
+  edits:
+    - { name: auth-off, edit: { auth: { enabled: false } }, with_auth: refused, restarts: false }
 
 - keys: [confirm]
   treatment: none

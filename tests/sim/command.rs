@@ -129,6 +129,7 @@ impl Command {
             intent,
             take_over: TakeOver::No,
             cuts_off_clients: false,
+            may_disable_auth: false,
             discards_writes: false,
             as_inventory: false,
             dry_run: false,

@@ -100,6 +100,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
+            Need::Users => evidence.users = Some(Some(crate::users::survey_users(&self.site.borrow()))),
             Need::Auth => evidence.auth = Some(Some(auth_of(&self.site.borrow()))),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::OwnWrites(suspect) => {

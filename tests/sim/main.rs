@@ -57,6 +57,7 @@ mod states;
 mod style;
 mod trust;
 mod user;
+mod users;
 mod world;
 
 use invariants::Violation;

@@ -39,6 +39,7 @@ impl Order {
             intent,
             take_over: TakeOver::No,
             cuts_off_clients: false,
+            may_disable_auth: false,
             discards_writes: false,
             as_inventory: false,
             dry_run: false,

@@ -72,6 +72,7 @@ pub struct Site {
     pub votes_at_once: bool,
     /// Whether the cluster has authentication.
     pub has_users: bool,
+    pub users: etcd::users::UserTable,
     /// Whether the user of this run has agreed to a takeover.
     pub may_take_over: bool,
     pub invariants: Invariants,
@@ -148,6 +149,7 @@ impl Site {
             guard: true,
             votes_at_once: false,
             has_users: false,
+            users: Default::default(),
             may_take_over: false,
             invariants: Invariants::default(),
             clients: Clients::default(),

@@ -39,7 +39,7 @@ impl Sim<'_> {
     }
 
     /// Commits an entry in the cluster whose members answer, and returns that cluster.
-    async fn commit_entry(&self, what: &str) -> Result<usize, TaskError> {
+    pub async fn commit_entry(&self, what: &str) -> Result<usize, TaskError> {
         let live = self.live_cluster().await;
         self.call(5).await;
         *self.cluster.borrow_mut() = None;
@@ -184,6 +184,9 @@ impl World for Sim<'_> {
 
     async fn informed(&self, task: &ControllerTaskKind) -> Result<ControllerTaskKind, TaskError> {
         let mut task = task.clone();
+        if let ControllerTaskKind::ApplyUsers(users) = &mut task {
+            users.survey = Some(crate::users::survey_users(&self.site.borrow()));
+        }
         if let ControllerTaskKind::Compact(compact) = &mut task
             && let Some(live) = self.live_cluster().await
         {
@@ -281,6 +284,7 @@ impl World for Sim<'_> {
                 let live = self.commit_entry("NOSPACE is disarmed").await?;
                 self.site.borrow_mut().clusters[live].no_space_alarm = None;
             }
+            ControllerTaskKind::ApplyUsers(users) => crate::users::apply_users(self, users, cluster).await?,
             ControllerTaskKind::WriteKeys(_) => {
                 let live = self.live_cluster().await;
                 self.call(5).await;

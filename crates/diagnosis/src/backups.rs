@@ -165,8 +165,8 @@ mod tests {
     fn a_problem_names_its_remedy() {
         let works = BackupTimer { digest: "a".into(), good: Some(900), ..BackupTimer::default() };
         for (why, remedy) in [
-            ("Error: etcdserver: user name is empty", "set `backup.client`"),
-            ("Error: etcdserver: permission denied", "set `backup.client`"),
+            ("Error: etcdserver: user name is empty", "gives the job a user"),
+            ("Error: etcdserver: permission denied", "gives the job a user"),
             ("cannot copy to ssh://a/b: Permission denied (publickey).", "`member_credentials`"),
             ("cannot copy to s3://a: run.sh: 9: curl: not found", "install"),
             ("/b needs 256 MiB of space", "make room"),

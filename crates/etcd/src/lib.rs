@@ -12,5 +12,6 @@ mod scratch;
 pub mod signature;
 pub mod snapshot;
 pub mod symptom;
+pub mod users;
 pub mod version;
 pub mod wal;

@@ -3,6 +3,9 @@
 //! etcd does not store who has granted a permission. `connect` therefore records each grant in the name of an empty role, a *marker*.
 //! Markers are the same for all controllers, and are backed up and restored together with the permissions.
 
+pub mod exact;
+
+use crate::users::{AuthRequest, marker_of};
 use common::text::one_line;
 use std::fmt;
 
@@ -24,11 +27,12 @@ fn mode_name(mode: Option<Mode>) -> &'static str {
 }
 
 /// Which keys a permission covers, beginning with its own key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Extent {
     Key,
     Prefix,
-    Range,
+    /// Up to this key, which is not included. A single zero byte means no end.
+    Range(Vec<u8>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +43,17 @@ pub struct Permission {
 }
 
 impl Permission {
+    #[must_use]
+    pub fn on_prefix(prefix: &str, mode: Mode) -> Self {
+        Self { mode, key: prefix.into(), extent: Extent::Prefix }
+    }
+
+    /// Whether both permissions are for the same keys, whatever they allow there.
+    #[must_use]
+    pub fn has_keys_of(&self, other: &Self) -> bool {
+        self.key == other.key && self.extent == other.extent
+    }
+
     fn is_for_prefix(&self, prefix: &str) -> bool {
         self.extent == Extent::Prefix && self.key == prefix.as_bytes()
     }
@@ -46,10 +61,13 @@ impl Permission {
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.key == [0] && self.extent == Extent::Range(vec![0]) {
+            return write!(f, "{} all keys", verbs(self.mode));
+        }
         let extent = match self.extent {
             Extent::Key => "the key",
             Extent::Prefix => "the keys below",
-            Extent::Range => "a range of keys from",
+            Extent::Range(_) => "a range of keys from",
         };
         write!(f, "{} {extent} {}", verbs(self.mode), one_line(&String::from_utf8_lossy(&self.key)))
     }
@@ -94,7 +112,7 @@ impl Grant {
             Some(Mode::Write) => Mode::Read,
             Some(Mode::ReadWrite) => return None,
         };
-        let lost = Permission { mode, key: self.prefix.clone().into(), extent: Extent::Prefix };
+        let lost = Permission::on_prefix(&self.prefix, mode);
         if new_prefix.starts_with(&self.prefix) {
             return Some(format!("{lost}, except those below {}", one_line(new_prefix)));
         }
@@ -103,7 +121,7 @@ impl Grant {
 }
 
 fn marker_start(role: &str, before: Option<Mode>) -> String {
-    format!("etcd-ha:{role}:before={}:", mode_name(before))
+    marker_of(role, &format!("before={}:", mode_name(before)))
 }
 
 /// One request to etcd.
@@ -113,6 +131,19 @@ pub enum Step {
     DeleteRole(String),
     GrantPrefix(String, Mode),
     RevokePrefix(String),
+}
+
+impl Step {
+    /// The request that takes this step for `role`.
+    #[must_use]
+    pub fn to_request(&self, role: &str) -> AuthRequest {
+        match self {
+            Self::AddRole(name) => AuthRequest::AddRole(name.clone()),
+            Self::DeleteRole(name) => AuthRequest::DeleteRole(name.clone()),
+            Self::GrantPrefix(prefix, mode) => AuthRequest::grant(role, &Permission::on_prefix(prefix, *mode)),
+            Self::RevokePrefix(prefix) => AuthRequest::revoke(role, &Permission::on_prefix(prefix, Mode::ReadWrite)),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -11,4 +11,5 @@ pub mod host;
 pub mod inventory;
 pub mod kubernetes;
 pub mod scripts;
+pub mod users;
 pub mod yaml;

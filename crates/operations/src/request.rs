@@ -17,6 +17,8 @@ pub struct Request {
     pub take_over: TakeOver,
     /// Whether the run may take away the last endpoint, or the only way to log in, of a known client.
     pub cuts_off_clients: bool,
+    /// Whether `auth.enabled: false` may turn etcd's authentication off.
+    pub may_disable_auth: bool,
     /// Whether a member may leave although it may have writes that the others lack.
     pub discards_writes: bool,
     /// Whether restored members get the inventory's version and settings, and not those that the cluster runs.

@@ -14,6 +14,7 @@ mod search;
 mod survey_tests;
 #[cfg(test)]
 mod tests;
+mod users;
 
 use crate::handle::Hosts;
 use access::{Answer, Credentials, ca_key, key_paths, refuse_given_login, untried};
@@ -231,7 +232,11 @@ impl Hosts {
         let enables_v2 = v2_keys.is_some()
             && version::is_old(&runs)
             && members.iter().all(|member| !member.options.contains_key("enable-v2"));
-        let text = inventory_text(&members, &Given { enables_v2, ..draft });
+        let mut text = inventory_text(&members, &Given { enables_v2, ..draft });
+        if census.answer.is_some() {
+            let comments = users::describe_existing_users(&fleet).await;
+            text = text.replacen("\nhosts:\n", &format!("\n{comments}hosts:\n"), 1);
+        }
         let inventory = search.parse(&text)?;
         let has_auth = has_login || is_denied;
         let mut risks = assessment::risks(&members, &runs, v2_keys.as_ref(), has_auth, OffsetDateTime::now_utc());

@@ -3,16 +3,28 @@
 use crate::Hosts;
 use common::error::{Error, ExitStatus};
 use diagnosis::refusal::ConnectionObstacle;
-use etcd::api::CallError;
 use etcd::rights::RoleChange;
+use etcd::users::{PasswordCheck, ROOT, UserTable};
+use hosts::fleet::users::{
+    Passwords, apply_user_plan, find_serving_host, generate_password, read_common_names, read_job_common_name,
+    read_user_table,
+};
 use hosts::fleet::{Fleet, TaskError};
-use model::inventory::{ClientCertificates, Host, Inventory};
+use model::cluster::Needs;
+use model::inventory::Inventory;
+use model::users::{JobLogins, UserPlan, plan_administrators, plan_job_users};
 use pki::{ClientName, PkiError};
-use rand::distr::{Alphanumeric, SampleString as _};
-use rpc::{MemberClient, Rights};
 use std::io;
 use std::path::{Path, PathBuf};
-use time::OffsetDateTime;
+
+/// What a user may do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Rights {
+    /// Everything, by the role `root`.
+    All,
+    /// Read and write the keys that begin with this text, by a role that is named like the user.
+    Keys(String),
+}
 
 /// A user to create.
 pub struct User {
@@ -34,7 +46,6 @@ pub struct Login {
 
 /// The beginning of the line with the password.
 const PASSWORD: &str = "  password: ";
-const PASSWORD_LENGTH: usize = 32;
 
 impl User {
     /// The user who may use the keys below `keys`, and whose login completes the configuration. It keeps the password of an earlier run.
@@ -55,22 +66,25 @@ impl Login {
         let file = pki::client_files(&inventory.pki, name).certificate.with_extension("yaml");
         let old = old_password(&file)?;
         let is_new = old.is_none();
-        let password = old.unwrap_or_else(|| Alphanumeric.sample_string(&mut rand::rng(), PASSWORD_LENGTH));
-        let configuration = format!("{configuration}  username: {name}\n{PASSWORD}{password}\n");
+        let password = old.unwrap_or_else(|| generate_password().to_string());
+        let configuration =
+            format!("{configuration}  username: {name}\n{PASSWORD}{}\n", model::inventory::scalar(&password));
         Ok(Self { password, is_new, file, configuration })
     }
 }
 
 /// The password in the configuration that an earlier run wrote.
 fn old_password(file: &Path) -> Result<Option<String>, PkiError> {
+    // A password from the inventory is in quotes.
+    let unquote = |written: &str| serde_json::from_str(written).unwrap_or_else(|_| written.to_owned());
     match std::fs::read_to_string(file) {
-        Ok(text) => Ok(text.lines().find_map(|line| line.strip_prefix(PASSWORD)).map(str::to_owned)),
+        Ok(text) => Ok(text.lines().find_map(|line| line.strip_prefix(PASSWORD)).map(unquote)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(PkiError::Read { path: file.to_owned(), source }),
     }
 }
 
-/// Creates the user, `root` and the inventory's own user under the hosts' lock. Returns the names of all users.
+/// Creates the user, the administrators and the users of the backup jobs, under the hosts' lock. Returns the names of all users.
 ///
 /// `review` gets the change of the user's role before anything is changed. For `was_connected`, see
 /// [`Role::change_prefix`](etcd::rights::Role::change_prefix).
@@ -89,29 +103,14 @@ pub async fn create(
 
 /// How [`create`] would change the user's role. Takes no lock.
 pub async fn preview(hosts: &Hosts, user: &User, was_connected: bool) -> Result<RoleChange, Error> {
-    let host = answering_host(&hosts.fleet).await?;
-    let member = hosts.fleet.member(host).await?;
-    let change = plan_role(&member, user, was_connected).await;
-    Ok(change.map_err(|source| TaskError::Member { member: host.name.clone(), source })?)
+    Ok(plan_role(&read_user_table(&hosts.fleet).await?, user, was_connected))
 }
 
-async fn plan_role(member: &MemberClient, user: &User, was_connected: bool) -> Result<RoleChange, CallError> {
+fn plan_role(table: &UserTable, user: &User, was_connected: bool) -> RoleChange {
     match &user.rights {
-        Rights::All => Ok(RoleChange::default()),
-        Rights::Keys(prefix) => Ok(member.role(&user.name).await?.change_prefix(prefix, was_connected)),
+        Rights::All => RoleChange::default(),
+        Rights::Keys(prefix) => table.role(&user.name).change_prefix(prefix, was_connected),
     }
-}
-
-async fn answering_host(fleet: &Fleet) -> Result<&Host, Error> {
-    let health = fleet.health_cache.get_health_unless_split().await?;
-    if let Some(denial) = health.denial() {
-        return Err(denial.into());
-    }
-    let answers = |name: &str| health.reports().any(|(probe, _)| probe.host == name);
-    let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name));
-    let host = host
-        .ok_or_else(|| TaskError::problem(ExitStatus::Unhealthy, "no member answers", "`etcd-ha explain` says why"))?;
-    Ok(host)
 }
 
 async fn create_by(
@@ -121,63 +120,78 @@ async fn create_by(
     review: impl Fn(&RoleChange) -> Result<(), Error>,
     warn: impl Fn(&str),
 ) -> Result<Vec<String>, Error> {
-    let host = answering_host(fleet).await?;
-    let member = fleet.member(host).await?;
-    let failed = |source| TaskError::Member { member: host.name.clone(), source };
-    let users = member.users().await.map_err(failed)?;
-    let exists = users.contains(&user.name);
-    if exists && user.rights != Rights::All && member.may_do_everything(&user.name).await.map_err(failed)? {
-        return Err(TaskError::refused(ConnectionObstacle::UserIsRoot { name: user.name.clone() }).into());
-    }
-    if let Some(login) = &user.login
-        && exists
-        && (login.is_new || member.refuses_password(&user.name, &login.password).await)
-    {
-        return Err(TaskError::refused(ConnectionObstacle::PasswordUnknown {
-            name: user.name.clone(),
-            file: login.file.display().to_string(),
-        })
-        .into());
-    }
-    let change = plan_role(&member, user, was_connected).await.map_err(failed)?;
+    let table = read_user_table(fleet).await?;
+    refuse_user_of_somebody_else(fleet, &table, user).await?;
+    let change = plan_role(&table, user, was_connected);
     review(&change)?;
+    let mut plan = plan_user(&fleet.inventory, &table, user, &change);
+    add_job_users(fleet, &mut plan, &warn).await?;
+    let mut passwords = Passwords::new();
     if let Some(login) = &user.login {
         // Before the user exists, so that the password is never lost.
         pki::create_clients_folder(&fleet.inventory.pki)?;
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
+        passwords.insert(user.name.clone(), login.password.clone().into());
     }
     fleet.recorder.begin_standalone_change().await?.as_deref().into_iter().for_each(warn);
-    // First, since a user who was created without a password can never get one.
-    if let Some(own) = fleet.controller.login().await?.filter(|own| !users.contains(&own.user)) {
-        member.add_user(&own.user, Some(&own.password), &Rights::All).await.map_err(failed)?;
-    }
-    if !needs_login(&fleet.inventory) {
-        member.add_root().await.map_err(failed)?;
-    }
-    for step in &change.steps {
-        member.change_role(&user.name, step).await.map_err(failed)?;
-    }
-    let password = user.login.as_ref().map(|login| login.password.as_str());
-    member.add_user(&user.name, password, &user.rights).await.map_err(failed)?;
-    Ok(member.users().await.map_err(failed)?)
+    apply_user_plan(fleet, &plan, passwords).await?;
+    Ok(plan.table.users.into_keys().collect())
 }
 
-/// Whether authentication would lock etcd-ha out: the members take no certificate for a user, and the inventory has no password.
-#[must_use]
-pub fn needs_login(inventory: &Inventory) -> bool {
-    let ignores = |host: &Host| !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore;
-    inventory.auth.is_none() && inventory.hosts.iter().any(ignores)
+/// Plans the administrators, the `change` of the user's role, and the user.
+fn plan_user(inventory: &Inventory, table: &UserTable, user: &User, change: &RoleChange) -> UserPlan {
+    let mut plan = UserPlan::starting_from(table);
+    plan_administrators(&mut plan, inventory);
+    for step in &change.steps {
+        plan.add_request(step.to_request(&user.name));
+    }
+    let role = if user.rights == Rights::All { ROOT } else { &user.name };
+    plan.ensure_user_with_role(&user.name, role);
+    plan
+}
+
+/// Adds users for the members' backup jobs to the plan, so that `auth enable` stops no backup.
+async fn add_job_users(fleet: &Fleet, plan: &mut UserPlan, warn: &impl Fn(&str)) -> Result<(), TaskError> {
+    let cluster = fleet.observe(None, Needs::default(), None).await?;
+    let logins = JobLogins::as_installed(&cluster);
+    if !logins.is_complete && !logins.users_by_host.is_empty() {
+        warn(
+            "the backup job of a host that does not answer gets no user now; run the same command again when the host is back",
+        );
+    }
+    plan_job_users(plan, &logins, read_job_common_name(&fleet.inventory).as_deref());
+    Ok(())
+}
+
+/// Refuses to give a client an existing user who has more rights than requested, or a password that this machine does not know.
+async fn refuse_user_of_somebody_else(fleet: &Fleet, table: &UserTable, user: &User) -> Result<(), TaskError> {
+    let name = user.name.clone();
+    if !table.users.contains_key(&name) {
+        return Ok(());
+    }
+    if user.rights != Rights::All && table.has_role(&name, ROOT) {
+        return Err(TaskError::refused(ConnectionObstacle::UserIsRoot { name }));
+    }
+    let Some(login) = &user.login else { return Ok(()) };
+    // A password that this run has just made up cannot be that of the existing user.
+    if login.is_new || is_password_refused(fleet, &name, &login.password).await? {
+        let file = login.file.display().to_string();
+        return Err(TaskError::refused(ConnectionObstacle::PasswordUnknown { name, file }));
+    }
+    Ok(())
+}
+
+async fn is_password_refused(fleet: &Fleet, user: &str, password: &str) -> Result<bool, TaskError> {
+    let host = find_serving_host(fleet).await?;
+    let answer = fleet.member(host).await?.check_password(user, password).await;
+    let answer = answer.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
+    Ok(matches!(answer, PasswordCheck::Wrong | PasswordCheck::UserTakesNone))
 }
 
 /// The client certificates whose common name is no user.
-pub fn without_user(inventory: &Inventory, users: &[String]) -> Result<Vec<String>, Error> {
-    let mut names = pki::client_names(&inventory.pki)?;
-    names.retain(|name| {
-        let name = name.parse().ok();
-        let client =
-            name.and_then(|name| pki::client_certificate(&inventory.pki, &name, OffsetDateTime::now_utc()).ok());
-        let client = client.filter(|client| !pki::is_revoked(&inventory.pki, client));
-        client.is_some_and(|client| !client.common_name.is_empty() && !users.contains(&client.common_name))
-    });
-    Ok(names)
+#[must_use]
+pub fn without_user(inventory: &Inventory, users: &[String]) -> Vec<String> {
+    let mut common_names = read_common_names(inventory);
+    common_names.retain(|_client, common_name| !common_name.is_empty() && !users.contains(common_name));
+    common_names.into_keys().collect()
 }

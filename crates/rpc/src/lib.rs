@@ -14,7 +14,6 @@ mod report;
 mod space;
 mod writes;
 
-pub use auth::Rights;
 pub use calls::LeaseId;
 pub use connection::{Access, MemberClient};
 pub use download::Download;

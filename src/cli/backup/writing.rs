@@ -99,6 +99,7 @@ impl Writer<'_> {
             intent: Intent::PutBack(wanted),
             take_over: etcd_ha::operations::TakeOver::No,
             cuts_off_clients: false,
+            may_disable_auth: false,
             discards_writes: false,
             as_inventory: false,
             dry_run,

@@ -66,8 +66,13 @@ impl Issue {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let mut inventory = self.target.load()?;
         let name = self.name.to_string();
-        let request =
-            ClientRequest { name: self.name, common_name: self.cn, lifetime: self.lifetime, replace: self.force };
+        let declared_name = inventory.users.find_client(&name).map(|client| client.common_name().to_owned());
+        let request = ClientRequest {
+            name: self.name,
+            common_name: self.cn.or(declared_name),
+            lifetime: self.lifetime,
+            replace: self.force,
+        };
         require_issuable(context, &inventory, &request)?;
         let file = pki::client_files(&inventory.pki, &request.name).certificate;
         let change = format!("{} {} and its key", if file.exists() { "replace" } else { "issue" }, file.display());

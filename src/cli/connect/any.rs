@@ -1,6 +1,7 @@
 //! `etcd-ha connect client`
 
 use super::client::Connecting;
+use super::declared;
 use super::role;
 use crate::cli::context::Context;
 use crate::cli::failure::usage;
@@ -13,10 +14,9 @@ use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::any::configuration;
-use etcd_ha::clients::users::{Login, User};
+use etcd_ha::clients::users::{Login, Rights, User};
 use etcd_ha::files::ca_without_client_certificate;
 use pki::ClientName;
-use rpc::Rights;
 
 /// Give any other client a certificate, and a user who may use the keys below a prefix.
 #[derive(Debug, Args)]
@@ -27,7 +27,8 @@ pub(super) struct AnyClient {
     #[arg(long)]
     name: ClientName,
     /// The beginning of the keys that the user may read and write, such as `/apisix/`. It replaces the prefix of an earlier run.
-    /// Without it, the command prints the current endpoints, and changes no user and no certificate.
+    /// Without it, the command prints the current endpoints, and changes no user and no certificate. A client in the inventory's
+    /// `clients` needs no prefix: it gets its certificate and its configuration.
     #[arg(long, value_name = "KEY", value_parser = prefix)]
     prefix: Option<String>,
     /// The client uses etcd's HTTP gateway instead of gRPC. Its user gets a password, and its certificate no common name.
@@ -58,6 +59,18 @@ impl AnyClient {
         };
         if is_root(&name.to_string()) {
             return Err(root_error());
+        }
+        if let Some(client) = declared::find(&inventory, name)? {
+            declared::require_declared_rights(client, self.prefix.as_deref(), self.gateway)?;
+            let connecting = Connecting::begin(
+                &context,
+                &inventory,
+                self.query,
+                name,
+                declared::subcommand_of(client),
+                self.change,
+            )?;
+            return declared::connect(connecting, name, client, &self.passphrase);
         }
         check_user(&inventory, &name.to_string())?;
         let connecting = Connecting::begin(&context, &inventory, self.query, name, "client", self.change)?;

@@ -104,9 +104,11 @@ impl<'a> Connecting<'a> {
             }
             Err(error) => return Err(error.into()),
         };
-        context
-            .output
-            .warn("unless authentication is enabled in etcd, every client certificate can read and write all keys");
+        if inventory.users.auth_enabled != Some(true) {
+            context
+                .output
+                .warn("unless authentication is enabled in etcd, every client certificate can read and write all keys");
+        }
         Ok(common_name)
     }
 

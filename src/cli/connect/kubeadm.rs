@@ -1,7 +1,7 @@
 //! `etcd-ha connect kubeadm`
 
 use crate::cli::connect::client::Connecting;
-use crate::cli::connect::role;
+use crate::cli::connect::{declared, role};
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
@@ -13,9 +13,9 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::api::MemberUrl;
 use etcd_ha::clients::kubeadm::{configuration, warnings};
-use etcd_ha::clients::users::User;
+use etcd_ha::clients::users::{Rights, User};
+use etcd_ha::inventory::ClientKind;
 use pki::ClientName;
-use rpc::Rights;
 
 /// Print the configuration with which kubeadm uses the cluster for Kubernetes.
 #[derive(Debug, Args)]
@@ -57,8 +57,12 @@ impl Kubeadm {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "kubeadm", self.change)?;
-        let common_name = connecting.certificate(None, &self.passphrase)?;
-        if self.role {
+        if let Some(client) = declared::find_of_kind(&connecting, &self.name, ClientKind::Kubernetes)? {
+            declared::ensure_certificate(&connecting, &self.name, client, &self.passphrase)?;
+        } else if !self.role {
+            connecting.certificate(None, &self.passphrase)?;
+        } else {
+            let common_name = connecting.certificate(None, &self.passphrase)?;
             check_user(&inventory, &common_name)?;
             let user = User { name: common_name, login: None, rights: Rights::All };
             if role::create(&connecting, user)?.is_break() {

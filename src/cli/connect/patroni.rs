@@ -1,7 +1,7 @@
 //! `etcd-ha connect patroni`
 
 use crate::cli::connect::client::Connecting;
-use crate::cli::connect::role;
+use crate::cli::connect::{declared, role};
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
@@ -13,6 +13,7 @@ use common::error::{Error, ExitStatus};
 use etcd_ha::clients::patroni::{configuration, keys};
 use etcd_ha::clients::users::User;
 use etcd_ha::files::ca_without_client_certificate;
+use etcd_ha::inventory::ClientKind;
 use pki::ClientName;
 
 /// Print the section of Patroni's configuration with which it uses the cluster.
@@ -50,6 +51,18 @@ impl Patroni {
             check_user(&inventory, &self.name.to_string())?;
         }
         let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "patroni", self.change)?;
+        if let Some(client) = declared::find_of_kind(&connecting, &self.name, ClientKind::Patroni)? {
+            let has_prefix_flags = self.scope.is_some() || self.namespace != "/service/";
+            if has_prefix_flags {
+                let uses_gateway = true;
+                declared::require_declared_rights(
+                    client,
+                    Some(&keys(&self.namespace, self.scope.as_deref())),
+                    uses_gateway,
+                )?;
+            }
+            return declared::connect(connecting, &self.name, client, &self.passphrase);
+        }
         let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),
             None => connecting.certificate(Some(""), &self.passphrase)?,

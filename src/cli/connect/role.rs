@@ -8,11 +8,10 @@ use crate::cli::terminal::interrupt::unless_stopped;
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use etcd::rights::RoleChange;
-use etcd_ha::clients::users::{self, User, without_user};
+use etcd_ha::clients::users::{self, Rights, User, without_user};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::require_known_version;
 use etcd_ha::query::Hosts;
-use rpc::Rights;
 use std::ops::ControlFlow;
 use tokio::sync::watch;
 
@@ -21,6 +20,9 @@ use tokio::sync::watch;
 pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<ControlFlow<()>, Error> {
     let (context, inventory, query) = (connecting.context, connecting.inventory, connecting.query.clone());
     require_known_version(&inventory.version)?;
+    if let Some(declared) = inventory.users.find_client_with_user(&user.name) {
+        return Err(super::declared::refuse_other_rights(declared));
+    }
     if user.login.as_ref().is_some_and(|login| login.is_new) {
         require_unfrozen(context, inventory, &format!("keep the password of `{}`", user.name))?;
     }
@@ -44,7 +46,7 @@ pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<ControlF
     })??;
     let Some(users) = users else { return Ok(ControlFlow::Break(())) };
     context.output.err(&done);
-    print_next_steps(connecting, &users)?;
+    print_next_steps(connecting, &users);
     Ok(ControlFlow::Continue(()))
 }
 
@@ -111,9 +113,9 @@ fn print_change(connecting: &Connecting<'_>, user: &User, change: &RoleChange) {
     }
 }
 
-fn print_next_steps(connecting: &Connecting<'_>, users: &[String]) -> Result<(), Error> {
+fn print_next_steps(connecting: &Connecting<'_>, users: &[String]) {
     let Connecting { context, inventory, .. } = connecting;
-    let others = without_user(inventory, users)?;
+    let others = without_user(inventory, users);
     if !others.is_empty() {
         let names: Vec<_> = others.iter().map(|name| quoted(name)).collect();
         context.output.warn(&format!(
@@ -121,17 +123,22 @@ fn print_next_steps(connecting: &Connecting<'_>, users: &[String]) -> Result<(),
             names.join(", ")
         ));
     }
-    if users::needs_login(inventory) {
+    if !etcd_ha::users::can_log_in(inventory) {
         context.output.err(
             "next: etcd-ha needs a password of its own, since the members ask for no certificate; add `auth: { user: root, password: \
              { file: FILE } }` to the inventory, and run the same command again\n",
         );
-        return Ok(());
+        return;
+    }
+    if inventory.users.is_declared() {
+        context
+            .output
+            .err("next: configure the client; `auth: { enabled: true }` in the inventory enforces the rights\n");
+        return;
     }
     context.output.err(&format!(
         "next: configure the clients; then, unless it is enabled already, enable authentication with \
          `etcd-ha etcdctl -i {} auth enable`\n",
         inventory.shell_path()
     ));
-    Ok(())
 }

@@ -5,6 +5,7 @@ use crate::cli::operation::run_options::Confirmation;
 use crate::cli::operation::{plan_events, plan_text};
 use crate::cli::terminal::confirm::{CONTINUE, answer, is_yes, name_question};
 use crate::cli::terminal::redirected::show_plan;
+use etcd_ha::cluster::Change;
 use etcd_ha::inventory::Confirm;
 use etcd_ha::operations::{Finished, NotStarted, Outcome, Step};
 use etcd_ha::report::{fold, visible};
@@ -28,10 +29,11 @@ impl Confirmation {
         let plan = &preview.run.plan;
         let leaves = || preview.passes.iter().any(|planned| matches!(planned.pass.step, Step::Leave(_)));
         let affects_clients = || preview.passes.iter().any(|planned| !planned.pass.client_effects.is_empty());
+        let changes_users = !preview.run.founded && plan.pending.iter().any(|pending| pending.change == Change::Users);
         match self {
             Self::Never => false,
             Self::Restarts if always && !preview.run.founded && !plan.is_empty() => true,
-            Self::Restarts => !plan.rolling.is_empty() || leaves() || affects_clients(),
+            Self::Restarts => !plan.rolling.is_empty() || leaves() || affects_clients() || changes_users,
             Self::ByInventory | Self::Required | Self::Changes | Self::Name => !plan.is_empty(),
             Self::Destroy { .. } => plan.hosts().iter().any(|host| *host != "controller"),
         }

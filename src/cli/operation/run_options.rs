@@ -25,6 +25,7 @@ pub(crate) struct RunOptions<'a> {
     /// Whether to ask if the run needs a takeover that the flags do not allow.
     pub offers_takeover: bool,
     pub cuts_off_clients: bool,
+    pub may_disable_auth: bool,
     pub discards_writes: bool,
     pub as_inventory: bool,
     /// Exit with 10 if a dry run finds changes.
@@ -45,7 +46,7 @@ pub(crate) enum Confirmation {
     ByInventory,
     /// Before any change, also with JSON output. The subcommand has checked that a user is there.
     Required,
-    /// Before members of a living cluster restart or leave; with `confirm: always`, before any change to such a cluster.
+    /// Before members of a living cluster restart or leave, or its users change; with `confirm: always`, before any change to such a cluster.
     Restarts,
     /// Before anything changes on a host or in the cluster.
     Changes,
@@ -75,6 +76,7 @@ impl RunOptions<'_> {
             take_over: TakeOver::No,
             offers_takeover: false,
             cuts_off_clients: false,
+            may_disable_auth: false,
             discards_writes: false,
             as_inventory: false,
             detailed_exitcode: false,

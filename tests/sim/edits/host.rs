@@ -26,6 +26,7 @@ pub struct Extras {
     folders: BTreeSet<String>,
     /// The digest of the backup job.
     pub job: Option<String>,
+    pub job_user: Option<String>,
     pub marks_unit: Option<String>,
 }
 
@@ -143,7 +144,11 @@ impl Workplace {
         }
         let read = HostLayout::of(host).setting_files.into_iter().filter(|file| !file.is_written);
         facts.path_problems.missing_files = read.map(|file| file.path).collect();
-        facts.backups.timer = disk.extras.job.clone().map(|digest| BackupTimer { digest, ..BackupTimer::default() });
+        facts.backups.timer = disk.extras.job.clone().map(|digest| BackupTimer {
+            digest,
+            user: disk.extras.job_user.clone(),
+            ..BackupTimer::default()
+        });
         facts.backups.marks_unit.clone_from(&disk.extras.marks_unit);
         facts.backups.notes_marks = facts.backups.marks_unit.is_some();
         facts

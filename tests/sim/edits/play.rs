@@ -142,7 +142,9 @@ impl Player<'_> {
         if case.edits.iter().any(|edit| edit.rollback == Rollback::Refused) {
             self.require_refusal(&rollback, ExitStatus::Refused).await?;
         } else {
+            let users = self.site.borrow().users.clone();
             self.apply(&rollback, &self.plan(&rollback).await?, case.has_kills).await?;
+            require(self.site.borrow().users == users, 8, "the rollback has changed etcd's users")?;
             self.require_state_of(&before, &old, case)?;
             let pids = self.pids();
             self.succeed(&DEPLOY.request(old, 0)).await?;
@@ -217,6 +219,10 @@ impl Player<'_> {
         let changes = changes_in(plan).len();
         let (step, call) = (Trigger::Step(1 + random.below(3 * changes)), Trigger::Call(random.below(6 * changes)));
         self.site.borrow_mut().faults = vec![(random.pick(&[step, step, call]), Fault::Killed)];
+        if matches!(request.intent, Intent::Deploy { .. }) {
+            self.site.borrow_mut().failed_deploy =
+                Some(etcd_ha::cluster::last_deploy::unix_millis(self.shared.clock.date()));
+        }
         self.execute(request).await;
         tokio::time::sleep(Duration::from_secs(random.pick(&[0, 3, 120]))).await;
     }

@@ -53,6 +53,18 @@ pub enum ConnectionObstacle {
     UserIsRoot { name: String },
     #[error("etcd has a user `{name}` already, and the password is not in {file}")]
     PasswordUnknown { name: String, file: String },
+    #[error("authentication cuts off each client that does not log in, and the cluster is in use:{lines}")]
+    AuthCutsOffClients { lines: String },
+    #[error("`auth.enabled: false` would let every client read and write all keys")]
+    AuthWouldEnd,
+    #[error(
+        "authentication would lock etcd-ha out: its certificate is no user with the role `root`, and there is no CA key"
+    )]
+    AuthLocksOut,
+    #[error("etcd's user `{name}` was created with `--no-password`, and can never get one")]
+    UserTakesNoPassword { name: String },
+    #[error("the cluster's clients could not be checked when this run began, so authentication stays off")]
+    ClientsUnchecked,
 }
 
 impl From<ConnectionObstacle> for Refusal {
@@ -120,6 +132,15 @@ impl From<ConnectionObstacle> for Refusal {
             ConnectionObstacle::TransitionIncomplete { .. } => {
                 refusal.text(Also, "the rest of the inventory needs that: run it again without `--limit`")
             }
+            ConnectionObstacle::AuthCutsOffClients { .. } => refusal.text(
+                Also,
+                "a connection does not show its user: check that each client has an entry in `clients`, and the \
+                 configuration that `etcd-ha connect` prints; then add `--cut-off-clients`",
+            ),
+            ConnectionObstacle::AuthWouldEnd => refusal.text(Also, "add `--disable-auth` to turn authentication off"),
+            ConnectionObstacle::AuthLocksOut => refusal.text(Also, "add `password: { file: FILE }` to `auth`"),
+            ConnectionObstacle::UserTakesNoPassword { name } => refusal.text(Also, delete_user(&common::shell::quote(&name))),
+            ConnectionObstacle::ClientsUnchecked => refusal.text(Also, "run the same command again"),
             ConnectionObstacle::UserIsRoot { name } => refusal.text(Also, delete_user(&name)),
             ConnectionObstacle::PasswordUnknown { name, .. } => refusal.text(Also, delete_user(&name)),
         }

@@ -94,6 +94,18 @@ impl CallError {
         self.is_refused_with("authentication failed")
     }
 
+    /// Whether a login failed because the user was created with `--no-password`.
+    #[must_use]
+    pub fn is_user_without_password(&self) -> bool {
+        self.is_refused_with("no password user")
+    }
+
+    /// Whether a login failed because authentication is off.
+    #[must_use]
+    pub fn is_auth_off(&self) -> bool {
+        self.is_refused_with("authentication is not enabled")
+    }
+
     /// Whether etcd's authentication keeps the client out.
     #[must_use]
     pub fn is_denied(&self) -> bool {

@@ -17,6 +17,7 @@ mod options;
 mod records;
 pub mod scripts;
 mod state;
+pub mod users;
 
 pub use certificates::access::{MemberCredentials, admin_access};
 pub use certificates::credentials_input;
@@ -32,6 +33,7 @@ pub use controller::Controller;
 pub use controller::backup_job::load_backup_job;
 pub use controller::certified_names::{NameClaim, certificate_names};
 pub use controller::chosen_release::choose_release;
+pub use controller::passwords::read_client_password;
 pub use controller::pki_inputs::{PkiInputs, PkiMemory, Purpose};
 pub use data::database::read_cluster_from_database;
 pub use data::encryption::{check_backup_identity, encrypt_backup_file};

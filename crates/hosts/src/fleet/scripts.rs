@@ -9,6 +9,8 @@ common::scripts! {
         [ENTER, SUDO_LOG, include_str!("certificates/access.sh")];
     /// Stores a backup that a member sends over SSH. It is a file of the backup job, so its text must not change.
     ReceiveFromMemberScript { folder, replace } = ["# provided: NAME SHA256\nset -eu\nread -r NAME SHA256\n", RECEIVE];
+    /// Stores the login of the backup job's own user.
+    StoreJobLoginScript { job } = [ENTER, include_str!("users/job_login.sh")];
     /// Prints the controller's address, and the connections that the filter selects.
     ListClientsScript { filter } = [ORIGIN, "echo \"$from\"\nss -Htnp state established \"( $FILTER )\"\n"];
     /// Prints a compressed snapshot. [`ReadCredentialsScript`] may precede it.

@@ -40,6 +40,9 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
     let mut spec = MemberSpec::of(inventory, &read_files(host, facts)?);
     spec.version = version;
     spec.shared.backup.rewind = facts.backups.marks_unit.is_some();
+    // The releases that stored no spec had no keys for users.
+    spec.shared.clients.clear();
+    spec.shared.auth_enabled = None;
     if facts.backups.timer.is_none() {
         spec.shared.backup.job = None;
     }
@@ -60,7 +63,7 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
 #[must_use]
 pub fn reaches_beyond_files(from: &MemberSpec, to: &MemberSpec) -> bool {
     const ONLY_FILES: [&str; 7] = ["version", "settings", "unit", "hardening", "paths", "certificates", "pki"];
-    from.changes_to(to).iter().any(|change| !ONLY_FILES.contains(&change.section()))
+    from.changes_to(to).iter().any(|change| !ONLY_FILES.contains(&change.section()) && !change.is_about_users())
 }
 
 /// The spec that the host records for this entry.

@@ -18,6 +18,8 @@ pub struct BackupTimer {
     pub failed: Option<(i64, JobFailure)>,
     /// Why the job has not worked yet since it was installed or changed.
     pub untried: Option<JobFailure>,
+    /// The user as whom the job logs in with a password.
+    pub user: Option<String>,
 }
 
 impl BackupTimer {
@@ -32,8 +34,7 @@ impl BackupTimer {
     pub fn remedy(failure: &JobFailure) -> &'static str {
         match failure.kind() {
             FailureKind::Denied => {
-                "etcd's authentication is on: set `backup.client` to the certificate of a user with the role `root` \
-                 (`etcd-ha certs issue --name USER`)"
+                "etcd's authentication keeps the job out; a deploy gives the job a user, or the password in `auth`"
             }
             FailureKind::Program => "install the missing program",
             FailureKind::Metrics => "set `backup.metrics_folder` to a folder that root can write to",
@@ -70,6 +71,7 @@ impl BackupTimer {
                     failure.set_kind(kind);
                 }
             }
+            Some(("user", name)) => self.user = Some(name.to_owned()),
             Some(("paused", _)) => self.paused = true,
             _ => {}
         }

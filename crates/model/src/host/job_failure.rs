@@ -67,7 +67,10 @@ impl JobFailure {
     pub fn kind(&self) -> FailureKind {
         let noted = self.noted.unwrap_or_else(|| FailureKind::from_old_message(&self.message));
         let quotes = |error: &str| self.message.contains(error);
-        if quotes("etcdserver: permission denied") || quotes("etcdserver: user name") {
+        if quotes("etcdserver: permission denied")
+            || quotes("etcdserver: user name")
+            || quotes("etcdserver: authentication failed")
+        {
             FailureKind::Denied
         } else if quotes(": not found") || quotes("command not found") {
             FailureKind::Program

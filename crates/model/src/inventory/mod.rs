@@ -4,6 +4,7 @@
 
 mod backup;
 mod check;
+mod clients;
 mod edit;
 mod edit_hosts;
 pub mod load;
@@ -20,6 +21,7 @@ mod values;
 
 pub use crate::yaml::{DocumentError, Problem};
 pub use backup::{BackupSettings, BackupTarget, Place, Retention, is_recipient};
+pub use clients::{ClientKind, DeclaredClient, UserSettings, certificates_name_users, patroni_prefix};
 pub use edit::{with_digests, with_version};
 pub use edit_hosts::{with_address, with_entry, with_host, without_certificates, without_host};
 pub use model::{

@@ -28,6 +28,7 @@ pub struct Inventory {
     pub backup: BackupSettings,
     /// The user as which etcd-ha calls the members, and the source of its password.
     pub auth: Option<(String, common::storage::SecretSource)>,
+    pub users: super::clients::UserSettings,
     /// The members' hosts, in the order of the file.
     pub hosts: Vec<Host>,
     /// Warnings, one sentence each.

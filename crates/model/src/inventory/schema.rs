@@ -1,5 +1,9 @@
 //! The keys of an inventory with their types. The doc comments are the descriptions in the JSON Schema.
 
+mod users;
+
+pub(super) use users::{Auth, ClientEntry};
+
 use super::model::{Become, Confirm, Firewall, Hardening};
 use super::tls::{ClientCertificates, ClientSchemes, PeerScheme};
 use super::values::{HostKeyChecking, PathOrSecret, ReleaseDigest, Scheme, Settings, Time};
@@ -48,8 +52,11 @@ pub(super) struct Inventory {
     pub(super) pki: Field<Pki>,
     /// Protocols of the ports. Default: TLS with client certificates on both.
     pub(super) tls: Field<Tls>,
-    /// User and password for etcd's authentication, if the admin certificate does not suffice.
+    /// etcd's authentication: whether it is on, and etcd-ha's own login.
     pub(super) auth: Field<Auth>,
+    /// Applications by name, each with its rights. A deploy gives each one a user in etcd.
+    #[schemars(with = "std::collections::BTreeMap<String, ClientEntry>", extend("type" = ["object", "null"]))]
+    pub(super) clients: Field<Entries<ClientEntry>>,
     /// The cluster was set up by others. `etcd-ha adopt` writes this.
     pub(super) adopted: Field<Adopted>,
     /// SSH connections. Each host can override each key.
@@ -106,17 +113,6 @@ pub(super) struct Tls {
     pub(super) peers: Field<PeerScheme>,
     /// `identify`: clients need a certificate, whose common name is their user. `require`: the name does not count. `ignore`: they need none. Default: identify.
     pub(super) client_certificates: Field<ClientCertificates>,
-}
-
-/// A user of etcd's authentication.
-#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-#[schemars(extend("required" = ["password"]))]
-pub(super) struct Auth {
-    /// Name of the user, who needs the role root. Default: root.
-    pub(super) user: Field<String>,
-    /// Source of the password.
-    pub(super) password: Field<Secret>,
 }
 
 /// A cluster that others have set up.
@@ -291,7 +287,7 @@ pub(super) struct Backup {
     pub(super) member_folder: Field<String>,
     /// With a `schedule`: folder of node_exporter's textfile collector on the members, for metrics of backups and certificates.
     pub(super) metrics_folder: Field<String>,
-    /// Client certificate with which the members take backups if etcd's authentication is enabled. Its user needs the role root.
+    /// Client certificate with which the members take backups. Default: each member's own certificate.
     pub(super) client: Field<Client>,
     /// Keep 2 GB of write-ahead log, unless `max-wals` is set, and note the time for `backup rewind --at`. Default: false.
     pub(super) rewind: Field<bool>,

@@ -447,10 +447,11 @@ fn the_schema_describes_every_key() {
     for (definition, want) in [
         (
             None,
-            "adopted auth backup client_networks cluster confirm etcd firewall hardening hosts paths pki release service ssh tls unit",
+            "adopted auth backup client_networks clients cluster confirm etcd firewall hardening hosts paths pki release service ssh tls unit",
         ),
         (Some("Tls"), "client_certificates clients peers"),
-        (Some("Auth"), "password user"),
+        (Some("Auth"), "enabled password user"),
+        (Some("ClientEntry"), "absent gateway kind namespace password read scope user write"),
         (Some("Adopted"), "cluster_id read_only"),
         (Some("Certificates"), "ca cert key peer_ca peer_cert peer_key"),
         (Some("Etcd"), "client_port local_plaintext metrics peer_port settings unchecked_settings version"),

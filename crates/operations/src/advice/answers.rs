@@ -56,6 +56,7 @@ pub(super) fn answer_need(
         // These take long, so assume that nothing stands in the way: no clients, no v2 keys, and an available release.
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.connections = Some(Default::default()),
+        Need::Users => answers.users = Some(None),
         Need::V2Keys => answers.v2_keys = Some(None),
         Need::Release(candidates) => answers.assume_preferred_release(candidates),
         Need::OwnWrites(suspect) => {

@@ -112,6 +112,7 @@ pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Re
         intent,
         take_over: TakeOver::No,
         cuts_off_clients: false,
+        may_disable_auth: false,
         discards_writes: matches!(command, Command::ReplaceDiscarding(_) | Command::RemoveDiscarding(_)),
         as_inventory: false,
         dry_run: true,

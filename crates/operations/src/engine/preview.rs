@@ -76,7 +76,7 @@ impl<W: World> World for Preview<'_, W> {
             refuse_as_etcd_would(task, node)?;
             let record = match (task, node.desired()) {
                 (HostTaskKind::Activate(activate), Ok(desired)) => {
-                    Some(node.next_record(&activate.occasion, &desired.generation_on(node.host, node.facts)))
+                    Some(activate.record(node, &desired.generation_on(node.host, node.facts)))
                 }
                 (HostTaskKind::ActivatePrevious(previous), _) => previous.record(node),
                 _ => None,

@@ -172,6 +172,9 @@ impl World for Fleet {
         match task {
             ControllerTaskKind::Compact(_) => Box::pin(Compact::informed(self)).await.map(ControllerTaskKind::Compact),
             ControllerTaskKind::Firewall(task) => Box::pin(task.informed(self)).await.map(ControllerTaskKind::Firewall),
+            ControllerTaskKind::ApplyUsers(task) => {
+                Box::pin(task.informed(self)).await.map(ControllerTaskKind::ApplyUsers)
+            }
             task => Ok(task.clone()),
         }
     }

@@ -1,7 +1,7 @@
 //! The passes of `certs renew`, `revoke` and `rotate-ca`. One changes the PKI folder, and the next brings that to the members.
 
 mod checks;
-mod recorded_clients;
+pub(super) mod recorded_clients;
 mod rollout;
 mod rotation;
 

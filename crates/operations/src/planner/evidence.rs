@@ -83,6 +83,7 @@ pub enum Need {
     Hash(Option<i64>),
     Quorum,
     Auth,
+    Users,
     PutBack {
         wanted: Wanted,
         dry: bool,
@@ -135,6 +136,8 @@ pub struct Evidence {
     pub in_quorum: Option<Vec<String>>,
     /// The cluster's authentication now, if a member tells it.
     pub auth: Option<Option<Auth>>,
+    /// etcd's users before the run, if a member serves.
+    pub users: Option<Option<model::users::UserSurvey>>,
     /// The keys to write, if the backup has any of those that are wanted.
     pub put_back: Option<Option<Arc<PutBack>>>,
     /// The keys in etcd's v2 store, if there are any.
@@ -162,7 +165,7 @@ pub struct Evidence {
 }
 
 /// Returns the `known` answer. If there is none, halts the planning with `need`: the run then finds it out, and plans again.
-fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
+pub(super) fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
     known.ok_or_else(|| Halt::Needs(need()))
 }
 
@@ -172,6 +175,7 @@ impl Evidence {
         (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
         self.own_writes.clear();
         self.failed_deploys = None;
+        self.users = None;
     }
 
     /// Keeps a snapshot, without what was known of another one.

@@ -20,3 +20,4 @@ mod restore;
 mod rollback;
 mod single_playbook;
 pub(crate) mod take_over;
+mod users;

@@ -23,6 +23,7 @@ use super::restore::plan_restore;
 use super::rollback::plan_rollback;
 use super::single_playbook::{plan_destroy, plan_playbook, plan_stop};
 use super::take_over::announce_following_takeover;
+use super::users::{add_pass_for_users, explain_change_of_own_password};
 use crate::request::{Intent, Request};
 use backup::PutBack;
 use common::error::ExitStatus;
@@ -90,6 +91,7 @@ fn plan_request(
     require_one_cluster(intent, cluster)?;
     let restriction = check_request_on_adopted_cluster(request, cluster, evidence, remarks)?;
     refuse_restarts_with_expired_ca(intent, cluster)?;
+    explain_change_of_own_password(request, cluster, remarks);
     require_etcd_login(intent, cluster, &evidence.done)?;
     refuse_deploy_without_login(request, cluster, remarks)?;
     refuse_change_of_frozen_pki(intent, cluster, evidence)?;
@@ -111,6 +113,7 @@ fn plan_request(
     withhold_refused_password(cluster, &mut passes);
     keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
     adapt_passes_to_absent_hosts(request, cluster, evidence, &mut passes)?;
+    add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
     }

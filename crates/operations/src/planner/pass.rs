@@ -69,6 +69,8 @@ pub enum Step {
     ChangePki(ChangePki),
     /// All members have what the PKI folder has for them.
     Certificates,
+    /// etcd's users and their rights are as the inventory says.
+    Users,
     /// The restore with this number and this snapshot is done, undone or cancelled.
     Restore { action: Action, number: u64, sha256: String },
 }

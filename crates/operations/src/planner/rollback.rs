@@ -7,7 +7,8 @@ mod remarks;
 
 use self::earlier_inventory::build_earlier_inventory;
 use self::remarks::{
-    announce_clean_up, announce_undo, find_silent_hosts, offer_last_applied, warn_of_kept_edit, warn_of_silent_host,
+    announce_clean_up, announce_undo, describe_kept_users, find_silent_hosts, offer_last_applied, warn_of_kept_edit,
+    warn_of_silent_host,
 };
 use super::deploy::peer_addresses::insert_peer_address_passes;
 use super::evidence::{Evidence, Halt, refused};
@@ -208,7 +209,10 @@ fn announce_what_is_undone(
         }
         return;
     }
+    let note_on_users = describe_kept_users(&request.inventory, &pass.key_changes);
+    pass.key_changes.retain(|(_, change)| !change.is_about_users());
     remarks.extend(announce_undo(last_applied_deploy, members, &pass.key_changes, request.dry_run));
+    pass.closing_notes.extend(note_on_users);
     remarks.extend(members.iter().filter_map(|member| warn_of_kept_edit(member, members)));
 }
 

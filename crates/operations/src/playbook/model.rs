@@ -36,8 +36,7 @@ impl Playbook {
     /// The playbook without the plays that check the cluster's health, for a step that others follow.
     #[must_use]
     pub fn without_health(mut self) -> Self {
-        let is_health = |named: &NamedTask<ControllerTaskKind>| matches!(named.task, ControllerTaskKind::Health(_));
-        self.plays.retain(|play| !matches!(&play.tasks, Tasks::Controller(tasks) if tasks.iter().any(is_health)));
+        self.plays.retain(|play| !play.checks_health());
         self
     }
 
@@ -165,4 +164,11 @@ pub struct NamedTask<T> {
     /// The title that replaces the task's name on the terminal.
     pub title: Option<String>,
     pub task: T,
+}
+
+impl Play {
+    pub(crate) fn checks_health(&self) -> bool {
+        let Tasks::Controller(tasks) = &self.tasks else { return false };
+        tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Health(_)))
+    }
 }

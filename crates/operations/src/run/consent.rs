@@ -27,6 +27,8 @@ struct ShownChange {
     change: Change,
     /// The version that its pass installs.
     version: Version,
+    /// What the plan has said about a change of users. Consent to one such change is no consent to another.
+    summary: Option<String>,
 }
 
 /// The changes that a member or a client notices. Which member leads may change at any time.
@@ -41,6 +43,7 @@ fn changes_in(preview: &Outcome) -> Vec<ShownChange> {
                     host: pending.host.clone(),
                     change: pending.change,
                     version: version.clone(),
+                    summary: if pending.change == Change::Users { Some(pending.summary.text.clone()) } else { None },
                 });
             }
         }

@@ -251,7 +251,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         let must_ask = self.consent.lacks_step(pass, &self.evidence) || (is_first && self.has_warned_since_question);
         let takes_over =
             pass.step == Step::TakeOver || (self.request.take_over != TakeOver::No && pass.version().is_some());
-        if !must_ask && !pass.step.repairs() && !takes_over {
+        if !must_ask && !pass.step.repairs() && !takes_over && pass.step != Step::Users {
             return Ok(None);
         }
         let mut preview = Outcome { dry: true, ..Outcome::default() };

@@ -5,6 +5,7 @@
 
 #[macro_use]
 mod kinds;
+mod access;
 mod backup;
 mod check;
 mod context;
@@ -23,6 +24,7 @@ mod task;
 pub(crate) mod tests;
 mod upgrade;
 
+pub use access::apply_users::ApplyUsers;
 pub use backup::write_keys::WriteKeys;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use context::{Applied, TaskContext};
@@ -203,6 +205,8 @@ tasks! {
     of the engine {
         /// Renew, revoke or rotate in the PKI folder.
         install::change_pki::ChangePki,
+        /// Bring etcd's users and their rights to what the inventory says.
+        access::apply_users::ApplyUsers,
         /// Write keys of a backup.
         backup::write_keys::WriteKeys,
         /// Wait for members that may come up by themselves.

@@ -34,6 +34,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         intent: Intent::Repair,
         take_over: crate::TakeOver::No,
         cuts_off_clients: false,
+        may_disable_auth: false,
         discards_writes: false,
         as_inventory: false,
         dry_run: false,

@@ -4,6 +4,7 @@ pub mod backup_job;
 mod certificates;
 pub mod certified_names;
 pub mod chosen_release;
+pub mod passwords;
 pub mod pki_inputs;
 
 use self::certified_names::NameClaims;
@@ -11,6 +12,7 @@ use self::chosen_release::choose_release;
 use self::pki_inputs::PkiMemory;
 use crate::fleet::error::{TaskError, blocking};
 use crate::fleet::options::FleetOptions;
+use crate::fleet::users::Passwords;
 use common::boxed;
 use etcd::api::Login;
 use model::desired::BackupJob;
@@ -37,6 +39,7 @@ pub struct Controller {
     archives: Mutex<BTreeMap<Arch, Archive>>,
     backup_job: OnceCell<BackupJob>,
     login: OnceCell<Option<Login>>,
+    client_passwords: OnceCell<Passwords>,
     /// The snapshot that this run has taken.
     pub snapshot: OnceLock<PathBuf>,
     /// The host that is this machine, and the script that reboots it if the run succeeds.
@@ -62,6 +65,7 @@ impl Controller {
             archives: Mutex::default(),
             backup_job: OnceCell::new(),
             login: OnceCell::new(),
+            client_passwords: OnceCell::new(),
             snapshot: OnceLock::new(),
             own_reboot: OnceLock::new(),
         }
@@ -89,6 +93,20 @@ impl Controller {
             Ok(Some(Login { user, password: text.lines().next().unwrap_or_default().to_owned().into() }))
         };
         Ok(self.login.get_or_try_init(read).await?.as_ref())
+    }
+
+    /// The passwords of the declared clients, by user.
+    ///
+    /// # Errors
+    /// A source cannot be read, or has no valid password.
+    pub async fn client_passwords(&self) -> Result<&Passwords, TaskError> {
+        let inventory = self.inventory.clone();
+        let read = async || {
+            // A command may ask on the terminal.
+            let _paused_progress = self.reporter.hold();
+            blocking(move || passwords::read_client_passwords(&inventory.users)).await?
+        };
+        self.client_passwords.get_or_try_init(read).await
     }
 
     /// The verified release archive for an architecture. Fetches it if it is not on the controller.

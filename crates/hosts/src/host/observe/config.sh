@@ -18,6 +18,7 @@ report_digests_and_backup_job() {
       v backup "paused yes"
     fi
     report_backup_results
+    report_backup_user
   fi
   if [ $# != 0 ]; then print_section sha256 sha256sum "$@"; fi
 }
@@ -26,6 +27,16 @@ report_digests_and_backup_job() {
 backup_timer_has() {
   case $backup_timer_properties in *"$1"*) return 0;; esac
   return 1
+}
+
+# Reports the user as whom the backup job logs in. Each of the two files has `USER:PASSWORD`, and the job prefers the first.
+report_backup_user() {
+  for login_file in "$BACKUP_JOB/login" "$BACKUP_JOB/.own-login"; do
+    if [ -f "$login_file" ] && [ ! -L "$login_file" ] && IFS=: read -r job_user _ <"$login_file"; then
+      v backup "user $job_user"
+      return
+    fi
+  done
 }
 
 # Reports what the backup job has noted about its runs. Each note is a file with one line; a second line has the kind of a failure.

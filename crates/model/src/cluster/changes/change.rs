@@ -21,6 +21,8 @@ pub enum Change {
     DisarmCorrupt,
     /// Writes keys of the clients.
     WriteKeys,
+    /// Changes etcd's users or roles, or turns authentication on or off.
+    Users,
     MoveLeadership,
     /// Removes a member that cannot serve any more.
     RemoveMember,
@@ -104,7 +106,7 @@ impl Change {
                 return None;
             }
             Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade | Self::WriteKeys => return None,
-            Self::DisarmCorrupt | Self::StartDependents => return None,
+            Self::Users | Self::DisarmCorrupt | Self::StartDependents => return None,
         })
     }
 
@@ -115,7 +117,7 @@ impl Change {
                 Risk::None
             }
             Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
-            Self::DisarmCorrupt | Self::StartDependents | Self::Resume => Risk::None,
+            Self::Users | Self::DisarmCorrupt | Self::StartDependents | Self::Resume => Risk::None,
             Self::Restart | Self::ForceRestart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
             Self::Retire => Risk::RemovedData,

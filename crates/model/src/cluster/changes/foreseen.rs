@@ -91,7 +91,7 @@ impl Foreseen {
 
     /// Adds a change of the members as a whole, or that of the member list for the member on `host`.
     pub fn change_cluster(&mut self, cluster: &Cluster<'_>, host: Option<&Host>, change: Change) {
-        if matches!(change, Change::Fetch | Change::Harmless | Change::WriteKeys) {
+        if matches!(change, Change::Fetch | Change::Harmless | Change::WriteKeys | Change::Users) {
             return;
         }
         self.wait(cluster);

@@ -104,6 +104,13 @@ impl Cluster<'_> {
         self.states_of(last).next().is_none() && !self.has_unrecorded_files()
     }
 
+    /// Whether the last run that the hosts have recorded as a deploy is among the `failed_runs`, so that it may have left work.
+    #[must_use]
+    pub fn was_last_deploy_interrupted(&self, failed_runs: &BTreeSet<i64>) -> bool {
+        let last_recorded_run = self.recorded_states().filter_map(|state| state.run_begun).max();
+        last_recorded_run.is_some_and(|begun| failed_runs.contains(&begun))
+    }
+
     /// Whether another deploy has failed after the last run that activated files.
     fn has_failed_since_last_activation(&self, failed_runs: &BTreeSet<i64>) -> bool {
         let Some(&last_failed_run) = failed_runs.last() else { return false };
@@ -193,6 +200,12 @@ impl HostNode<'_> {
             Occasion::Deploy(deploy) if self.has_nothing_to_undo(deploy, generation) => &Occasion::Maintenance,
             other => other,
         };
+        self.next_record_counting_deploy(occasion, generation)
+    }
+
+    /// Like [`Self::next_record`], but a deploy counts for `rollback` even if the host's spec stays the same.
+    #[must_use]
+    pub fn next_record_counting_deploy(&self, occasion: &Occasion, generation: &str) -> SpecRecord {
         let mut record = next_record(occasion, self.cluster.inventory, self.host, self.facts, generation);
         if matches!(occasion, Occasion::Deploy(_))
             && let Some(newest) = record.states.first_mut()

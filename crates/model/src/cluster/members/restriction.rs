@@ -31,7 +31,7 @@ impl Restriction {
         match change {
             Change::Fetch | Change::Compact | Change::Defragment | Change::MoveLeadership | Change::AllowWrites => true,
             _ if *self == Self::ReadOnly => false,
-            Change::Confirm | Change::WriteKeys | Change::StartDependents => true,
+            Change::Confirm | Change::WriteKeys | Change::Users | Change::StartDependents => true,
             _ if matches!(self, Self::Rewritten { .. }) => false,
             Change::Start | Change::RollBack => true,
             // It completes a rollback.

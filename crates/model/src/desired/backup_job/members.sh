@@ -5,7 +5,10 @@
 # with_login COMMAND...: etcdctl takes a password only in an argument, which all users can read, or in its environment.
 with_login() (
   open_etcdctl "$ACTIVE/bin"
-  if [ -f "$JOB/login" ]; then IFS= read -r ETCDCTL_USER <"$JOB/login"; export ETCDCTL_USER; fi
+  # The inventory's login comes before the job's own user.
+  for login in "$JOB/login" "$JOB/.own-login"; do
+    if [ -f "$login" ]; then IFS= read -r ETCDCTL_USER <"$login"; export ETCDCTL_USER; break; fi
+  done
   NO_PROXY='*' exec "$@" 6<&6
 )
 
@@ -21,7 +24,7 @@ ctl() { ctl_at "$ENDPOINT" --command-timeout 15s "$@"; }
 field() { sed -n "s/^\"$1\" : //p" | tr -d '"'; }
 
 # Whether etcd's authentication keeps the job out.
-is_denied() { ctl_at "$ENDPOINT" get health --consistency s 2>&1 >/dev/null | grep -q -e 'etcdserver: permission denied' -e 'etcdserver: user name'; }
+is_denied() { ctl_at "$ENDPOINT" get health --consistency s 2>&1 >/dev/null | grep -Eq 'etcdserver: (permission denied|user name|authentication failed)'; }
 
 # etcdctl 3.4 has no `--count-only`.
 count_keys() { ctl --command-timeout 2m get '' --from-key --keys-only --limit 1 -w fields; }

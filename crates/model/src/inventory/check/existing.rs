@@ -27,6 +27,9 @@ impl Checker<'_> {
     pub(super) fn auth(&mut self, written: Field<schema::Auth>) -> Option<(String, SecretSource)> {
         let At { value: written, span } = written.at?;
         let is_given = written.password.at.is_some();
+        if written.enabled.at.is_some() && written.user.at.is_none() && !is_given {
+            return None;
+        }
         let At { value: secret, span } = written.password.required("password", &span, self.problems);
         let password = is_given.then(|| self.secret(&secret.file, &secret.command, &span))??;
         Some((written.user.value().unwrap_or_else(|| "root".to_owned()), password))

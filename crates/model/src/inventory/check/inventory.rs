@@ -1,6 +1,7 @@
 //! The whole inventory.
 
 use super::checker::Checker;
+use super::clients::check_user_settings;
 use super::host::{Defaults, SERVICE};
 use super::members::member_count;
 use crate::inventory::model::{Host, Inventory};
@@ -54,6 +55,8 @@ pub(in crate::inventory) fn check(
     }
     let (version, known_version) =
         checker.version(defaults.etcd.version.at.as_ref(), default_version, adopted.is_some());
+    let auth_enabled = written.auth.at.as_ref().and_then(|auth| auth.value.enabled.at.clone());
+    let clients = written.clients.value().unwrap_or_default();
     let auth = checker.auth(written.auth);
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
     let mut pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
@@ -78,6 +81,8 @@ pub(in crate::inventory) fn check(
     if backup.rewind && version < Version::new(3, 5, 0) {
         checker.warn("`backup.rewind` is of no use before etcd 3.5".to_owned());
     }
+    let own_user = auth.as_ref().map(|(user, _)| user.as_str());
+    let users = check_user_settings(&mut checker, auth_enabled, &clients, own_user, &hosts);
     let Checker { warnings, advice, .. } = checker;
     Inventory {
         path: path.to_path_buf(),
@@ -92,6 +97,7 @@ pub(in crate::inventory) fn check(
         client_networks,
         backup,
         auth,
+        users,
         hosts,
         warnings,
         advice,

@@ -2,6 +2,7 @@
 
 mod backup;
 mod checker;
+mod clients;
 mod controller;
 mod existing;
 mod host;

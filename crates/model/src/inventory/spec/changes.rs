@@ -54,6 +54,12 @@ impl KeyChange {
         self.key.split('.').next().unwrap_or_default()
     }
 
+    /// Whether the key is about etcd's users, which are part of the data and not of a member's files.
+    #[must_use]
+    pub fn is_about_users(&self) -> bool {
+        matches!(self.section(), "clients" | "auth")
+    }
+
     #[must_use]
     pub fn treatment(&self) -> Treatment {
         match self.key.as_str() {

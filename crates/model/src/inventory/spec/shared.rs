@@ -21,6 +21,12 @@ pub struct SharedSpec {
     pub backup: BackupSpec,
     /// The keys for certificates that are issued later. They are only shown.
     pub pki: BTreeMap<String, String>,
+    /// A summary of each declared client. It is only shown: a host's record never decides a right.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub clients: BTreeMap<String, String>,
+    /// It is only shown, too.
+    #[serde(default, rename = "auth.enabled", skip_serializing_if = "Option::is_none")]
+    pub auth_enabled: Option<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,7 +121,14 @@ impl SharedSpec {
             Some(ClientNetworks::Only(networks)) => networks.clone(),
         };
         let backup = BackupSpec { rewind: *rewind, job };
-        Self { firewall: inventory.firewall, client_networks, backup, pki: pki_keys(&inventory.pki) }
+        Self {
+            firewall: inventory.firewall,
+            client_networks,
+            backup,
+            pki: pki_keys(&inventory.pki),
+            clients: inventory.users.clients.iter().map(|client| (client.name.clone(), client.summarize())).collect(),
+            auth_enabled: inventory.users.auth_enabled,
+        }
     }
 
     /// Gives the inventory these values. Returns the backup targets for which it has no credentials; it keeps its own targets then.

@@ -85,6 +85,7 @@ fn list_short_forms(section: &str, key: &str) -> Vec<Value> {
         ("Inventory" | "Host", "cluster" | "name" | "service") => vec![json!({ "type": ["number", "boolean"] })],
         ("Etcd", "metrics") => vec![accept_switch(), refer_to("Metrics/properties/port")],
         (_, "settings" | "unchecked_settings") => vec![accept_list(&accept_pattern("="))],
+        ("ClientEntry", "kind") => vec![accept_words(&["kubeadm", "k8s"])],
         ("Pki", "key") => vec![accept_words(&ECDSA_NAMES)],
         ("Backup", "keep") => vec![refer_to("Keep/properties/last")],
         ("Backup", "encrypt") => vec![accept_boolean(false), accept_pattern("^age1"), accept_list(&accept_scalar())],

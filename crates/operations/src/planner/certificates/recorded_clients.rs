@@ -36,7 +36,7 @@ pub(super) fn protect_clients_of_other_folders(
 
 /// Lists the recorded clients that this PKI folder lacks. One that most members call revoked or expired does not count; the word
 /// of a single host must not let a rotation go on.
-fn list_clients_missing_in_folder(cluster: &Cluster<'_>) -> Vec<String> {
+pub(crate) fn list_clients_missing_in_folder(cluster: &Cluster<'_>) -> Vec<String> {
     let members = list_members_with_data(cluster);
     let mut revoked_serials = BTreeSet::new();
     for serial in members.iter().flat_map(|facts| &facts.tls.revoked) {

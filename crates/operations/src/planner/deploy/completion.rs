@@ -93,7 +93,8 @@ fn attach_key_changes_of_host(
         let spec_after = next_spec(occasion, &pass.scope.inventory, entry, Some(&state_on_host));
         for change in spec_before.changes_to(&spec_after) {
             // A forbidden change, such as another data folder, is not announced: a later check refuses it.
-            if change.treatment() != Treatment::Refused {
+            // Users have a pass of their own, which compares the inventory with etcd itself.
+            if change.treatment() != Treatment::Refused && !change.is_about_users() {
                 pass.key_changes.push((host_name.clone(), change));
             }
         }

@@ -6,7 +6,7 @@ use crate::request::Request;
 use diagnosis::command::Command;
 use model::cluster::Cluster;
 use model::host::{Deploy, HostFacts, Undo};
-use model::inventory::{Host, KeyChange};
+use model::inventory::{Host, Inventory, KeyChange};
 use report::visible;
 use time::OffsetDateTime;
 
@@ -70,6 +70,26 @@ pub(super) fn announce_undo(
     remarks
 }
 
+/// Returns the lines that say that a rollback leaves etcd's users alone, and which of their keys the undone deploy has changed.
+/// `key_changes` lead from the present values to the earlier ones, once for each host.
+pub(super) fn describe_kept_users(inventory: &Inventory, key_changes: &[(String, KeyChange)]) -> Vec<String> {
+    let mut differences = std::collections::BTreeSet::new();
+    for (_host, change) in key_changes.iter().filter(|(_, change)| change.is_about_users()) {
+        let present = change.old.as_deref().unwrap_or("none");
+        let earlier = change.new.as_deref().unwrap_or("none");
+        differences.insert(format!("not undone: {}: {earlier} → {present}", change.key));
+    }
+    if differences.is_empty() && !inventory.users.is_declared() {
+        return Vec::new();
+    }
+    let deploy = Command::Deploy(Vec::new()).line(&inventory.shell_path());
+    let mut lines = Vec::from_iter(differences);
+    lines.push(format!(
+        "a rollback changes no user, no right and not `auth.enabled`; edit the inventory, and run `{deploy}`"
+    ));
+    lines
+}
+
 /// Says why the rollback of a deploy changes neither a key nor a file.
 fn explain_empty_rollback(members: &[Member<'_>]) -> Remark {
     let warning = if members.iter().any(|member| last_deploy_replaced_backup_job(member.facts)) {
@@ -96,7 +116,7 @@ pub(super) fn warn_of_kept_edit(member: &Member<'_>, members: &[Member<'_>]) -> 
     let earlier_spec = &returning.target?.spec;
     let mut kept_edits = earlier_spec.changes_to(&returning.facts.spec_state()?.deployed.spec);
     let own_differences = earlier_spec.changes_to(&state.deployed.spec);
-    kept_edits.retain(|edit| own_differences.contains(edit));
+    kept_edits.retain(|edit| own_differences.contains(edit) && !edit.is_about_users());
     if kept_edits.is_empty() {
         return None;
     }

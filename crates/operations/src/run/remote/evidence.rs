@@ -90,6 +90,7 @@ impl Remote<'_> {
                 let workspace = self.workspace(self.tell)?;
                 evidence.auth = Some(self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?);
             }
+            Need::Users => evidence.users = Some(Box::pin(hosts::fleet::users::survey_users(fleet)).await?),
             Need::PutBack { wanted, dry } => {
                 let workspace = self.workspace(self.tell)?;
                 let planned =

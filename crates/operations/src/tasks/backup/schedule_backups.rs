@@ -8,13 +8,15 @@ use backup::member_folders;
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
 use common::script::ScriptSection;
+use hosts::fleet::users::create_job_user;
 use hosts::fleet::{TaskError, check_backup_identity};
 use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, Reason};
 use model::desired::next_record::{Occasion, next_record};
 use model::desired::{BackupJob, JobFiles};
-use model::host::{BackupTimer, JobFailure, SpecRecord, Undo, run_own};
+use model::host::{BackupTimer, FailureKind, JobFailure, SpecRecord, Undo, run_own};
 use model::inventory::MemberSpec;
+use model::users::gives_job_its_password;
 use serde::Deserialize;
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -74,11 +76,38 @@ impl ScheduleBackups {
     /// The same, or another trial.
     fn job_change(&self, node: &HostNode<'_>) -> Decision {
         let fails = |timer: &BackupTimer| timer.untried.is_some() || timer.failed.is_some() || is_denied(node);
+        if is_denied(node) && self.may_create_user(node) {
+            return Decision::one(
+                Change::Harmless,
+                "add a user with all rights for the backup job, and try the job again",
+            );
+        }
         // A finished restore has nothing left to do.
         if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {
             return Decision::one(Change::Harmless, "try the backup job again");
         }
         self.file_change(node)
+    }
+
+    /// Whether the job gets a user of its own if etcd's authentication keeps it out. A rollback changes no user.
+    fn may_create_user(&self, node: &HostNode<'_>) -> bool {
+        self.occasion != Occasion::Rollback && !gives_job_its_password(node.cluster.inventory)
+    }
+
+    /// Tries the job, and returns why it fails. A job that etcd's authentication keeps out first gets a user.
+    async fn try_with_user(
+        &self,
+        node: &HostNode<'_>,
+        context: &TaskContext<'_>,
+    ) -> Result<Option<JobFailure>, TaskError> {
+        let failure = trial(node, context).await?;
+        let is_kept_out = failure.as_ref().is_some_and(|failure| failure.kind() == FailureKind::Denied);
+        if !is_kept_out || !self.may_create_user(node) {
+            return Ok(failure);
+        }
+        context.progress("adding a user for the backup job");
+        create_job_user(context.fleet, node.host, node.host).await?;
+        trial(node, context).await
     }
 
     fn marks_change(&self, node: &HostNode<'_>) -> Option<MarksChange> {
@@ -174,7 +203,7 @@ impl HostTask for ScheduleBackups {
         let warning = if self.lacks_credentials(node) {
             "its backup job is not set up, since the credentials cannot be read; `etcd-ha deploy` says why"
         } else if is_denied(node) {
-            "etcd's authentication keeps its backup job out; `backup.client` has to name a user with the role `root`"
+            "etcd's authentication keeps its backup job out"
         } else {
             let expiring = self.job(node).ok().flatten().filter(|_| self.installed(node).is_none());
             let warning = |target| {
@@ -203,7 +232,7 @@ impl HostTask for ScheduleBackups {
                 }
                 self.install(node, context).await?;
             }
-            if self.files(node).is_empty() { Ok(None) } else { trial(node, context).await }
+            if self.files(node).is_empty() { Ok(None) } else { self.try_with_user(node, context).await }
         };
         let (why, remedy) = match work.await {
             Ok(None) => return Ok(()),

@@ -30,6 +30,9 @@ pub struct Activate {
     /// The command sets it.
     #[serde(skip)]
     pub occasion: Occasion,
+    /// Whether the host records the deploy even if its spec stays the same.
+    #[serde(skip)]
+    pub always_records_deploy: bool,
 }
 
 impl Activate {
@@ -39,6 +42,14 @@ impl Activate {
         self.occasion == Occasion::Maintenance
             && node.facts.has_data()
             && find_lost_address(node.host, node.facts).is_some()
+    }
+
+    /// The record with which the host activates this generation.
+    pub(crate) fn record(&self, node: &HostNode<'_>, generation: &str) -> model::host::SpecRecord {
+        if self.always_records_deploy {
+            return node.next_record_counting_deploy(&self.occasion, generation);
+        }
+        node.next_record(&self.occasion, generation)
     }
 
     /// Whether the member's files stay as they are, and only its spec is new.
@@ -53,7 +64,8 @@ impl Activate {
         let (now, next) = (&present.deployed.spec, next_spec(&self.occasion, inventory, node.host, Some(&present)));
         // A spec that was read from the same files differs only by guesses, except in the backup job.
         let differs = if facts.spec_state().is_some() { *now != next } else { now.shared != next.shared };
-        differs && changes(node, desired).is_empty()
+        let lacks_record = self.always_records_deploy && self.occasion != Occasion::Deploy(present.deploy.clone());
+        (differs || lacks_record) && changes(node, desired).is_empty()
     }
 }
 
@@ -184,7 +196,7 @@ impl HostTask for Activate {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let desired = node.desired()?;
         let generation = desired.generation_on(node.host, node.facts);
-        let record = node.next_record(&self.occasion, &generation);
+        let record = self.record(node, &generation);
         if self.only_stores_spec(node) {
             return context.run(Script::new("store the spec", &record.script(&node.layout()))).await;
         }

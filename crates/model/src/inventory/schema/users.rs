@@ -1,0 +1,43 @@
+//! The sections `auth` and `clients`.
+
+use super::Secret;
+use crate::inventory::clients::ClientKind;
+use crate::yaml::{Field, Texts};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+/// etcd's authentication.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::inventory) struct Auth {
+    /// Whether etcd enforces its users' rights. Turning that off needs `--disable-auth`. Default: as it is.
+    pub enabled: Field<bool>,
+    /// With `password`: the user as whom etcd-ha logs in, who needs the role root. Default: root.
+    pub user: Field<String>,
+    /// Source of etcd-ha's password, if the admin certificate does not suffice.
+    pub password: Field<Secret>,
+}
+
+/// An application that uses the cluster.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(in crate::inventory) struct ClientEntry {
+    /// `patroni` may use Patroni's keys, and needs `password`. `kubernetes` may do everything. Default: client.
+    pub kind: Field<ClientKind>,
+    /// Prefixes of the keys that the client may read and write.
+    pub write: Field<Texts>,
+    /// Prefixes of the keys that the client may only read.
+    pub read: Field<Texts>,
+    /// The user in etcd, and the common name of the certificate. Default: the client's name.
+    pub user: Field<String>,
+    /// Source of the user's password. Default: only the certificate logs the client in.
+    pub password: Field<Secret>,
+    /// The client uses etcd's HTTP gateway instead of gRPC, and needs `password`. Default: false.
+    pub gateway: Field<bool>,
+    /// Patroni's `scope`. Default: all PostgreSQL clusters of the namespace.
+    pub scope: Field<String>,
+    /// Patroni's `namespace`. Default: /service/.
+    pub namespace: Field<String>,
+    /// Remove the user and its role. Deleting the entry removes nothing. Default: false.
+    pub absent: Field<bool>,
+}

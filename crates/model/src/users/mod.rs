@@ -1,0 +1,31 @@
+//! Decides how etcd's users and roles have to change. `deploy` and `connect` make their plans of the same parts.
+
+mod declared;
+mod findings;
+mod job;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+pub use declared::{plan_declared_users, plan_users};
+pub use findings::{list_clients_without_user, list_undeclared_access, list_unfit_certificates};
+pub use job::{
+    JOB_USER_START, JobLogins, find_host_of_job_user, gives_job_its_password, name_job_user, plan_job_users,
+};
+pub use plan::{UserAction, UserPlan, can_log_in, plan_administrators};
+
+use etcd::users::{PasswordCheck, UserTable};
+use std::collections::BTreeMap;
+
+/// What was found out about etcd's users. It has no secrets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct UserSurvey {
+    pub table: UserTable,
+    /// etcd's answer to each declared password, by user. Empty while authentication is off.
+    pub password_checks: BTreeMap<String, PasswordCheck>,
+    /// The common names of the PKI folder's client certificates, by client. Only read if a declared user is
+    /// missing, or authentication is about to be turned on.
+    pub common_names: BTreeMap<String, String>,
+    /// The common name of the certificate in `backup.client`.
+    pub job_common_name: Option<String>,
+}

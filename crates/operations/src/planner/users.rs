@@ -1,0 +1,212 @@
+//! The last pass of a deploy: etcd's users, their rights, and authentication.
+
+use super::certificates::recorded_clients::list_clients_missing_in_folder;
+use super::evidence::{Evidence, Halt, Need, or_ask, refused};
+use super::next_pass::Remark;
+use super::pass::{Pass, Step};
+use crate::playbook::Playbook;
+use crate::request::{Intent, Request};
+use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind};
+use diagnosis::refusal::ConnectionObstacle;
+use etcd::users::{AuthRequest, PasswordCheck, UserTable};
+use model::cluster::Cluster;
+use model::users::{UserPlan, UserSurvey, list_clients_without_user, list_undeclared_access, list_unfit_certificates};
+use std::collections::BTreeSet;
+
+/// Adds a last pass to a deploy if etcd's users differ from the inventory's, or cannot be read yet. What that pass would refuse is
+/// refused now, before the other passes change anything. A restore only gets a note.
+pub(super) fn add_pass_for_users(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut Vec<Pass>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if !request.inventory.users.is_declared() {
+        return Ok(());
+    }
+    note_users_of_restored_data(request, passes);
+    if !matches!(request.intent, Intent::Deploy { .. }) {
+        return Ok(());
+    }
+    let task = prepare_task(request, cluster, evidence)?;
+    if let Some(survey) = &task.survey {
+        let plan = task.plan(cluster, survey)?;
+        warn_of_what_stays(request, &plan.table, remarks);
+        if plan.actions.is_empty() {
+            return Ok(());
+        }
+        if !is_new_cluster(cluster) {
+            protect_clients(request, cluster, evidence, survey, &plan, remarks)?;
+            if is_deploy_of_its_own(cluster, evidence, survey)? {
+                record_deploy_on_hosts(passes);
+            }
+        }
+    }
+    let mut playbook = Playbook::of_task("Apply users and rights", ControllerTaskKind::ApplyUsers(task));
+    // With `--limit`, move the deploy's final health check behind the users. A dead host outside of the limit fails that check,
+    // and no right could be revoked otherwise.
+    if !request.limit.is_empty()
+        && let Some(deploy) = passes.last_mut()
+    {
+        playbook.plays.extend(deploy.playbook.plays.pop_if(|play| play.checks_health()));
+    }
+    passes.push(Pass::new(Step::Users, playbook, &request.inventory));
+    Ok(())
+}
+
+/// Returns the task that applies the users, with what is known of them now, and with what the user's flags allow.
+fn prepare_task(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<ApplyUsers, Halt> {
+    let mut survey = or_ask(evidence.users.clone(), || Need::Users)?;
+    if survey.is_none() && is_new_cluster(cluster) {
+        survey = Some(UserSurvey::default());
+    }
+    // Turning authentication on needs either a check for clients that it would cut off, or `--cut-off-clients`. The caller
+    // makes that check whenever it can see that authentication is off now.
+    let planner_checks_clients = survey.as_ref().is_some_and(|survey| !survey.table.is_auth_enabled);
+    Ok(ApplyUsers {
+        survey,
+        limit: request.limit.clone(),
+        may_enable_auth: planner_checks_clients || request.cuts_off_clients,
+        may_disable_auth: request.may_disable_auth,
+    })
+}
+
+/// Whether all hosts were observed, and none has data.
+fn is_new_cluster(cluster: &Cluster<'_>) -> bool {
+    let empty_hosts = cluster.observed().filter(|(_, facts)| !facts.has_wal());
+    empty_hosts.count() == cluster.inventory.hosts.len()
+}
+
+/// Warns of the differences between the inventory and etcd's users as they will be after the run.
+fn warn_of_what_stays(request: &Request, table_after: &UserTable, remarks: &mut Vec<Remark>) {
+    let mut warnings = list_undeclared_access(&request.inventory, table_after);
+    if request.inventory.users.auth_enabled == Some(true) && !table_after.is_auth_enabled {
+        warnings.push("authentication stays off until a deploy without `--limit`".to_owned());
+    }
+    remarks.extend(warnings.into_iter().map(Remark::Warning));
+}
+
+/// Returns a line for each sign that authentication may cut a client off: open connections, and known clients without a user.
+fn list_signs_of_use(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    survey: &UserSurvey,
+    table_after: &UserTable,
+) -> Result<Vec<String>, Halt> {
+    let mut signs = describe_connections(cluster, evidence)?;
+    let known_clients = list_known_clients(cluster, evidence, survey)?;
+    let without_user = list_clients_without_user(cluster.inventory, survey, table_after, &known_clients);
+    if !without_user.is_empty() {
+        signs.push(format!("recorded clients without a user that fits their certificate: {}", without_user.join(", ")));
+    }
+    Ok(signs)
+}
+
+/// Returns a line for each member that has clients, with their addresses, and for each member whose clients are unknown.
+fn describe_connections(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<String>, Halt> {
+    let connections_by_host = evidence.ask_for_client_connections(&[])?;
+    let mut lines = Vec::new();
+    for (host, _) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
+        let Some(connections) = connections_by_host.get(&host.name) else {
+            lines.push(format!("connected to {}: unknown, since `ss` has failed there", host.name));
+            continue;
+        };
+        // Metrics need no user.
+        let metrics_port = host.metrics.map(|metrics| metrics.port);
+        let to_client_port = connections.iter().filter(|connection| Some(connection.socket.port()) != metrics_port);
+        let addresses: BTreeSet<String> = to_client_port.map(|connection| connection.client.to_string()).collect();
+        if !addresses.is_empty() {
+            lines.push(format!("connected to {}: {}", host.name, Vec::from_iter(addresses).join(", ")));
+        }
+    }
+    Ok(lines)
+}
+
+/// Returns the applications that got a certificate or endpoints from any controller, except for Prometheus, which needs no user.
+fn list_known_clients(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    survey: &UserSurvey,
+) -> Result<BTreeSet<String>, Halt> {
+    let mut names: BTreeSet<String> = survey.common_names.keys().cloned().collect();
+    names.extend(list_clients_missing_in_folder(cluster));
+    names.remove("admin");
+    let recorded_clients = evidence.ask_for_recorded_clients()?;
+    for scraper in recorded_clients.iter().filter(|client| client.kind == "prometheus") {
+        names.remove(&scraper.name.to_string());
+    }
+    for client in recorded_clients.iter().filter(|client| client.kind != "prometheus") {
+        names.insert(client.name.to_string());
+    }
+    Ok(names)
+}
+
+/// Refuses a plan that turns authentication on in a cluster that is in use. With `--cut-off-clients`, the signs of use are only a
+/// warning. Also warns of declared clients whose certificates name another user.
+fn protect_clients(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    survey: &UserSurvey,
+    plan: &UserPlan,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    remarks.extend(list_unfit_certificates(&request.inventory, survey).into_iter().map(Remark::Warning));
+    if !plan.has_request(AuthRequest::EnableAuth) {
+        return Ok(());
+    }
+    let signs_of_use = list_signs_of_use(cluster, evidence, survey, &plan.table)?;
+    if signs_of_use.is_empty() {
+        return Ok(());
+    }
+    let obstacle = ConnectionObstacle::AuthCutsOffClients { lines: format!("\n    {}", signs_of_use.join("\n    ")) };
+    if request.cuts_off_clients {
+        remarks.push(Remark::Warning(obstacle.to_string()));
+        return Ok(());
+    }
+    // A refused run prints no plan.
+    remarks.push(Remark::Note(report::visible(&format!("pending for etcd's users:\n  {}\n", plan.lines.join("\n  ")))));
+    Err(refused(obstacle))
+}
+
+/// Whether the pending changes of users are a new deploy for `rollback`, and not the rest of an interrupted one.
+fn is_deploy_of_its_own(cluster: &Cluster<'_>, evidence: &Evidence, survey: &UserSurvey) -> Result<bool, Halt> {
+    let sets_password = survey.password_checks.values().any(|check| *check == PasswordCheck::Wrong);
+    Ok(sets_password || !cluster.was_last_deploy_interrupted(evidence.ask_for_failed_deploys()?))
+}
+
+/// Has the hosts record this deploy even if no key of the inventory has changed, as with a new password in the same file.
+/// A rollback would otherwise undo the deploy before this one.
+fn record_deploy_on_hosts(passes: &mut [Pass]) {
+    for task in passes.iter_mut().flat_map(|pass| pass.playbook.host_tasks_mut()) {
+        if let HostTaskKind::Activate(activation) = task {
+            activation.always_records_deploy = true;
+        }
+    }
+}
+
+/// Tells the user after a restore that users and rights are part of the data.
+fn note_users_of_restored_data(request: &Request, passes: &mut [Pass]) {
+    let file = request.inventory.shell_path();
+    for pass in passes.iter_mut().filter(|pass| matches!(pass.step, Step::Restore { .. })) {
+        pass.closing_notes.push(format!(
+            "users, rights and authentication come with the data; `etcd-ha plan -i {file}` shows the differences"
+        ));
+    }
+}
+
+/// Tells how to change etcd-ha's own password if etcd refuses that of a deploy, but accepts the admin certificate. A deploy sets the
+/// passwords of clients, so its user may expect that here, too. But an old file must not lock the other controllers out.
+pub(super) fn explain_change_of_own_password(request: &Request, cluster: &Cluster<'_>, remarks: &mut Vec<Remark>) {
+    let Some((user, _password)) = &request.inventory.auth else { return };
+    let Some(health) = &cluster.members else { return };
+    let applies_users = matches!(request.intent, Intent::Deploy { .. }) && request.inventory.users.is_declared();
+    if applies_users && health.refuses_password() && health.denial().is_none() {
+        let command =
+            format!("etcd-ha etcdctl -i {} user passwd {}", request.inventory.shell_path(), common::shell::quote(user));
+        remarks.push(Remark::Warning(format!(
+            "a deploy does not change etcd-ha's own password; to set a new one, take the login out of `auth`, run `{command}`, and put the login back"
+        )));
+    }
+}

@@ -1,0 +1,3 @@
+//! Who may use the cluster.
+
+pub(super) mod apply_users;
