@@ -95,8 +95,9 @@ pub fn an_accepted_schedule_produces_backups() {
     for words in ["user add root:x", "role add root", "user grant-role root root", "auth enable"] {
         members.etcdctl(1, words);
     }
-    site.run("plan").exits(0).says(&["`backup.client`"]);
-    site.run("deploy").exits(1).says(&["set `backup.client`"]);
+    site.run("plan").exits(0).says(&["add a user with all rights for the backup job"]);
+    site.run("deploy").exits(0);
+    round(&site, &ALL);
     site.run_with("etcdctl auth disable").exits(0);
 
     // A member with damaged data, and then in a cluster of its own with the same ID.
