@@ -18,6 +18,9 @@ backup:
     - to: s3://backups/production
       endpoint: https://s3.example.com
       member_credentials: { command: printenv MEMBER_S3_CREDENTIALS }
+# The rights count once you add `auth: { enabled: true }`. The job `plan` then needs a credential.
+clients:
+  shop: { write: [/shop/], read: [/shared/] }
 hosts:
   - { name: node01, address: 198.51.100.1 }
   - { name: node02, address: 198.51.100.2 }

@@ -95,6 +95,11 @@ pub fn wait_for_two_cycles(site: &Site) {
 
 pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     let site = Site::up_from(3, "clients").with_release();
+    install_newest_patroni(&site);
+    enable_authentication_under_patroni(site);
+}
+
+pub fn install_newest_patroni(site: &Site) {
     for host in [1, 2] {
         let root = site.lab.folder().join(node(host)).join("m");
         let modules = "usr/lib/python3/dist-packages";
@@ -103,7 +108,6 @@ pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
             &format!("rm -r {modules}/patroni*; cp -a '{}'/{modules}/* {modules}", programs("patroni").display()),
         );
     }
-    enable_authentication_under_patroni(site);
 }
 
 /// Debian 12's Patroni does not log in to renew a lease, which etcd requires since 3.5.28.

@@ -1,5 +1,6 @@
 //! A real API server of Kubernetes, set up from the output of `connect kubeadm`.
 
+pub mod authentication;
 pub mod undelete;
 
 use crate::fixture::require_micromamba;

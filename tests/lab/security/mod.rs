@@ -6,3 +6,4 @@ pub mod rights;
 pub mod rotation;
 pub mod secrets;
 pub mod sudo_logs;
+pub mod users;

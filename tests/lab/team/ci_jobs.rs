@@ -60,7 +60,7 @@ fn read_gitlab_job(name: &str) -> Job {
     job
 }
 
-/// Takes one of the example's clusters through a changed setting, a new host, a removed host and the scheduled job.
+/// Takes one of the example's clusters through a changed setting, a new client, a new host, a removed host and the scheduled job.
 fn play_jobs(cluster: &'static str, read_job: fn(&str) -> Job) {
     let site = Site::up_from(4, "clients").with_release();
     let storage = S3::up(&site);
@@ -71,6 +71,11 @@ fn play_jobs(cluster: &'static str, read_job: fn(&str) -> Job) {
     inventory = inventory.replace("quota-backend-bytes: 2GiB", "quota-backend-bytes: 1GiB");
     repository.plan_and_merge(&inventory, "quota-backend-bytes");
     Members::of(&site, 3).assert_variable("ETCD_QUOTA_BACKEND_BYTES", Some("1073741824"));
+
+    inventory = inventory.replace("\nclients:\n", "\nclients:\n  billing: { read: [/shop/] }\n");
+    repository.plan_and_merge(&inventory, "add the user `billing`");
+    let rights = Members::of(&site, 3).etcdctl(1, "user get billing --detail");
+    assert!(rights.contains("(prefix /shop/)") && rights.ends_with("KV Write:"), "{rights}");
 
     inventory += &format_host_line(&site, 4);
     repository.plan_and_merge(&inventory, "node04");
