@@ -76,7 +76,13 @@ impl Check {
                     output.err(&format!("{step}\n"));
                 }
             };
-            unless_stopped(stop, all.check(&hosts, disk, latency, progress)).await
+            let checking = async {
+                for note in all.check_backup_targets().await {
+                    output.warn(&note);
+                }
+                all.check(&hosts, disk, latency, progress).await
+            };
+            unless_stopped(stop, checking).await
         })?;
         let Some(report) = report else { return Ok(ExitStatus::Interrupted) };
         context.output.out(&if context.is_json() {

@@ -238,11 +238,12 @@
   edits:
     - { name: rewind, edit: { backup: { rewind: true } }, says: ["backup.rewind: false → true"] }
 
-- keys: [backup.schedule, backup.keep.last, backup.member_folder, backup.metrics_folder, backup.encrypt.recipients]
+- keys: [backup.schedule, backup.keep.last, backup.member_folder, backup.metrics_folder, backup.compress, backup.encrypt.recipients]
   treatment: applied
   does: The members get a new backup job, which is tried. Nothing restarts, and earlier backups stay where they are.
   edits:
     - { name: schedule, edit: &schedule { backup: { schedule: "2099-01-01" } }, restarts: false, says: ["backup.schedule: none → 2099-01-01"] }
+    - { name: compress, base: *schedule, edit: { backup: { compress: true } }, restarts: false, says: ["backup.compress: none → true"] }
     - name: job
       base: *schedule
       edit: { backup: { keep: { last: 3 }, member_folder: /srv/backups, metrics_folder: /srv/own, encrypt: { recipients: $RECIPIENT } } }
@@ -315,7 +316,7 @@
   treatment: none
   does: Only the controller reads this key, before it asks a question.
 
-- keys: [backup.keep.hourly, backup.keep.daily, backup.keep.weekly, backup.encrypt.identity, backup.targets.credentials, backup.targets.ssh]
+- keys: [backup.keep.hourly, backup.keep.daily, backup.keep.weekly, backup.keep.monthly, backup.encrypt.identity, backup.targets.credentials, backup.targets.ssh]
   treatment: none
   does: Only commands on the controller read these keys, when they store, prune or open backups.
 

@@ -17,7 +17,7 @@ common::scripts! {
     /// A deploy compares the digest of this text, so even a changed comment in a part replaces the job on all members.
     BackupJobScript {
         job, active, fence, database, rewound_log, endpoint, tls, cluster, member, schedule, folder, metrics, keep,
-        targets,
+        compress, targets,
     } = [
         SYNC,
         OPEN_ETCDCTL,
@@ -25,6 +25,7 @@ common::scripts! {
         include_str!("desired/backup_job/failure.sh"),
         include_str!("desired/backup_job/folder.sh"),
         include_str!("desired/backup_job/members.sh"),
+        include_str!("desired/backup_job/take.sh"),
         include_str!("desired/backup_job/turns.sh"),
         include_str!("desired/backup_job/s3.sh"),
         include_str!("desired/backup_job/targets.sh"),

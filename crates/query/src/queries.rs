@@ -43,6 +43,11 @@ impl Hosts {
         check(&self.fleet, hosts, disk, latency, progress).await
     }
 
+    /// A note for each backup target that has more backups than the inventory's `keep` allows.
+    pub async fn check_backup_targets(&self) -> Vec<String> {
+        Box::pin(backup::retention::check_targets_for_surplus(&self.fleet)).await
+    }
+
     /// The certificates that the members present.
     pub async fn certificates(&self) -> Result<Vec<PortReport>, TaskError> {
         served(&self.fleet, OffsetDateTime::now_utc()).await

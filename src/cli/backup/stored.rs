@@ -10,6 +10,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus, line};
 use etcd::snapshot::history::Break;
 use etcd_ha::backup::member_folders::Unreachable;
+use etcd_ha::backup::retention::{PlaceUsage, summarize_places};
 use etcd_ha::backup::verify::{ManifestUpdates, Verification};
 use etcd_ha::backup::{Listing, Proof, Stored};
 use etcd_ha::fleet::TaskError;
@@ -75,6 +76,11 @@ fn as_json(backup: &Stored, proof: &Proof) -> serde_json::Value {
         "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true, "rewound": manifest["rewound"] })
 }
 
+fn usage_as_json(usage: &PlaceUsage) -> serde_json::Value {
+    let growth = usage.growth.map(|growth| growth.bytes_per_month);
+    json!({ "name": usage.place.to_string(), "backups": usage.backups, "size": usage.bytes, "growth_per_month": growth })
+}
+
 /// Prints a line of the result, as text or as JSON.
 pub(super) fn print_line(context: &Context, text: &str, value: &serde_json::Value) -> Result<(), Error> {
     Ok(context.output.out(&if context.is_json() { json(value) } else { visible(text) + "\n" })?)
@@ -132,7 +138,7 @@ impl List {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let has_schedule = inventory.backup.schedule.is_some();
-        let (listing, searched) = with_backups(self.query, context, inventory, async |backups| {
+        let (listing, searched) = with_backups(self.query, context, inventory.clone(), async |backups| {
             let catalog = backups.catalog;
             if !self.places.is_empty() {
                 let named = catalog.places.complete_all(&self.places);
@@ -143,6 +149,7 @@ impl List {
             Ok((catalog.list_all(&places).await, catalog.places.searched()))
         })?;
         let (breaks, Listing { backups, failures }) = (listing.breaks(), listing);
+        let usages = summarize_places(&inventory, &backups, OffsetDateTime::now_utc());
         let row = |(backup, found): (&Stored, Option<Break>)| {
             let age = backup.taken().map(|taken| (OffsetDateTime::now_utc() - taken).as_seconds_f64());
             let mark = found.map(|kind| format!("; the last before {kind}")).unwrap_or_default();
@@ -158,18 +165,26 @@ impl List {
             for (backup, found) in backups.iter().zip(breaks) {
                 let mut value = as_json(backup, &backup.proof());
                 value["before_break"] = json!(found);
+                value["target"] = json!(usages.iter().find(|usage| usage.place == backup.place).map(usage_as_json));
                 context.output.out(&json(&value))?;
             }
         } else if !backups.is_empty() {
             let head = ["BACKUP", "AGE", "SIZE", "STATE"].map(str::to_owned).to_vec();
             let rows: Vec<_> = std::iter::once(head).chain(backups.iter().zip(breaks).map(row)).collect();
             context.output.out(&table_within(&rows, context.stdout_columns()))?;
+            // Scripts take each line of stdout for a backup.
+            for usage in &usages {
+                context.output.err(&visible(&format!("{usage}\n")));
+            }
         } else if failures.is_empty() {
             let searched: Vec<String> = searched.iter().map(|place| format!("`{place}`")).collect();
             context.output.err(&format!(
                 "no backups in {}; `etcd-ha backup` takes one, and `etcd-ha backup list TARGET` looks elsewhere\n",
                 visible(&searched.join(", "))
             ));
+        }
+        for warning in usages.iter().flat_map(|usage| &usage.warning) {
+            context.output.warn(warning);
         }
         let mut exit = ExitStatus::Done;
         for (place, error) in failures {

@@ -7,11 +7,11 @@ use super::stored::{Listing, Stored};
 use common::boxed;
 use common::error::NewerFormat;
 use etcd::snapshot::history::Break;
-use etcd::snapshot::manifest::{DamageKind, ENCRYPTED, Manifest, Proof, manifest_name};
+use etcd::snapshot::manifest::{DamageKind, ENCRYPTED, Manifest, Proof, is_compressed, manifest_name};
 use futures::future::join_all;
 use hosts::fleet::TaskError;
 use model::inventory::Place;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The names of files, with their sizes in bytes.
 pub(super) type FileSizes = BTreeMap<String, u64>;
@@ -91,7 +91,7 @@ impl Store<'_> {
     }
 
     /// Lists the files that may belong to the cluster's backups, except the rewound ones.
-    pub(super) async fn list_ordinary_files(&self) -> Result<FileSizes, TaskError> {
+    pub(crate) async fn list_ordinary_files(&self) -> Result<FileSizes, TaskError> {
         let mut files = self.list(&format!("{}-", self.catalog.inventory.cluster)).await?;
         files.retain(|name, _| !is_of_rewound_backup(name));
         Ok(files)
@@ -104,6 +104,7 @@ impl Store<'_> {
         let filter = ClusterFilter { cluster, is_cluster_folder };
         // The names narrow the search, so that fewer manifests are read. The manifests then tell the cluster for certain.
         let mut backups = attach_manifests(self, files, |file| filter.accepts_name(file)).await?;
+        drop_copies_compressed_by_hand(&mut backups);
         backups.retain(|backup| filter.accepts_backup(backup));
         backups.sort_by_key(Stored::order);
         Ok(backups)
@@ -142,6 +143,17 @@ impl ClusterFilter<'_> {
         }
         self.is_cluster_folder || BackupName::parse(&backup.file).is_some_and(|name| name.cluster == Some(self.cluster))
     }
+}
+
+/// Drops the `.db.gz` files that somebody has made from a listed backup, as with `gzip -k`. Such a file has the backup's name with
+/// another ending, and no manifest of its own.
+fn drop_copies_compressed_by_hand(backups: &mut Vec<Stored>) {
+    let originals = backups.iter().filter(|backup| backup.manifest.is_some());
+    let their_manifests: BTreeSet<String> = originals.map(|backup| manifest_name(&backup.file)).collect();
+    backups.retain(|backup| {
+        let is_beside_original = backup.manifest.is_none() && their_manifests.contains(&manifest_name(&backup.file));
+        !(is_beside_original && is_compressed(&backup.file))
+    });
 }
 
 /// If members have contradicted one copy, that holds for all copies that none has confirmed.
@@ -201,7 +213,7 @@ async fn read_manifests(store: &Store<'_>, names: &[String]) -> Result<Manifests
 
 /// Returns the names of the manifests (`STEM.json`) among `files` that may describe a backup whose name `is_selected` accepts.
 fn select_manifest_names(files: &FileSizes, is_selected: &impl Fn(&str) -> bool) -> Vec<String> {
-    let backup_extensions = ["", ".db", ENCRYPTED, ".db.age"];
+    let backup_extensions = ["", ".db", ENCRYPTED, ".db.age", ".db.gz", ".db.gz.age"];
     let mut names = Vec::new();
     for name in files.keys() {
         let Some(stem) = name.strip_suffix(".json") else { continue };

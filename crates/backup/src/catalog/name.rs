@@ -1,6 +1,6 @@
-//! The file names of backups: `[_rewound-][CLUSTER-]TIME[-LABEL].db[.age]`.
+//! The file names of backups: `[_rewound-][CLUSTER-]TIME[-LABEL].db[.gz][.age]`.
 
-use etcd::snapshot::manifest::ENCRYPTED;
+use etcd::snapshot::manifest::plain_name;
 use etcd::snapshot::timestamp;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
@@ -35,9 +35,9 @@ pub(crate) struct BackupName<'a> {
 }
 
 impl<'a> BackupName<'a> {
-    /// Parses `[_rewound-][CLUSTER-]TIME[-LABEL].db[.age]`. `None` for any other name, such as that of a renamed file.
+    /// Parses `[_rewound-][CLUSTER-]TIME[-LABEL].db[.gz][.age]`. `None` for any other name, such as that of a renamed file.
     pub fn parse(file: &'a str) -> Option<Self> {
-        let stem = file.trim_start_matches(REWOUND).trim_end_matches(ENCRYPTED).strip_suffix(EXTENSION)?;
+        let stem = plain_name(file.trim_start_matches(REWOUND)).strip_suffix(EXTENSION)?;
         let time_format = format_description!("[year][month][day]T[hour][minute][second]Z");
         // The cluster and the label may contain hyphens, so each word is tried as the time.
         for word in stem.split('-') {
@@ -64,9 +64,9 @@ pub(crate) fn is_of_rewound_backup(file: &str) -> bool {
     file.starts_with(REWOUND)
 }
 
-/// Whether a file has the extension of a backup, encrypted or not.
+/// Whether a file has the extension of a backup: plain, compressed or encrypted.
 pub(super) fn has_backup_extension(file: &str) -> bool {
-    file.trim_end_matches(ENCRYPTED).ends_with(EXTENSION)
+    plain_name(file).ends_with(EXTENSION)
 }
 
 /// Names a backup of the controller. A timer's backup of the same second has its member's name, too.
@@ -98,13 +98,14 @@ mod tests {
             (&name_rewound_backup("prod", taken, 7), Some("prod"), Rewound),
             ("prod-20261221T013000Z.db.age", Some("prod"), Manual),
             ("prod-20261221T013000Z-base.db.age", Some("prod"), Base),
+            ("prod-20261221T013000Z.db.gz", Some("prod"), Manual),
             ("prod-20261221T013000Z-2.db", Some("prod"), Labelled),
             ("prod-20261221T013000Z-nodeZ.db", Some("prod"), Labelled),
             ("20261221T013000Z-3.4.23-to-3.5.16.db", None, Labelled),
         ] {
             assert_eq!(BackupName::parse(file), Some(BackupName { cluster, taken, kind }), "{file}");
         }
-        for file in ["prod-XYZ.db", "prod-20261221T013000Z.json", "prod-20261221T013000Z.db.gz"] {
+        for file in ["prod-XYZ.db", "prod-20261221T013000Z.json", "prod-20261221T013000Z.db.zst"] {
             assert_eq!(BackupName::parse(file), None, "{file}");
         }
     }

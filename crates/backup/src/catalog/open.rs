@@ -3,12 +3,12 @@
 use super::Catalog;
 use super::store::{Store, run_on_blocking_thread};
 use super::stored::Stored;
-use crate::snapshot::unpack::open_without_manifest;
+use crate::snapshot::unpack::{open_compressed, open_without_manifest};
 use crate::snapshot::{LocalFile, Opened, open_snapshot};
 use crate::workspace::{Notifier, Workspace, during};
 use common::boxed;
 use common::error::{ExitStatus, line};
-use etcd::snapshot::manifest::{DamageKind, ITS_MANIFEST};
+use etcd::snapshot::manifest::{DamageKind, ITS_MANIFEST, is_compressed};
 use etcd::snapshot::{Reader, measure};
 use hosts::fleet::{TaskError, blocking};
 use model::inventory::Place;
@@ -34,7 +34,10 @@ impl Store<'_> {
         let file = self.fetch_and_decrypt(backup).await?;
         let mut opened = match &backup.manifest {
             None => open_without_manifest(workspace, backup.to_string(), file).await?,
-            // The SHA-256 of an encrypted backup was checked before its decryption.
+            // The SHA-256 of a compressed or encrypted backup was checked when it was fetched.
+            Some(manifest) if is_compressed(&backup.file) => {
+                open_compressed(workspace, backup.to_string(), file, manifest).await?
+            }
             Some(_) if backup.is_encrypted() => open_snapshot(workspace.notifier, backup.to_string(), file).await?,
             Some(manifest) => open_and_check_digest(workspace.notifier, backup, file, &manifest.sha256).await?,
         };
@@ -45,9 +48,12 @@ impl Store<'_> {
         Ok(opened)
     }
 
-    /// Returns a backup as an unencrypted local file. An encrypted backup needs the user's private key, and must have the SHA-256
-    /// in its manifest.
+    /// Returns a backup as an unencrypted local file. An encrypted backup needs the user's private key. An encrypted or compressed
+    /// one must have the SHA-256 in its manifest.
     async fn fetch_and_decrypt(&self, backup: &mut Stored) -> Result<LocalFile, VerifyError> {
+        if !backup.is_encrypted() && is_compressed(&backup.file) {
+            return self.fetch_and_check_digest(backup).await;
+        }
         if !backup.is_encrypted() {
             return self.fetch_backup(backup).await;
         }

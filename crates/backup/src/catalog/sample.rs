@@ -82,7 +82,7 @@ fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
     let mut dated = BTreeMap::<_, FileSizes>::new();
     let mut undated = FileSizes::new();
     for (file, size) in files {
-        // People keep other files beside backups, such as checksums and compressed copies.
+        // People keep other files beside backups, such as checksums.
         let is_backup_or_manifest = file.ends_with(".json") || has_backup_extension(&file);
         if !is_backup_or_manifest {
             continue;

@@ -2,7 +2,11 @@
 
 mod delete;
 mod expired;
-mod rules;
+mod growth;
+pub(crate) mod rules;
+mod surplus;
 
 pub use delete::{delete_copies, delete_expired, find_copies_to_delete};
 pub use expired::{ExpiredBackups, find_expired};
+pub use growth::{PlaceUsage, summarize_places};
+pub use surplus::check_targets_for_surplus;

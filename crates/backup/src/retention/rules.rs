@@ -10,14 +10,40 @@ use time::OffsetDateTime;
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
+#[derive(Clone, Copy)]
+enum Period {
+    Hour,
+    Day,
+    Week,
+    Month,
+}
+
+impl Period {
+    /// Returns a number that all times within one such period share, in UTC.
+    fn number_at(self, time: OffsetDateTime) -> i64 {
+        let utc = time.to_offset(time::UtcOffset::UTC);
+        match self {
+            Self::Hour => utc.unix_timestamp().div_euclid(HOUR),
+            Self::Day => utc.unix_timestamp().div_euclid(DAY),
+            // Weeks begin on Monday, and 1970 began on a Thursday.
+            Self::Week => (utc.unix_timestamp() + 3 * DAY).div_euclid(7 * DAY),
+            Self::Month => 12 * i64::from(utc.year()) + i64::from(u8::from(utc.month())),
+        }
+    }
+}
+
 /// The positions that the rules keep.
-fn kept(usable: impl Iterator<Item = (usize, OffsetDateTime)> + Clone, keep: Retention) -> BTreeSet<usize> {
+pub(super) fn kept(usable: impl Iterator<Item = (usize, OffsetDateTime)> + Clone, keep: Retention) -> BTreeSet<usize> {
     let mut kept: BTreeSet<usize> = usable.clone().map(|(place, _)| place).take(keep.last as usize).collect();
-    for (length, count) in [(HOUR, keep.hourly), (DAY, keep.daily), (7 * DAY, keep.weekly)] {
-        // Weeks begin on Monday, and 1970 began on a Thursday.
-        let period = |time: &OffsetDateTime| (time.unix_timestamp() + 3 * DAY).div_euclid(length);
+    let rules = [
+        (Period::Hour, keep.hourly),
+        (Period::Day, keep.daily),
+        (Period::Week, keep.weekly),
+        (Period::Month, keep.monthly),
+    ];
+    for (period, count) in rules {
         let mut periods = BTreeSet::new();
-        let newest = usable.clone().filter(|(_, time)| periods.insert(period(time)));
+        let newest = usable.clone().filter(|(_, time)| periods.insert(period.number_at(*time)));
         kept.extend(newest.take(count as usize).map(|(place, _)| place));
     }
     kept
@@ -41,6 +67,19 @@ pub(crate) fn next(backups: &[Stored], entries: &[Entry], rules: Option<Retentio
         Some(index) => Step::Read(*index),
         None if rules.is_some() => next_step(entries, &wanted),
         None => Step::Delete(Vec::new()),
+    }
+}
+
+/// Returns the positions of the backups that a prune would delete if it found no new damage. `backups` has the newest first.
+pub(crate) fn predict_expired(backups: &[Stored], keep: Retention) -> Vec<usize> {
+    let mut entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();
+    let unknown_live_cluster = None;
+    // `next` plans a prune. It asks once for each backup that has to be verified, and then names those to delete.
+    loop {
+        match next(backups, &entries, Some(keep), unknown_live_cluster) {
+            Step::Read(position) => entries[position].condition = Condition::Intact,
+            Step::Delete(expired) => return expired,
+        }
     }
 }
 

@@ -85,7 +85,8 @@ async fn copy_to_base_folder(catalog: &Catalog<'_>, source: &Stored, manifest: M
     /// The disk must hold this copy, and still have room for the database and the snapshot of the replay.
     const COPIES: u64 = 3;
     let folder = &catalog.workspace.folder;
-    folder.require_space("the copy", source.size.saturating_mul(COPIES))?;
+    let snapshot_bytes = manifest.plain_size.unwrap_or(source.size);
+    folder.require_space("the copy", snapshot_bytes.saturating_mul(COPIES))?;
     let file = catalog.store_at(&source.place).fetch_and_check_digest(source).await?;
     let mut destination = catalog.store_at(&folder.base_place());
     // A download is a copy already, so a hard link to it is enough.

@@ -43,6 +43,8 @@ pub struct Opened {
     pub warning: Option<String>,
     pub keys: Arc<Keyspace>,
     /// Deletes the file when it is dropped.
+    /// The same snapshot as its host has compressed it for the download.
+    pub(crate) compressed: Option<NewSnapshot>,
     _temporary: Option<NewSnapshot>,
 }
 
@@ -124,7 +126,16 @@ pub(crate) async fn open_checked_snapshot(
             index_keys(notifier, &name, reader).await?
         }
     };
-    Ok(Opened { name, path, contents, manifest: None, warning: None, keys: Arc::new(keys), _temporary: temporary })
+    Ok(Opened {
+        name,
+        path,
+        contents,
+        manifest: None,
+        compressed: None,
+        warning: None,
+        keys: Arc::new(keys),
+        _temporary: temporary,
+    })
 }
 
 /// Builds the index of the keys in a database file, with a progress bar. `name` stands for the file in errors.

@@ -3,7 +3,7 @@
 use super::{LocalFile, Opened, open_snapshot};
 use crate::workspace::Workspace;
 use common::error::{Explain as _, line};
-use etcd::snapshot::{UnpackError, needs_unpacking, unpack};
+use etcd::snapshot::{Manifest, Reader, UnpackError, gzip, needs_unpacking, unpack};
 use hosts::fleet::{TaskError, blocking};
 
 /// Twice the largest database that etcd advises.
@@ -22,6 +22,29 @@ pub(crate) async fn open_without_manifest(
         return open_snapshot(workspace.notifier, name, file).await;
     }
     convert_and_open(workspace, name, file).await
+}
+
+/// Decompresses a backup into a temporary file, and opens that.
+pub(crate) async fn open_compressed(
+    workspace: &Workspace<'_>,
+    name: String,
+    compressed: LocalFile,
+    manifest: &Manifest,
+) -> Result<Opened, TaskError> {
+    let snapshot = workspace.folder.create_temporary()?;
+    let reader = Reader::open(&compressed.path).map_err(|source| TaskError::Local { path: name.clone(), source })?;
+    let max_bytes = manifest.plain_size.unwrap_or(MAX_UNPACKED_BYTES);
+    let from = reader.clone();
+    let to = snapshot.path().to_owned();
+    let decompressing = blocking(move || gzip::decompress(from, &to, max_bytes));
+    if let Err(error) = workspace.notifier.show_reading("decompressing", &[&reader], decompressing).await? {
+        // An error of the system, such as a full disk, says nothing about the backup.
+        if error.raw_os_error().is_some() {
+            return Err(workspace.folder.scratch_error(error));
+        }
+        return Err(TaskError::BadBackup { name, reason: format!("it cannot be decompressed: {error}") });
+    }
+    open_snapshot(workspace.notifier, name, LocalFile::temporary(snapshot)).await
 }
 
 /// Converts an archive or a copy of a database into a temporary snapshot, and opens that. Warns if the data had no checksum.

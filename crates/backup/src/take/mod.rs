@@ -1,5 +1,8 @@
 //! Takes a backup, and stores it.
 
+#[cfg(test)]
+mod controller_and_job_tests;
+mod encode;
 pub(crate) mod keep;
 pub(crate) mod rescue;
 pub(crate) mod salvage;
@@ -157,8 +160,12 @@ async fn download_and_signal(
     };
     let folder = workspace.folder.scratch();
     let downloading = Box::pin(hosts::fleet::download_snapshot(fleet, host, &folder, &note_progress));
-    let Taken { draft, contents, .. } = notifier.show_progress("downloading", || progress.get(), downloading).await?;
-    open_checked_snapshot(notifier, format!("snapshot of {}", host.name), LocalFile::temporary(draft), contents).await
+    let Taken { draft, contents, compressed, .. } =
+        notifier.show_progress("downloading", || progress.get(), downloading).await?;
+    let name = format!("snapshot of {}", host.name);
+    let mut snapshot = open_checked_snapshot(notifier, name, LocalFile::temporary(draft), contents).await?;
+    snapshot.compressed = compressed;
+    Ok(snapshot)
 }
 
 /// Warns if `host` serves another cluster than the one that `etcd-ha adopt` has recorded in the inventory: the backup may then

@@ -25,5 +25,6 @@ pub async fn turn_auth_off_in_backup<'a>(notifier: Notifier<'a>, backup: &'a mut
     }
     backup.contents = changed.contents;
     backup.keys = changed.keys;
+    backup.compressed = None;
     Ok(())
 }

@@ -18,6 +18,11 @@ pub struct Workspace<'a> {
 }
 
 impl<'a> Workspace<'a> {
+    #[cfg(test)]
+    pub(crate) fn in_folder(path: &std::path::Path) -> Self {
+        Self { folder: StateFolder { path: path.to_owned() }, notifier: Notifier { tell: &drop } }
+    }
+
     /// The workspace of the cluster with this name. `None` if the environment names no state folder and no home.
     pub fn from_environment(cluster: &str, tell: &'a dyn Fn(Notice)) -> Option<Self> {
         let root = report::state_folder(|name| std::env::var_os(name))?;

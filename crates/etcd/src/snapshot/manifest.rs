@@ -11,11 +11,30 @@ use time::OffsetDateTime;
 
 /// The end of the names of encrypted snapshots.
 pub const ENCRYPTED: &str = ".age";
-/// The version is in the key `format`.
-const FORMAT: StoredFormat = StoredFormat { name: "a manifest", version: 1 };
+/// What follows `.db` in the names of compressed snapshots.
+pub const COMPRESSED: &str = ".gz";
+
+/// Whether a file has the name of a compressed snapshot, encrypted or not.
+#[must_use]
+pub fn is_compressed(file: &str) -> bool {
+    file.trim_end_matches(ENCRYPTED).ends_with(".db.gz")
+}
+
+/// Returns the name that a snapshot has once it is decrypted and decompressed.
+#[must_use]
+pub fn plain_name(file: &str) -> &str {
+    let decrypted = file.trim_end_matches(ENCRYPTED);
+    if is_compressed(file) { decrypted.trim_end_matches(COMPRESSED) } else { decrypted }
+}
+
+/// The format of a snapshot's manifest, which is in the key `format`. A compressed one has format 2, so that a release which cannot
+/// read the snapshot says so, instead of choosing an older backup.
+fn format_for(file: &str) -> StoredFormat {
+    StoredFormat { name: "a manifest", version: if is_compressed(file) { 2 } else { 1 } }
+}
 
 /// The description of a backup, or of a snapshot that a run took before a change. The members write it too, in
-/// `desired/backup_job.sh`. They read the first `revision` and `keys` in it, so `proof` has to stay above those.
+/// `desired/backup_job/take.sh`. They read the first `revision` and `keys` in it, so `proof` has to stay above those.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub file: String,
@@ -32,9 +51,11 @@ pub struct Manifest {
     pub member: String,
     #[serde(with = "time::serde::rfc3339")]
     pub taken: OffsetDateTime,
-    /// The size in bytes and the SHA-256 of the file as it is stored, so after any encryption.
+    /// The size in bytes and the SHA-256 of the file as it is stored, so after any compression and encryption.
     pub size: u64,
     pub sha256: String,
+    /// The size in bytes of the snapshot in a compressed file.
+    pub plain_size: Option<u64>,
     #[serde(default)]
     pub proof: Proof,
     /// A run records [`Contents::revision`] and [`Contents::keys`], and a backup what clients see. Use [`Manifest::point`].
@@ -92,6 +113,7 @@ impl Manifest {
             taken: OffsetDateTime::now_utc(),
             size: contents.size,
             sha256: contents.sha256.clone(),
+            plain_size: None,
             proof: Proof::Unverified,
             revision: None,
             keys: None,
@@ -123,7 +145,9 @@ impl Manifest {
     /// A newer program wrote it.
     pub fn parse(folder: impl fmt::Display, name: &str, json: &[u8]) -> Result<Option<Self>, NewerFormat> {
         let Ok(mut json) = serde_json::from_slice::<Map<String, Value>>(json) else { return Ok(None) };
-        FORMAT.check(format_args!("{folder}/{name}"), json.shift_remove("format").and_then(|found| found.as_u64()))?;
+        let known_format = format_for(json.get("file").and_then(Value::as_str).unwrap_or_default());
+        known_format
+            .check(format_args!("{folder}/{name}"), json.shift_remove("format").and_then(|found| found.as_u64()))?;
         Ok(serde_json::from_value(json.into()).ok().filter(|manifest: &Self| manifest_name(&manifest.file) == name))
     }
 
@@ -133,7 +157,7 @@ impl Manifest {
         let mut json = json!(self);
         if let Some(fields) = json.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
-            fields.insert("format".to_owned(), FORMAT.version.into());
+            fields.insert("format".to_owned(), format_for(&self.file).version.into());
         }
         format!("{json:#}\n")
     }
@@ -268,7 +292,7 @@ impl fmt::Display for Proof {
 /// The name of a snapshot's manifest.
 #[must_use]
 pub fn manifest_name(file: &str) -> String {
-    format!("{}.json", file.trim_end_matches(ENCRYPTED).trim_end_matches(".db"))
+    format!("{}.json", plain_name(file).trim_end_matches(".db"))
 }
 
 #[cfg(test)]

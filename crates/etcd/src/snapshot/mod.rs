@@ -5,6 +5,7 @@ mod bolt;
 mod bolt_writer;
 mod cleaner;
 mod contents;
+pub mod gzip;
 pub mod history;
 mod key_file;
 mod keyspace;

@@ -55,6 +55,7 @@ impl BackupJob {
             folder: &settings.member_folder,
             metrics: &metrics.as_deref().unwrap_or_default(),
             keep: &settings.keep.unwrap_or_default().last,
+            compress: &settings.compress,
             targets: &self.senders.keys().map(|number| format!("{number} ")).collect::<String>(),
         };
         let senders: String = self.senders.values().map(String::as_str).collect();

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154,SC2317,SC2034
-# inputs: ACTIVE CLUSTER DATABASE FENCE FOLDER JOB MEMBER SCHEDULE TARGETS
+# inputs: ACTIVE FENCE JOB SCHEDULE TARGETS
 # Takes a backup if it is this member's turn, and copies it to the targets. A timer runs this on all members at the same time.
 # The functions of the scripts in `backup_job/` come before it. The last line of the output says why a run failed.
 set -eu
@@ -28,75 +28,6 @@ due_time() {
 second_round() { due_time --iterations=2; }
 
 note_due() { due=$(second_round); if [ -n "$due" ]; then note due "$due"; fi; }
-
-# Sets `surplus` to the backups that have to go before the next one fits. The folder may be on the disk that etcd needs.
-plan_space() {
-  size=$(stat -c %s "$DATABASE")
-  needed=$((size / 512 + 262144)) free=$(df --output=avail -k . | tail -n 1) surplus=
-  if [ "$free" -ge "$needed" ]; then return; fi
-  if [ -n "$TARGETS" ]; then surplus=$(to_free $((needed - free))); fi
-  if [ -z "$surplus" ]; then fail "$FOLDER needs $((needed / 1024)) MiB of space" space; fi
-}
-
-# Saves a snapshot as `$private/db`. It is at `revision` or a little later, and has about `keys` keys.
-snapshot() {
-  for attempt in 1 2 3 none; do
-    if [ "$attempt" = none ]; then fail "most keys were deleted during the snapshot"; fi
-    counted=$(count_keys)
-    revision=$(printf '%s\n' "$counted" | field Revision) keys=$(printf '%s\n' "$counted" | field Count)
-    ctl --command-timeout 2h snapshot save "$private/db" >/dev/null
-    counted=$(count_keys)
-    # Otherwise an empty snapshot could pass for the last one before the loss.
-    if [ $(($(printf '%s\n' "$counted" | field Count | tr -cd 0-9) * 2)) -ge "$keys" ]; then break; fi
-  done
-  if [ "$(head -c -32 "$private/db" | sha256sum)" != "$(tail -c 32 "$private/db" | od -An -v -tx1 | tr -d ' \n')  -" ]; then
-    fail "the snapshot has a wrong checksum"
-  fi
-  suffix=db
-  if [ -e "$JOB/recipients" ]; then
-    age -R "$JOB/recipients" -o "$private/age" "$private/db" || fail "age cannot encrypt the snapshot" program
-    mv "$private/age" "$private/db"
-    suffix=db.age
-  fi
-}
-
-take() {
-  compare
-  plan_space
-  for file in $surplus; do echo "deleting $file to make room"; delete "$file"; done
-  now=$(date +%s)
-  name=$CLUSTER-$(date -u -d "@$now" +%Y%m%dT%H%M%SZ)-$MEMBER
-  # Never replace a backup of the same second.
-  if [ -e "$name.json" ]; then sleep 1; take; return; fi
-  snapshot
-  file=$name.$suffix
-  cat >"$private/json" <<END
-{
-  "format": 1,
-  "file": "$file",
-  "cluster": "$CLUSTER",
-  "cluster_id": "$cluster_id",
-  "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
-  "revoked": "$(if [ -f "$ACTIVE/ssl/crl.der" ]; then base64 -w 0 <"$ACTIVE/ssl/crl.der"; fi)",
-  "member": "$MEMBER",
-  "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
-  "revision": $revision,
-  "keys": $keys,
-  "applied": $(echo "$own" | field RaftAppliedIndex | grep -x '[0-9][0-9]*' || echo null),
-  "cluster_version": "$(echo "$own" | field Version | tr -cd 0-9.)",
-  "size": $(stat -c %s "$private/db"),
-  "sha256": "$(digest "$private/db")"
-}
-END
-  for target in $TARGETS; do mark "$file" "to-$target"; done
-  if [ "$same" = 0 ] && [ "$endpoints" != "${endpoints#* }" ]; then mark "$file" uncompared; fi
-  stat -c %s "$private/db" >"$private/size"
-  sync "$private/db" "$private/json"
-  mv -T "$private/db" "$file"
-  mv -T "$private/json" "$name.json"
-  sync .
-  echo "$now" >"$private/taken"
-}
 
 # Takes a backup, unless a member before this one does.
 take_in_turn() {

@@ -20,6 +20,7 @@ pub struct BackupSettings {
     pub client: Option<(PathBuf, PathBuf)>,
     /// `None` keeps all backups at the targets.
     pub keep: Option<Retention>,
+    pub compress: bool,
     /// The public keys for which backups are encrypted. Empty: no encryption.
     pub recipients: Vec<String>,
     /// The private key that decrypts them.
@@ -29,18 +30,19 @@ pub struct BackupSettings {
     pub rewind: bool,
 }
 
-/// Which backups to keep: the `last` ones, and the newest one of so many hours, days and weeks that have a backup.
+/// Which backups to keep: the `last` ones, and the newest one of so many hours, days, weeks and months that have a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retention {
     pub last: u32,
     pub hourly: u32,
     pub daily: u32,
     pub weekly: u32,
+    pub monthly: u32,
 }
 
 impl Default for Retention {
     fn default() -> Self {
-        Self { last: 7, hourly: 0, daily: 0, weekly: 0 }
+        Self { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 0 }
     }
 }
 

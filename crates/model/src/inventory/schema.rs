@@ -279,8 +279,10 @@ pub(super) struct Backup {
     pub(super) schedule: Field<String>,
     /// Where backups go. Default for `etcd-ha backup`: the current folder.
     pub(super) targets: Field<Vec<Field<Target>>>,
-    /// Which backups stay at each target. Default: all, and the last 7 on each member.
+    /// Which backups stay at each target when `etcd-ha backup prune` runs. Default: all, and the last 7 on each member.
     pub(super) keep: Field<Keep>,
+    /// Compress backups with gzip, before any encryption. Their names then have `.db.gz`. Default: false.
+    pub(super) compress: Field<bool>,
     /// Encrypt backups with age before they are stored.
     pub(super) encrypt: Field<Encrypt>,
     /// Folder on the members for the backups that they take. Default: /var/backups/etcd.
@@ -332,6 +334,8 @@ pub(super) struct Keep {
     pub(super) daily: Field<u32>,
     /// Keep one backup per week, for the last N weeks that have one. Default: 0.
     pub(super) weekly: Field<u32>,
+    /// Keep one backup per calendar month (UTC), for the last N months that have one. Default: 0.
+    pub(super) monthly: Field<u32>,
 }
 
 /// Encryption of backups.

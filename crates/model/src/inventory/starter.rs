@@ -113,6 +113,8 @@ etcd:
 {mark}backup:
 {mark}  schedule: hourly
 #   targets: [s3://BUCKET/PREFIX]
+#   compress: true
+#   keep: {{ daily: 7, monthly: 6 }}   # members never delete at a target: run `etcd-ha backup prune` daily
 #   rewind: true                  # point-in-time recovery
 
 # Opens the ports in firewalld or ufw: the peer port for the members, the client port for these networks.

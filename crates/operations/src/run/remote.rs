@@ -126,7 +126,11 @@ impl<'a> Remote<'a> {
                     }
                     _ => Vec::new(),
                 };
-                for message in backups.into_iter().chain(unreadable) {
+                let mut surplus = Vec::new();
+                if !dry && run.exit() == ExitStatus::Done && unreadable.is_empty() {
+                    surplus = Box::pin(backup::retention::check_targets_for_surplus(&fleet)).await;
+                }
+                for message in backups.into_iter().chain(unreadable).chain(surplus) {
                     fleet.reporter.emit(Event::Warning { host: None, message });
                 }
             }

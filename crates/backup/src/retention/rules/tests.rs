@@ -14,7 +14,7 @@ fn prune(
 ) -> (Vec<usize>, Vec<Entry>) {
     let mut entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();
     loop {
-        match next(backups, &entries, Some(Retention { last, hourly, daily, weekly }), live) {
+        match next(backups, &entries, Some(Retention { last, hourly, daily, weekly, monthly: 0 }), live) {
             Step::Read(index) => {
                 assert_eq!(std::mem::replace(&mut entries[index].condition, Condition::Intact), Condition::Unread);
                 read(index, &mut entries[index]);
@@ -35,6 +35,15 @@ fn deleted(states: &str, minutes: i64, keep: [u32; 4]) -> Vec<usize> {
         _ => {}
     };
     prune(&(0..).zip(states.chars()).map(one).collect::<Vec<_>>(), keep, None, read).0
+}
+
+#[test]
+fn the_last_backup_of_each_calendar_month_stays() {
+    // From 21 December back to 1 December, 30 and 1 November, 31 October, and to the December and the November before.
+    let backups = [0, 20, 21, 50, 51, 365, 395].map(|days| backup("a:1:1", -days * 24 * 60));
+    let keep = |monthly| Retention { last: 1, monthly, ..Retention::default() };
+    assert_eq!(predict_expired(&backups, keep(2)), [1, 3, 4, 5, 6]);
+    assert_eq!(predict_expired(&backups, keep(4)), [1, 3, 6]);
 }
 
 #[test]

@@ -41,10 +41,8 @@ pub fn load_backup_job(settings: &BackupSettings) -> Result<BackupJob, StorageEr
                 );
                 if let Some(path) = &bucket.ca {
                     add("ca.pem", read(path)?);
-                    format!("export CURL_CA_BUNDLE=\"$JOB/{number}.ca.pem\"; {send}")
-                } else {
-                    send
                 }
+                send
             }
             (Place::Ssh { target: ssh, folder }, Some(Login::Keys(Keys { source: Some(source), .. }))) => {
                 add("key", format!("{}\n", read_secret(source)?.trim_end()).into());

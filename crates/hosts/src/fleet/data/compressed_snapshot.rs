@@ -4,6 +4,7 @@ use crate::fleet::scripts::CompressedSnapshotScript;
 use crate::fleet::{TaskError, credentials_input};
 use crate::host::{Connection, Stream};
 use common::script::ScriptSection;
+use etcd::snapshot::NewSnapshot;
 use flate2::write::GzDecoder;
 use model::desired::config::{own_address, ways_to};
 use model::host::HostLayout;
@@ -22,6 +23,8 @@ pub(super) struct CompressedSnapshot {
     /// The size of the database just before the snapshot, in bytes.
     expected: u64,
     received: u64,
+    /// Gets the bytes as they arrive.
+    copy: Option<NewSnapshot>,
 }
 
 impl CompressedSnapshot {
@@ -43,7 +46,7 @@ impl CompressedSnapshot {
             connection.check_trust()?;
             stream.feed(io::Cursor::new(credentials_input::input(access))).await;
         }
-        Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0 })
+        Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0, copy: None })
     }
 
     /// The next part, and about how many bytes remain; `None` at the end.
@@ -55,8 +58,22 @@ impl CompressedSnapshot {
         }
     }
 
+    /// Also writes the compressed bytes into this file, so that a backup need not compress the snapshot again.
+    pub fn keep_copy_in(&mut self, file: NewSnapshot) {
+        self.copy = Some(file);
+    }
+
+    /// Returns that file, if the stream has ended with gzip's checksum.
+    pub fn into_complete_copy(mut self) -> Option<NewSnapshot> {
+        self.decoder.try_finish().ok()?;
+        self.copy
+    }
+
     fn decode(&mut self, bytes: &[u8]) -> io::Result<(Vec<u8>, u64)> {
         self.decoder.write_all(bytes)?;
+        if let Some(copy) = &mut self.copy {
+            copy.write(bytes).map_err(io::Error::other)?;
+        }
         self.decoder.flush()?;
         let part = std::mem::take(self.decoder.get_mut());
         self.received += part.len() as u64;

@@ -28,6 +28,8 @@ pub struct Taken {
     pub draft: NewSnapshot,
     pub contents: Contents,
     pub applied: u64,
+    /// The gzip stream in which the host has sent the snapshot, if backups are stored compressed.
+    pub compressed: Option<NewSnapshot>,
 }
 
 /// The cluster to which more of the answering members belong than to any other.
@@ -51,7 +53,9 @@ pub async fn download_snapshot(
     let member = fleet.member(host).await?;
     let expected = ask_expected_contents(&member).await.map_err(|error| member_error(host, error))?;
     let are_backups_encrypted = !fleet.inventory.backup.recipients.is_empty();
-    let download = SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, progress };
+    let are_backups_compressed = fleet.inventory.backup.compress;
+    let download =
+        SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, are_backups_compressed, progress };
 
     if let Some(ssh) =
         find_connection_worth_compressing(&fleet.options, &fleet.connections, host, expected.database_size)
@@ -119,6 +123,7 @@ struct SnapshotTransfer<'a> {
     expected: ExpectedContents,
     folder: &'a Path,
     are_backups_encrypted: bool,
+    are_backups_compressed: bool,
     progress: &'a dyn Fn(u64, u64),
 }
 
@@ -147,8 +152,12 @@ impl SnapshotTransfer<'_> {
         let expected_size = self.expected.database_size;
         let mut stream =
             CompressedSnapshot::start(ssh, &observed_host, access.as_ref(), expected_size, IDLE_LIMIT).await?;
+        if self.are_backups_compressed {
+            stream.keep_copy_in(self.create_file().await?);
+        }
         let file = receive(self.host, file, async || stream.next().await, self.progress).await?;
-        self.verify_file(file).await
+        let taken = self.verify_file(file).await?;
+        Ok(Taken { compressed: stream.into_complete_copy(), ..taken })
     }
 
     /// Creates the temporary file. If backups are encrypted, it gets no name, so that a crash leaves no plain data behind.
@@ -163,7 +172,7 @@ impl SnapshotTransfer<'_> {
         let expected = self.expected;
         let verify = move || {
             let contents = file.verify(expected.min_revision)?;
-            Ok(Taken { draft: file, contents, applied: expected.applied_index })
+            Ok(Taken { draft: file, contents, applied: expected.applied_index, compressed: None })
         };
         on_disk(self.host, verify).await
     }

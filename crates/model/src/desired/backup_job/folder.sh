@@ -33,19 +33,28 @@ word() { sed -n "/.*\"$1\": *\"\([0-9a-z]*\)\".*/{s//\1/p;q;}"; }
 
 # The backups that have a manifest, the newest first.
 all_backups() {
-  for file in "$CLUSTER"-????????T??????Z-"$MEMBER".db "$CLUSTER"-????????T??????Z-"$MEMBER".db.age; do
+  for file in "$CLUSTER"-????????T??????Z-"$MEMBER".db*; do
+    case ${file#"$CLUSTER"-????????T??????Z-"$MEMBER"} in .db|.db.age|.db.gz|.db.gz.age) ;; *) continue;; esac
     case $file in *[!A-Za-z0-9._-]*) continue;; esac
-    if [ -f "$file" ] && [ ! -L "$file" ] && [ -f "${file%.db*}.json" ]; then echo "$file"; fi
+    if [ -f "$file" ] && [ ! -L "$file" ] && [ -f "${file%.db*}.json" ] && ! is_copy_by_hand "$file"; then echo "$file"; fi
   done | sort -r
 }
+
+# is_copy_by_hand FILE: whether the manifest describes another file, from which somebody has made this one, as with `gunzip -k`.
+is_copy_by_hand() { grep -q '"file":' "${1%.db*}.json" && ! grep -qF "\"$1\"" "${1%.db*}.json"; }
 
 # format_of FILE: the version of its manifest's format.
 format_of() { set -- "$(number format <"${1%.db*}.json")"; echo "${1:-1}"; }
 
-# The same without those of a newer etcd-ha, which are neither copied nor deleted.
+# has_known_format FILE: whether this job can read the manifest. That of a compressed backup has format 2.
+has_known_format() {
+  case $1 in *.db.gz|*.db.gz.age) [ "$(format_of "$1")" -le 2 ];; *) [ "$(format_of "$1")" -le 1 ];; esac
+}
+
+# The backups without those of a newer etcd-ha, which are neither copied nor deleted.
 backups() {
   for file in $(all_backups); do
-    if [ "$(format_of "$file")" -le 1 ]; then echo "$file"; fi
+    if has_known_format "$file"; then echo "$file"; fi
   done
 }
 
@@ -118,8 +127,7 @@ expendable() {
 
 rotate() {
   for file in $(all_backups); do
-    format=$(format_of "$file")
-    if [ "$format" -gt 1 ]; then echo "$file stays: its manifest has format $format; use a newer etcd-ha" >&2; fi
+    if ! has_known_format "$file"; then echo "$file stays: its manifest has format $(format_of "$file"); use a newer etcd-ha" >&2; fi
   done
   old=$(expendable "$KEEP")
   for file in $old; do delete "$file"; done

@@ -88,13 +88,21 @@ x-amz-date:$time"
     sed 's/:/: /; s/.*/header = "&"/'
 }
 
+# curl_with_ca ARGUMENT...: runs curl with the target's own CA, if it has one. The CA comes through a pipe, since AppArmor's profile
+# for curl allows no file in the job's folder.
+curl_with_ca() {
+  if [ ! -e "$JOB/$NUMBER.ca.pem" ]; then curl "$@"; return; fi
+  # shellcheck disable=SC2002
+  { cat "$JOB/$NUMBER.ca.pem" | curl "$@" --cacert /dev/fd/6 6<&0 <&7; } 7<&0
+}
+
 # send_once METHOD NAME QUERY BODY...: sets `answer`, and `why` if it fails. If `expected` is set, the body must have so many bytes.
 send_once() {
   log_in || return
   options=$(signed_headers "$@") method=$1 address=$URL$2${3:+?$3} result=0
   shift 3
   answer=$(printf '%s\n' "$options" | {
-    "$@" | curl -q --config /dev/fd/5 --silent --show-error --include --globoff --connect-timeout 30 --speed-time 30 \
+    "$@" | curl_with_ca -q --config /dev/fd/5 --silent --show-error --include --globoff --connect-timeout 30 --speed-time 30 \
       --request "$method" --data-binary @- --write-out '\n%{size_upload} %{http_code}' "$address"
   } 5<&0 2>&1) || result=$?
   if [ "$result" != 0 ]; then
@@ -153,18 +161,30 @@ put_s3() {
   if [ "$size" -le "$PART" ]; then expected=$size; request PUT "$1" '' cat "$2"; return; fi
   # An upload has 10,000 parts at most.
   if [ "$size" -gt $((PART * 10000)) ]; then PART=$((size / 10000 + 1)); fi
+  upload_in_parts "$1" "$2" "$size"
+}
+
+# upload_in_parts NAME PATH SIZE
+upload_in_parts() {
+  expected=
   request POST "$1" uploads= : || return
   upload=$(url_encoded "$(element UploadId)")
   if [ -z "$upload" ]; then echo "its answer is not one of S3" >&2; return 1; fi
-  if put_parts "$1" "$2" "$size" "$upload"; then return; fi
+  if put_parts "$1" "$2" "$3" "$upload"; then return; fi
   # Parts cost money. If the credentials can only add, a lifecycle rule of the bucket has to delete them.
   send_once DELETE "$1" "uploadId=$upload" : || :
   return 1
 }
 
-# Credentials that can only add leave this small object behind.
+# Uploads a small object at once, like a manifest, and then in parts, like a large backup. With KMS, parts need one more right.
+# Credentials that can only add leave the object behind.
 try_s3() {
+  echo "etcd-ha tried whether this member can store backups here." >"$private/trial" || return
+  put_s3 "$CLUSTER-$MEMBER.trial" "$private/trial" || return
+  trial_status=0
+  upload_error=$(upload_in_parts "$CLUSTER-$MEMBER.trial" "$private/trial" "$size" 2>&1) || trial_status=$?
   expected=
-  request PUT "$CLUSTER-$MEMBER.trial" '' echo "etcd-ha tried whether this member can store backups here." || return
   send_once DELETE "$CLUSTER-$MEMBER.trial" '' : || :
+  if [ "$trial_status" != 0 ]; then echo "an upload in parts, which with KMS needs kms:Decrypt, failed: $upload_error" >&2; fi
+  return "$trial_status"
 }

@@ -57,6 +57,7 @@ impl Checker<'_> {
             hourly: keep.hourly.value().unwrap_or_default(),
             daily: keep.daily.value().unwrap_or_default(),
             weekly: keep.weekly.value().unwrap_or_default(),
+            monthly: keep.monthly.value().unwrap_or_default(),
         });
         let schedule = written.schedule.value();
         let targets = written.targets.value().into_iter().flatten().filter_map(|target| target.at);
@@ -69,6 +70,7 @@ impl Checker<'_> {
         }
         BackupSettings {
             targets,
+            compress: written.compress.value().unwrap_or_default(),
             rewind: written.rewind.value().unwrap_or_default(),
             schedule,
             member_folder: written

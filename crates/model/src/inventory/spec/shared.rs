@@ -45,6 +45,8 @@ pub struct JobSpec {
     metrics_folder: Option<String>,
     #[serde(rename = "keep.last")]
     keep: u32,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    compress: bool,
     #[serde(rename = "encrypt.recipients")]
     recipients: Vec<String>,
     targets: Vec<String>,
@@ -101,6 +103,7 @@ impl SharedSpec {
             member_folder,
             metrics_folder,
             keep,
+            compress,
             recipients,
             targets,
             rewind,
@@ -112,6 +115,7 @@ impl SharedSpec {
             member_folder: member_folder.clone(),
             metrics_folder: metrics_folder.clone(),
             keep: keep.unwrap_or_default().last,
+            compress: *compress,
             recipients: recipients.clone(),
             targets: targets.iter().filter_map(describe).collect(),
         });
@@ -141,7 +145,7 @@ impl SharedSpec {
         };
         let backup = &mut inventory.backup;
         backup.rewind = self.backup.rewind;
-        let Some(JobSpec { schedule, member_folder, metrics_folder, keep, recipients, targets }) =
+        let Some(JobSpec { schedule, member_folder, metrics_folder, keep, compress, recipients, targets }) =
             self.backup.job.clone()
         else {
             backup.schedule = None;
@@ -150,6 +154,7 @@ impl SharedSpec {
         backup.schedule = Some(schedule);
         backup.member_folder = member_folder;
         backup.metrics_folder = metrics_folder;
+        backup.compress = compress;
         backup.recipients = recipients;
         if backup.keep.unwrap_or_default().last != keep {
             backup.keep = Some(Retention { last: keep, ..backup.keep.unwrap_or_default() });

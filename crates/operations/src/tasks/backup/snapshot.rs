@@ -286,7 +286,7 @@ impl ControllerTask for Snapshot {
             let message = format!("taking a snapshot of {}", host.name);
             fleet.reporter.emit(Event::progress("controller", "snapshot", &message, Some(done), Some(total)));
         };
-        let Taken { mut draft, contents, applied } = download_snapshot(fleet, host, plan.folder, &progress).await?;
+        let Taken { mut draft, contents, applied, .. } = download_snapshot(fleet, host, plan.folder, &progress).await?;
         let plain = draft.path().to_owned();
         let cluster_id = report.status.cluster.to_string();
         let index = draft.take_index();

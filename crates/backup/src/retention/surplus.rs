@@ -1,0 +1,81 @@
+//! Notices targets with more backups than `backup.keep` allows. The members may only add backups, so a controller has to prune.
+
+use super::rules::{kept, predict_expired};
+use crate::catalog::listing::BackupFilter;
+use crate::catalog::name::{BackupKind, BackupName};
+use crate::catalog::{Catalog, Stored};
+use crate::workspace::Workspace;
+use futures::future::join_all;
+use hosts::fleet::Fleet;
+use model::inventory::{Inventory, Place, Retention};
+use std::time::Duration;
+
+/// The note must not hold up a command for long.
+const TIME_LIMIT: Duration = Duration::from_secs(5);
+
+/// Retention spares a few backups beyond its rules, such as the last one before each restore. A larger surplus than this is
+/// reported without reading any manifest.
+const CERTAIN_SURPLUS: usize = 50;
+
+/// Returns a note for each target that has more backups than `backup.keep` allows. A target that does not answer gets none.
+pub async fn check_targets_for_surplus(fleet: &Fleet) -> Vec<String> {
+    let inventory = &fleet.inventory;
+    let Some(keep) = inventory.backup.keep else { return Vec::new() };
+    let ignore_progress = |_notice| {};
+    let Some(workspace) = Workspace::from_environment(&inventory.cluster, &ignore_progress) else { return Vec::new() };
+    let catalog = Catalog::new(fleet, &workspace);
+    let checks = inventory
+        .backup
+        .targets
+        .iter()
+        .map(|target| tokio::time::timeout(TIME_LIMIT, check_target(&catalog, &target.place, keep)));
+    let mut notes = Vec::new();
+    for result in join_all(checks).await {
+        if let Ok(Some(note)) = result {
+            notes.push(note);
+        }
+    }
+    notes
+}
+
+/// Returns the note for one target. The names of its files usually decide, which takes a single request.
+async fn check_target(catalog: &Catalog<'_>, place: &Place, keep: Retention) -> Option<String> {
+    let inventory = catalog.inventory;
+    let store = catalog.store_at(place);
+    let files = store.list_ordinary_files().await.ok()?;
+    // The names sort by time, so this puts the newest first.
+    let names = files.keys().rev().filter_map(|file| BackupName::parse(file));
+    let backup_times: Vec<_> =
+        names.filter(|name| name.cluster == Some(&inventory.cluster)).map(|name| name.taken).collect();
+    let kept_positions = kept(backup_times.iter().copied().enumerate(), keep);
+    let surplus = backup_times.len() - kept_positions.len();
+    if surplus == 0 {
+        return None;
+    }
+    if surplus > CERTAIN_SURPLUS {
+        return Some(advise_pruning(inventory, place, backup_times.len()));
+    }
+    // A few more may be there on purpose, such as the last backup before a restore. Only the manifests tell.
+    let backups = store.list_backups(BackupFilter::Ordinary).await.ok()?;
+    describe_surplus(inventory, place, &backups)
+}
+
+/// Returns a note if a prune would delete any of these backups, which are all at `place`, the newest first.
+pub(super) fn describe_surplus(inventory: &Inventory, place: &Place, backups: &[Stored]) -> Option<String> {
+    let keep = inventory.backup.keep?;
+    // A prune never touches the result of a rewind, or a file without a manifest.
+    let mut under_retention = backups.to_vec();
+    under_retention.retain(|backup| backup.manifest.is_some() && backup.kind() != Some(BackupKind::Rewound));
+    if predict_expired(&under_retention, keep).is_empty() {
+        return None;
+    }
+    Some(advise_pruning(inventory, place, under_retention.len()))
+}
+
+fn advise_pruning(inventory: &Inventory, place: &Place, backups: usize) -> String {
+    format!(
+        "`{place}` has {backups} backups, more than `backup.keep` allows; the members delete none there, so run \
+         `etcd-ha backup prune -i {}` regularly",
+        inventory.shell_path()
+    )
+}
