@@ -140,3 +140,31 @@ fn deploy_without_a_restart_over(commit: &str) {
     site.run("rollback").exits(0).is_healthy(3);
     Members::of(&site, 3).assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("110"));
 }
+
+pub fn releases_that_check_formats_refuse_a_compressed_backup() {
+    let site = Site::up(1).with_release();
+    let storage = crate::s3::S3::up(&site);
+    site.run("deploy").exits(0);
+    let plain = crate::adoption::inventory(&site);
+    let bucket = format!(
+        "to: 's3://backups/lab', endpoint: '{}', ca: s3.pem, credentials: {{ file: s3.env }}",
+        storage.endpoint()
+    );
+    for target in ["to: kept", &bucket] {
+        let write_inventory = |more: &str| {
+            site.write_file("lab.yaml", &format!("{plain}backup: {{ {more} targets: [{{ {target} }}] }}\n"))
+        };
+        for (more, value) in [("", "older"), ("compress: true,", "newer")] {
+            write_inventory(more);
+            site.run_with(&format!("etcdctl -i lab.yaml put key {value}")).exits(0);
+            site.run("backup").exits(0);
+        }
+        write_inventory("");
+        assert_eq!(site.run("backup get latest key").exits(0).stdout, "newer");
+        for commit in ["c458ed77", "0d8ec60", "0e1f788"] {
+            let program = programs().unwrap().join(format!("etcd-ha-{commit}"));
+            let output = site.command_of(&program, "backup get latest key -i lab.yaml").output().unwrap();
+            Ran::new(commit, &output, Duration::ZERO).exits(4).says(&["format 2", "use a newer etcd-ha"]);
+        }
+    }
+}

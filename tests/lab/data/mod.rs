@@ -3,6 +3,7 @@
 pub mod alerts;
 pub mod backups;
 pub mod buckets;
+pub mod compression;
 pub mod hashes;
 pub mod restore;
 pub mod retention;
