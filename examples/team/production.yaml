@@ -13,6 +13,7 @@ ssh:
   host_key_checking: strict
 backup:
   schedule: hourly
+  compress: true
   keep: { last: 3, hourly: 24, daily: 7, weekly: 4 }
   targets:
     - to: s3://backups/production

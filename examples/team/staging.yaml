@@ -13,6 +13,7 @@ ssh:
   host_key_checking: strict
 backup:
   schedule: daily
+  compress: true
   keep: { last: 3 }
   targets:
     - to: s3://backups/staging
