@@ -174,7 +174,7 @@ impl List {
             context.output.out(&table_within(&rows, context.stdout_columns()))?;
             // Scripts take each line of stdout for a backup.
             for usage in &usages {
-                context.output.err(&visible(&format!("{usage}\n")));
+                context.output.err(&(visible(&usage.to_string()) + "\n"));
             }
         } else if failures.is_empty() {
             let searched: Vec<String> = searched.iter().map(|place| format!("`{place}`")).collect();

@@ -43,7 +43,7 @@ pub fn every_reader_takes_compressed_backups_from_a_bucket() {
     assert_eq!(site.run(&format!("backup get {plain} /a")).exits(0).stdout, "plain");
     site.run(&format!("backup diff {plain} {compressed}")).says(&["/a"]);
     site.run("backup verify latest --drill").exits(0).says(&[&compressed]);
-    site.run("backup list").exits(0).says(&["in 2 backups", "per month", SURPLUS]);
+    site.run("backup list").exits(0).says(&["in 2 backups", "per month\n", SURPLUS]);
     site.run("check --no-disk").says(&[SURPLUS]);
     let deploy = site.run("deploy").exits(0).says(&[SURPLUS]);
     let prune = deploy.stderr.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();

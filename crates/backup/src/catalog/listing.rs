@@ -11,7 +11,7 @@ use etcd::snapshot::manifest::{DamageKind, ENCRYPTED, Manifest, Proof, is_compre
 use futures::future::join_all;
 use hosts::fleet::TaskError;
 use model::inventory::Place;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The names of files, with their sizes in bytes.
 pub(super) type FileSizes = BTreeMap<String, u64>;
@@ -104,7 +104,7 @@ impl Store<'_> {
         let filter = ClusterFilter { cluster, is_cluster_folder };
         // The names narrow the search, so that fewer manifests are read. The manifests then tell the cluster for certain.
         let mut backups = attach_manifests(self, files, |file| filter.accepts_name(file)).await?;
-        drop_copies_compressed_by_hand(&mut backups);
+        drop_copies_made_with_gzip(&mut backups);
         backups.retain(|backup| filter.accepts_backup(backup));
         backups.sort_by_key(Stored::order);
         Ok(backups)
@@ -145,15 +145,18 @@ impl ClusterFilter<'_> {
     }
 }
 
-/// Drops the `.db.gz` files that somebody has made from a listed backup, as with `gzip -k`. Such a file has the backup's name with
-/// another ending, and no manifest of its own.
-fn drop_copies_compressed_by_hand(backups: &mut Vec<Stored>) {
-    let originals = backups.iter().filter(|backup| backup.manifest.is_some());
-    let their_manifests: BTreeSet<String> = originals.map(|backup| manifest_name(&backup.file)).collect();
-    backups.retain(|backup| {
-        let is_beside_original = backup.manifest.is_none() && their_manifests.contains(&manifest_name(&backup.file));
-        !(is_beside_original && is_compressed(&backup.file))
-    });
+/// Drops the files that somebody has made from an intact backup with `gzip -k` or `gunzip -k`. Such a copy has the backup's name
+/// with another ending, and no manifest of its own.
+fn drop_copies_made_with_gzip(backups: &mut Vec<Stored>) {
+    let mut originals_by_manifest = BTreeMap::new();
+    for backup in backups.iter().filter(|backup| backup.manifest.is_some() && backup.entry().is_usable()) {
+        originals_by_manifest.insert(manifest_name(&backup.file), backup.file.clone());
+    }
+    let is_copy = |file: &String| match originals_by_manifest.get(&manifest_name(file)) {
+        Some(original) => original != file && (is_compressed(original) || is_compressed(file)),
+        None => false,
+    };
+    backups.retain(|backup| !is_copy(&backup.file));
 }
 
 /// If members have contradicted one copy, that holds for all copies that none has confirmed.

@@ -33,7 +33,7 @@ impl fmt::Display for PlaceUsage {
         write!(f, "`{}` has {} in {}", self.place, human_bytes(self.bytes), count(self.backups, "backup"))?;
         let Some(growth) = self.growth else { return Ok(()) };
         let interval = whole_seconds(growth.seconds_between_backups as f64);
-        write!(f, "; a backup every {interval} adds {} per month", human_bytes(growth.bytes_per_month))
+        write!(f, "; at one backup in {interval}, it grows by {} per month", human_bytes(growth.bytes_per_month))
     }
 }
 
@@ -94,11 +94,12 @@ fn estimate_growth(backups: &[Stored], keep_last: u32, now: OffsetDateTime) -> O
 
 /// Returns the backups that the members' timers have taken or, with fewer than two of those, the ones of `etcd-ha backup`.
 fn choose_regular_series(backups: &[Stored]) -> Vec<&Stored> {
-    let scheduled: Vec<&Stored> = backups.iter().filter(|backup| is_scheduled(backup)).collect();
+    let intact = || backups.iter().filter(|backup| backup.entry().is_usable());
+    let scheduled: Vec<&Stored> = intact().filter(|backup| is_scheduled(backup)).collect();
     if scheduled.len() >= 2 {
         return scheduled;
     }
-    backups.iter().filter(|backup| backup.kind() == Some(BackupKind::Manual)).collect()
+    intact().filter(|backup| backup.kind() == Some(BackupKind::Manual)).collect()
 }
 
 /// A timer puts its member's name between the time and the extension.

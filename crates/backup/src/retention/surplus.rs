@@ -5,6 +5,7 @@ use crate::catalog::listing::BackupFilter;
 use crate::catalog::name::{BackupKind, BackupName};
 use crate::catalog::{Catalog, Stored};
 use crate::workspace::Workspace;
+use etcd::snapshot::manifest::manifest_name;
 use futures::future::join_all;
 use hosts::fleet::Fleet;
 use model::inventory::{Inventory, Place, Retention};
@@ -44,7 +45,8 @@ async fn check_target(catalog: &Catalog<'_>, place: &Place, keep: Retention) -> 
     let store = catalog.store_at(place);
     let files = store.list_ordinary_files().await.ok()?;
     // The names sort by time, so this puts the newest first.
-    let names = files.keys().rev().filter_map(|file| BackupName::parse(file));
+    let with_manifest = files.keys().rev().filter(|file| files.contains_key(&manifest_name(file)));
+    let names = with_manifest.filter_map(|file| BackupName::parse(file));
     let backup_times: Vec<_> =
         names.filter(|name| name.cluster == Some(&inventory.cluster)).map(|name| name.taken).collect();
     let kept_positions = kept(backup_times.iter().copied().enumerate(), keep);
@@ -66,6 +68,11 @@ pub(super) fn describe_surplus(inventory: &Inventory, place: &Place, backups: &[
     // A prune never touches the result of a rewind, or a file without a manifest.
     let mut under_retention = backups.to_vec();
     under_retention.retain(|backup| backup.manifest.is_some() && backup.kind() != Some(BackupKind::Rewound));
+    // Nor does it touch those of another cluster with the same name, which differ from the newest in both the CA and the ID.
+    let newest = under_retention.first()?.manifest.clone()?;
+    under_retention.retain(|backup| {
+        backup.manifest.as_ref().is_some_and(|other| other.ca == newest.ca || other.cluster_id == newest.cluster_id)
+    });
     if predict_expired(&under_retention, keep).is_empty() {
         return None;
     }
@@ -74,7 +81,7 @@ pub(super) fn describe_surplus(inventory: &Inventory, place: &Place, backups: &[
 
 fn advise_pruning(inventory: &Inventory, place: &Place, backups: usize) -> String {
     format!(
-        "`{place}` has {backups} backups, more than `backup.keep` allows; the members delete none there, so run \
+        "`{place}` has {backups} backups, more than `backup.keep` allows; only a controller deletes there, so run \
          `etcd-ha backup prune -i {}` regularly",
         inventory.shell_path()
     )

@@ -42,9 +42,9 @@ pub struct Opened {
     /// What the user has to know before a restore of it.
     pub warning: Option<String>,
     pub keys: Arc<Keyspace>,
-    /// Deletes the file when it is dropped.
     /// The same snapshot as its host has compressed it for the download.
     pub(crate) compressed: Option<NewSnapshot>,
+    /// Deletes the file when it is dropped.
     _temporary: Option<NewSnapshot>,
 }
 

@@ -166,7 +166,8 @@ fn protect_clients(
         return Ok(());
     }
     // A refused run prints no plan.
-    remarks.push(Remark::Note(report::visible(&format!("pending for etcd's users:\n  {}\n", plan.lines.join("\n  ")))));
+    let pending = report::visible(&plan.lines.join("\n  "));
+    remarks.push(Remark::Note(format!("pending for etcd's users:\n  {pending}\n")));
     Err(refused(obstacle))
 }
 
