@@ -48,7 +48,9 @@ impl Restoring {
             let problem = format!("`{command}` works on all hosts that are left, and needs at least one");
             return Err(usage(problem, "leave out `--limit`, or add hosts to the inventory"));
         }
-        if !self.dry_run {
+        // The planner refuses a read-only cluster, whatever the user confirms.
+        let is_read_only = inventory.hosts.iter().any(Host::is_read_only);
+        if !self.dry_run && !is_read_only {
             require_name(
                 context,
                 command,

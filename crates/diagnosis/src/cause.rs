@@ -85,6 +85,14 @@ pub enum Cause {
     NoPermission { path: String },
     #[error("etcd runs, but a reboot would not start it")]
     NotEnabled,
+    #[error("a second manifest defines the pod of etcd or of the API server")]
+    SecondManifest,
+    #[error("a member that loses its data would found an empty cluster, and its API server would use that")]
+    WouldFoundEmptyCluster,
+    #[error("etcd serves, but its API server is still stopped")]
+    ApiServerParked,
+    #[error("the cluster has changed since its adoption")]
+    AdoptionOutdated,
     /// The inventory has another name, address, port or folder for the member.
     #[error("{0}")]
     Moved(DataProblem),
@@ -380,6 +388,10 @@ impl Cause {
             Self::FilesMissing | Self::ServesWithoutFiles => "files-missing",
             Self::NoPermission { .. } => "no-permission",
             Self::NotEnabled => "not-enabled",
+            Self::SecondManifest => "second-manifest",
+            Self::WouldFoundEmptyCluster => "would-found-empty-cluster",
+            Self::ApiServerParked => "api-server-parked",
+            Self::AdoptionOutdated => "adoption-outdated",
             Self::Moved(_) | Self::AddressLost { .. } | Self::RegisteredElsewhere(_) => "moved",
             Self::Stopped => "stopped",
             Self::NotManaged => "not-running",

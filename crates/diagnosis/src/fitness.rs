@@ -4,6 +4,7 @@ pub mod foreign;
 pub mod kept_files;
 pub mod objection;
 pub mod overrides;
+pub mod pods;
 pub mod setting_files;
 pub mod surroundings;
 pub mod taken_ports;
@@ -121,6 +122,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
         .chain(overrides::objections(node.host, node.facts, &node.cluster.inventory.version))
         .chain(behind(node.cluster).map(|reason| Objection::warning(Subject::Version, reason)))
         .chain(notes(node.host, node.facts))
+        .chain(pods::list_warnings_about_pod(node.host, node.facts))
         .chain(unlisted_mounts(node.host, node.facts))
         .collect()
 }
@@ -211,7 +213,7 @@ pub fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     if let Some(message) = facts.config.rolled_back.as_deref().and_then(rolled_back) {
         note(Subject::LastChange, message);
     }
-    if let Some(message) = dependents_warning(facts) {
+    if let Some(message) = dependents_warning(facts).filter(|_| !host.is_pod()) {
         note(Subject::Dependents, message);
     }
     if let Some(message) = later_package(facts) {

@@ -1,19 +1,26 @@
-//! The steps that repair static pods of kubeadm, which etcd-ha only reads.
+//! Advice for static pods of kubeadm: what to do with kubeadm's own commands.
+
+mod work;
+
+pub use work::KubeadmsWork;
 
 use super::cause::Cause;
 use super::command::{Command, command_line};
 use super::finding::Finding;
-use super::remedy::Remedy;
-use model::inventory::Inventory;
+use super::remedy::{Fix, Remedy};
+use model::cluster::Cluster;
+use model::cluster::pods::has_founded_empty_cluster;
+use model::inventory::{Host, Inventory};
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
+const ALLOW_CHANGES: &str = "write `managed_by: kubeadm` in the place of `read_only: true` in the inventory";
+/// Renews the certificates of etcd and of its clients on one host.
+const RENEW_CERTIFICATES: &str = "for name in etcd-server etcd-peer etcd-healthcheck-client apiserver-etcd-client; do kubeadm certs renew $name; done";
 
-/// Whether the members are static pods of kubeadm, as the place of their certificates shows.
+/// Whether the members are static pods of kubeadm that etcd-ha may only read.
 #[must_use]
-pub fn is_of_kubeadm(inventory: &Inventory) -> bool {
-    let mut files = inventory.hosts.iter().filter_map(|host| host.tls.files.as_ref());
-    inventory.adopted().is_some_and(|adopted| adopted.read_only)
-        && files.any(|files| files.ca.ends_with("/pki/etcd/ca.crt"))
+pub fn has_read_only_pods(inventory: &Inventory) -> bool {
+    inventory.hosts.iter().any(|host| host.is_read_only() && host.is_of_kubeadm())
 }
 
 /// Whether the member has to join again without its data.
@@ -33,8 +40,9 @@ fn needs_new_pod(cause: &Cause) -> bool {
     }
 }
 
-/// Gives the findings the steps for kubeadm. A member that may have writes of its own gets none that drop them.
-pub fn advise(findings: &mut [Finding], inventory: &Inventory) {
+/// Gives the findings about read-only pods the steps for kubeadm. A member that may have writes of its own gets none that drop them,
+/// unless it has only founded an empty cluster.
+pub fn advise(findings: &mut [Finding], cluster: &Cluster<'_>) {
     let disputed: Vec<_> = findings
         .iter()
         .filter(|finding| finding.cause == Cause::OwnWrites)
@@ -42,54 +50,127 @@ pub fn advise(findings: &mut [Finding], inventory: &Inventory) {
         .collect();
     for finding in findings {
         if finding.cause == Cause::OwnWrites || !disputed.contains(&finding.subject) {
-            advise_on(finding, inventory);
+            advise_on(finding, cluster);
         }
     }
 }
 
 /// Replaces the commands of etcd-ha in a finding by the steps to take with kubeadm, where there are any.
-fn advise_on(finding: &mut Finding, inventory: &Inventory) {
-    let line = |name: &str, arguments: &str| Remedy::Shell(command_line(&inventory.shell_path(), name, arguments));
+fn advise_on(finding: &mut Finding, cluster: &Cluster<'_>) {
+    let inventory = cluster.inventory;
+    if let Some(steps) = list_steps_of_kubeadm(finding, inventory) {
+        finding.remedies = steps;
+        return;
+    }
     let host = finding.host().and_then(|name| inventory.host(name));
-    let steps = match (&finding.cause, host) {
-        (Cause::AdoptedCertificatesExpired { .. }, _) => vec![
-            Remedy::text("save the data, and then renew the certificates on each host. etcd reads them without a restart:"),
-            line("backup", ""),
-            Remedy::Shell("for name in etcd-server etcd-peer etcd-healthcheck-client apiserver-etcd-client; do kubeadm certs renew $name; done".to_owned()),
+    match (&finding.cause, host) {
+        (Cause::NoQuorum { .. }, _) => finding.remedies.push(Remedy::text(format!(
+            "only if they are gone permanently: {ALLOW_CHANGES}, and `etcd-ha explain` offers a recovery"
+        ))),
+        (Cause::OwnWrites, Some(host)) if !has_founded_empty_cluster(cluster, host) => {
+            finding.remedies = list_steps_to_save_data(inventory, host);
+            finding
+                .remedies
+                .push(Remedy::text(format!("then {ALLOW_CHANGES}, and `etcd-ha explain` lists the choices")));
+        }
+        (Cause::OwnWrites | Cause::WrongData | Cause::OtherCluster(_), Some(host)) => {
+            finding.remedies = list_steps_to_save_data(inventory, host);
+            finding.remedies.extend(list_steps_to_rejoin(inventory, host));
+            finding.remedies.push(Remedy::text("last, move kube-apiserver.yaml back"));
+        }
+        (cause, Some(host)) if needs_new_pod(cause) => finding.remedies = list_steps_to_rejoin(inventory, host),
+        _ => finding.remedies.retain(|remedy| !matches!(remedy.command(), Some(Command::TakingOver(_)))),
+    }
+}
+
+fn advise_command(inventory: &Inventory, name: &str, arguments: &str) -> Remedy {
+    Remedy::Shell(command_line(&inventory.shell_path(), name, arguments))
+}
+
+fn list_steps_to_save_data(inventory: &Inventory, host: &Host) -> Vec<Remedy> {
+    vec![
+        Remedy::text("stop the API server on that host: move kube-apiserver.yaml out of /etc/kubernetes/manifests"),
+        Remedy::text("then save its data, and look with `etcd-ha backup diff` for keys that the others lack:"),
+        advise_command(inventory, "backup", &format!("--unconfirmed --from {}", host.name)),
+    ]
+}
+
+fn list_steps_to_rejoin(inventory: &Inventory, host: &Host) -> Vec<Remedy> {
+    let (name, data) = (&host.name, &host.paths.data);
+    vec![
+        Remedy::text(format!("once the others serve, take {name} off the member list if it is still there:")),
+        advise_command(inventory, "etcdctl", "member list"),
+        advise_command(inventory, "etcdctl", "member remove ID"),
+        Remedy::text(format!(
+            "on that host, move {MANIFEST} out of its folder. Once the pod is gone, move {data}/member aside, and let it join again there:"
+        )),
+        // A feature gate of kubeadm decides which of the two phases does the work. The other one does nothing.
+        Remedy::Shell(format!(
+            "kubeadm join phase control-plane-join etcd --control-plane; [ -e {MANIFEST} ] || kubeadm join phase etcd-join --control-plane"
+        )),
+        Remedy::text(format!("to have etcd-ha take these steps, {ALLOW_CHANGES}")),
+    ]
+}
+
+/// Returns the steps for a finding that only kubeadm can correct. `None` for any other finding.
+fn list_steps_of_kubeadm(finding: &Finding, inventory: &Inventory) -> Option<Vec<Remedy>> {
+    Some(match finding.cause {
+        Cause::AdoptedCertificatesExpired { .. } | Cause::CertificateExpired => vec![
+            Remedy::text(
+                "save the data, and then renew the certificates on each host. etcd reads them without a restart:",
+            ),
+            advise_command(inventory, "backup", ""),
+            Remedy::Shell(RENEW_CERTIFICATES.to_owned()),
             Remedy::text(format!(
                 "restart each API server afterwards, and copy the new healthcheck-client.crt and its key to admin.pem and admin-key.pem in {}",
                 inventory.pki.dir.display()
             )),
         ],
-        (Cause::NoQuorum { .. }, _) => {
-            let force = format!(
-                "only if they are gone permanently: on the host whose data `backup` has chosen, add `--force-new-cluster` to {MANIFEST}, and \
-                 delete that line again once the member serves. Then run `kubeadm reset` and `kubeadm join --control-plane` on each other host"
-            );
-            return finding.remedies.push(Remedy::text(force));
+        Cause::NotManaged => vec![
+            Remedy::text("on that host, `journalctl -u kubelet` and the log in /var/log/pods say why the pod is down"),
+            Remedy::text(format!(
+                "if {MANIFEST} is lost, this writes it again there; the member keeps its data. FILE needs the ClusterConfiguration \
+                 from the ConfigMap `kubeadm-config`, and an InitConfiguration with the host's `localAPIEndpoint`:"
+            )),
+            Remedy::Shell("kubeadm init phase etcd local --config FILE".to_owned()),
+        ],
+        Cause::MixedVersions => {
+            vec![Remedy::text("on each host with the older version:"), Remedy::Shell("kubeadm upgrade node".to_owned())]
         }
-        (Cause::OwnWrites, _) => Vec::new(),
-        (cause, Some(host)) if needs_new_pod(cause) => vec![
-            Remedy::text(format!("once the others serve, take {} off the member list if it is still there:", host.name)),
-            line("etcdctl", "member list"),
-            line("etcdctl", "member remove ID"),
-            Remedy::text(format!("on that host, move {MANIFEST} out of its folder. Once the pod is gone, move {}/member aside, and let it join again there:", host.paths.data)),
-            Remedy::Shell("kubeadm join phase control-plane-join etcd --control-plane".to_owned()),
-            Remedy::text("if that writes no manifest, as with Kubernetes 1.34:"),
-            Remedy::Shell("kubeadm join phase etcd-join --control-plane".to_owned()),
-        ],
-        (Cause::NotManaged, Some(_)) => vec![
-            Remedy::text("on that host, `crictl ps -a --name etcd` and `journalctl -u kubelet` say why the pod is down"),
-            Remedy::text(format!("if {MANIFEST} is lost, this writes it again there; the member keeps its data:")),
-            Remedy::Shell("kubeadm init phase etcd local".to_owned()),
-        ],
-        _ => return finding.remedies.retain(|remedy| !matches!(remedy.command(), Some(Command::TakingOver(_)))),
-    };
-    finding.remedies = steps;
-    if let (Cause::OwnWrites | Cause::WrongData | Cause::OtherCluster(_), Some(host)) = (&finding.cause, host) {
-        let save = "first save its data, and look with `etcd-ha backup diff` for keys that the others lack:";
-        finding
-            .remedies
-            .splice(..0, [Remedy::text(save), line("backup", &format!("--unconfirmed --from {}", host.name))]);
+        _ => return None,
+    })
+}
+
+/// Takes the remedies that would write a member's files out of a finding about pods, and gives kubeadm's steps in their place.
+#[must_use]
+pub fn leave_files_to_kubeadm(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {
+    if let Some(steps) = list_steps_of_kubeadm(&finding, cluster.inventory) {
+        finding.remedies = steps;
+        return finding;
     }
+    if finding.is_fault() && finding.cause != Cause::BackupsFail && finding.remedies.iter().any(writes_files_of_member)
+    {
+        finding.remedies.retain(|remedy| !writes_files_of_member(remedy));
+        let step = format!(
+            "the pod's options and certificates are kubeadm's: check {MANIFEST} and `kubeadm certs check-expiration` there"
+        );
+        finding.remedies.push(Remedy::text(step));
+    }
+    finding
+}
+
+fn writes_files_of_member(remedy: &Remedy) -> bool {
+    if let Remedy::Repair(fix) = remedy {
+        return matches!(
+            fix,
+            Fix::RestoreFiles
+                | Fix::RollBack
+                | Fix::Revoke
+                | Fix::Move
+                | Fix::RenewFound
+                | Fix::RenewCertificates
+                | Fix::OpenPorts
+        );
+    }
+    matches!(remedy.command(), Some(Command::Deploy(_) | Command::TakeOver | Command::TakingOver(_)))
 }

@@ -1,6 +1,6 @@
 //! The scripts that the model writes into units and jobs, or hands to the tasks, with their inputs.
 
-use crate::host::{ENTER, LISTENS, OPEN_ETCDCTL, SYNC};
+use crate::host::{ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, SYNC};
 
 common::scripts! {
     /// Tries what the host's programs can do, and answers with its exit status.
@@ -11,6 +11,9 @@ common::scripts! {
 
     /// The function `mark`, which notes the time and the last applied raft entry.
     TimeMarksScript { database, marks } = [include_str!("desired/time_marks.sh")];
+
+    /// The functions that copy the programs of etcd's static pod. The calls follow it.
+    PodProgramsScript { data, pod_folder } = [ENTER, POD_FILES, POD_PROGRAMS];
 
     /// Takes a backup on a member. The functions that reach the targets precede it.
     ///

@@ -55,11 +55,16 @@ pub(super) fn as_text(
     });
     text += &table_within(&std::iter::once(head).chain(rows).collect::<Vec<_>>(), columns);
     let read_only: Vec<String> = read_only.iter().cloned().collect();
+    let scope = if inventory.has_pods() {
+        "Adopted for backups, repairs and restores. kubeadm keeps settings, upgrades, nodes and certificates, since"
+    } else {
+        "Adopted for reading, backups and `maintain`, since"
+    };
     for (heading, lines) in [
         ("Not read from a running member", &sources(adoption)),
         ("Unsafe", risks),
         ("A takeover would", changes),
-        ("Adopted for reading, backups and `maintain`, since", &read_only),
+        (scope, &read_only),
     ] {
         if !lines.is_empty() {
             text += &format!("\n{}\n", style.bold(heading));
@@ -117,7 +122,7 @@ pub(super) fn as_json(adoption: &Adoption, explanation: Option<&Explanation>) ->
     };
     json(&json!({
         "v": 1, "cluster": inventory.cluster, "cluster_id": cluster_id(adoption), "inventory": inventory.path, "pki": inventory.pki.dir,
-        "members": inventory.hosts.iter().zip(&adoption.members).map(member).collect::<Vec<_>>(), "read_only": read_only, "unsafe": risks, "takeover": changes,
+        "members": inventory.hosts.iter().zip(&adoption.members).map(member).collect::<Vec<_>>(), "read_only": read_only, "managed_by": inventory.has_pods().then_some("kubeadm"), "unsafe": risks, "takeover": changes,
         "findings": explanation.map(|explanation| explanation.values().collect::<Vec<_>>()),
     }))
 }

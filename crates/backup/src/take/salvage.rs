@@ -51,7 +51,10 @@ impl<'a> MemberFiles<'a> {
         let layout = HostLayout::of(host);
         let release = facts.generation().and_then(Generation::release_folder);
         let found = facts.service.started.as_ref().and_then(|started| started.program.as_deref());
-        let etcd = release.map(|release| format!("{release}/etcd")).or(found.map(str::to_owned));
+        let mut etcd = release.map(|release| format!("{release}/etcd")).or(found.map(str::to_owned));
+        if host.is_pod() {
+            etcd = Some(format!("{}/bin/etcd", layout.pod_folder()));
+        }
         Self {
             host,
             member: format!("{}/member", host.paths.data),
@@ -66,6 +69,10 @@ impl<'a> MemberFiles<'a> {
         let old = |top: &String| format!("{top}/{}/old", record.folder());
         let member = old(&host.paths.data);
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
+        if host.is_pod() {
+            let etcd = format!("{}/bin/etcd", HostLayout::of(host).pod_folder());
+            return Self { host, member, wal, etcd, user: "root".to_owned(), is_installed_by_others: true };
+        }
         let etcd = format!("{}/releases/{release}/etcd", host.paths.install);
         Self { host, member, wal, etcd, user: USER.to_owned(), is_installed_by_others: release.ends_with("+found") }
     }
@@ -313,7 +320,12 @@ pub(crate) async fn apply_log_to_copy(
     let time_limit = salvage_time_limit(host);
     workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
     let connection = connections.get(host).await?;
-    connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(time_limit)).await?;
+    let mut copy_script = script(files, "copy");
+    if files.host.is_pod() {
+        copy_script += &model::host::build_pod_program_functions(&HostLayout::of(files.host));
+        copy_script += "copy_pod_programs\n";
+    }
+    connection.run(Script::new("copy the member's data", &copy_script).extend_limit(time_limit)).await?;
 
     let replay = build_replay_script(connections, files).await?;
     let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;

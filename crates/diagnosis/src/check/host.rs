@@ -88,6 +88,8 @@ impl HostCheck<'_> {
             ("last change", Subject::LastChange),
             ("dependent units", Subject::Dependents),
             ("files of settings", Subject::Files),
+            ("manifests", Subject::Manifests),
+            ("start without data", Subject::FirstStart),
             ("drop-ins", Subject::DropIns),
         ] {
             if self.objects(subject) {

@@ -32,6 +32,10 @@ pub enum Subject {
     LastChange,
     /// Units that stop with the member.
     Dependents,
+    /// The manifests of a static pod.
+    Manifests,
+    /// What a static pod does if it starts without data.
+    FirstStart,
     /// Files that settings name.
     Files,
     /// Options that the unit's drop-ins set or remove.

@@ -22,6 +22,9 @@ pub fn rolled_back(line: &str) -> Option<String> {
 pub fn dependents_warning(facts: &HostFacts) -> Option<String> {
     let units =
         facts.unit.dependents.iter().map(|unit| format!("`{unit}`")).reduce(|all, next| format!("{all}, {next}"))?;
+    if facts.managed_pod().is_some() {
+        return Some("its API server stops before etcd, and starts again once the member serves".to_owned());
+    }
     Some(format!(
         "each stop or restart of etcd also stops {units}, which etcd-ha then starts again; `Wants=` in the place of `Requires=`, \
          `BindsTo=` or `PartOf=` avoids that"

@@ -10,6 +10,10 @@ use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AdoptionObstacle {
+    #[error("{0}")]
+    OfKubeadm(crate::kubeadm::KubeadmsWork),
+    #[error("the pods serve another cluster than the one in `adopted.cluster_id`")]
+    PodsOfOtherCluster { adopt_command: String },
     #[error("no member shows its version")]
     NoVersion,
     #[error("no host has the certificate of the members' CA")]
@@ -61,6 +65,11 @@ impl From<AdoptionObstacle> for Refusal {
     fn from(obstacle: AdoptionObstacle) -> Self {
         let refusal = Self::of(Cause::AdoptionObstacle(obstacle.clone().into()));
         match obstacle {
+            AdoptionObstacle::OfKubeadm(work) => refusal.text(Also, work.describe_way()),
+            AdoptionObstacle::PodsOfOtherCluster { adopt_command } => refusal.text(
+                Also,
+                format!("after a restore by hand, `{adopt_command}` updates the inventory; if the data was lost, restore a backup"),
+            ),
             AdoptionObstacle::NoVersion => refusal.text(Also, "stop the unit of one member, and put its program back"),
             AdoptionObstacle::NoCaCertificate => {
                 refusal.text(Also, "put it back on one of them; if that host has lost its data, stop its unit first")

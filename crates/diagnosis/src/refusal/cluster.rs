@@ -116,7 +116,8 @@ impl From<Restriction> for Refusal {
             Restriction::ReadOnly => refusal.text(
                 Also,
                 "`status`, `explain`, `etcdctl`, `backup`, `usage` and `maintain` work; change the \
-                     members with what set them up",
+                     members with what set them up. For static pods of kubeadm, `managed_by: kubeadm` in the place of `read_only: true` \
+                     allows repairs, restores and scheduled backups",
             ),
             Restriction::Rewritten { file, .. } => Self { file: Some(file), ..refusal }
                 .text(Also, "turn off the tool that set the members up")

@@ -3,7 +3,7 @@
 use super::adopted_units::replace_unsafe_starts;
 use super::{
     access, addresses, adopted_certificates, alarms, clients, credentials, data, host, journals, logged, member_list,
-    misplaced, notices, ports, process, quorum, root_causes, upkeep,
+    misplaced, notices, pods, ports, process, quorum, root_causes, upkeep,
 };
 use crate::cause::Cause;
 use crate::finding::{Finding, Severity};
@@ -32,6 +32,7 @@ pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
     misplaced::put_return_of_data_first(&mut findings);
     findings.extend(clients::findings(observation));
     findings.extend(notices::findings(observation));
+    findings.extend(pods::list_notices(observation));
     findings.extend(upkeep::findings(observation));
     findings.sort_by_key(|finding| finding.severity);
     if !findings.is_empty() {
@@ -144,6 +145,9 @@ fn of_member(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding>
             .extend(process::finding(observation, node).map(|finding| journals::refine(observation, node, finding)));
     }
     findings.extend(host::before_next_start(observation, node));
+    if findings.is_empty() {
+        findings.extend(pods::diagnose_parked_api_server(observation, node));
+    }
     findings.iter_mut().skip(1).for_each(Finding::postpone);
     findings
 }

@@ -17,6 +17,9 @@ use model::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
 
 /// The state of the unit, as evidence.
 pub(super) fn unit_state(facts: &HostFacts) -> String {
+    if let Some(pod) = facts.managed_pod() {
+        return pod.describe(facts.unit.runs());
+    }
     format!("systemd says: {}", facts.unit.describe())
 }
 

@@ -16,6 +16,7 @@ mod logged;
 mod member_list;
 mod misplaced;
 mod notices;
+mod pods;
 mod ports;
 mod process;
 mod quorum;

@@ -128,6 +128,10 @@ fn versions(observation: &Observation<'_>) -> Option<Finding> {
         }
     }
     // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
+    if hosts.len() == 1 && inventory.hosts.iter().any(|host| host.is_of_kubeadm()) {
+        // kubeadm has finished an upgrade, and only the inventory is behind.
+        return None;
+    }
     let newest = hosts.keys().filter_map(|version| version.parse::<Version>().ok()).max();
     let lead = |version: &Version| format!("complete the upgrade to {version}:");
     let next = match newest.filter(|newest| *newest > inventory.version) {

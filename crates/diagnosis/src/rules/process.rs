@@ -17,7 +17,7 @@ use etcd::signature::known;
 use model::cluster::HostNode;
 use model::cluster::health::{HealthIssue, MemberHealth};
 use model::desired::have_expired;
-use model::host::{HostFacts, Installation, RetiredBy};
+use model::host::{HostFacts, Installation, Manifest, RetiredBy};
 
 pub(super) const CHECK_NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`";
 
@@ -25,6 +25,15 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     let HostNode { host, facts, cluster, .. } = *node;
     if host.is_read_only() && facts.unit.is_down() {
         return Some(not_managed(observation, node));
+    }
+    if let Some(pod) = facts.managed_pod().filter(|_| facts.unit.is_down()) {
+        if pod.manifest == Manifest::Missing {
+            return Some(Finding::of(host, Cause::NotManaged).because([unit_state(facts)]));
+        }
+        if !pod.kubelet_runs {
+            let finding = Finding::of(host, Cause::Stopped).because(["the kubelet does not run".to_owned()]);
+            return Some(finding.next([observation.exec(host, "systemctl start kubelet")]));
+        }
     }
     if let Some(finding) = diagnose_process_state(node) {
         return Some(finding);
@@ -124,6 +133,9 @@ fn crashing(node: &HostNode<'_>) -> Finding {
     // The cause may be gone since systemd gave up, and a start needs no takeover.
     if facts.unconfirmed().is_none() && (facts.unit.active == "failed" || facts.installation().is_foreign()) {
         fixes.insert(0, Fix::Start);
+    }
+    if host.is_pod() {
+        return Finding::of(host, Cause::Crashing).because([unit_state(facts)]).run(fixes).if_fix_fails(see_logs(node));
     }
     let finding = Finding::of(host, Cause::Crashing)
         .because([format!("etcd does not stay up: {}", facts.unit.describe())])

@@ -73,6 +73,7 @@ mod tests {
             setting_files: Vec::new(),
             certificate_sources: Vec::new(),
             is_adopted: false,
+            is_of_kubeadm: false,
             logs: Vec::new(),
         };
         for shell in shells(&common::testing::SHELLS) {

@@ -5,7 +5,7 @@ use super::error::HostError;
 use super::framing::random_text;
 use super::run::Script;
 use super::script::OBSERVATION;
-use super::scripts::ObserveScript;
+use super::scripts::{ObservePodScript, ObserveScript};
 use common::error::Explain as _;
 use model::host::facts::{Limits, System};
 use model::host::{
@@ -98,6 +98,7 @@ impl Observer<'_> {
             again: &yes(earlier.is_some()),
             checked: &yes(earlier.is_some_and(|earlier| earlier.system.systemd.is_some())),
             adopted: &yes(layout.is_adopted),
+            is_pod: &yes(layout.is_of_kubeadm),
             sources: &sources.collect::<String>(),
             logs: &layout.logs.join(" "),
             setting_files: &files.collect::<String>(),
@@ -126,6 +127,9 @@ impl Observer<'_> {
             former_routes: &FORMER_ROUTES,
             properties: &format!("{},{}", UnitState::PROPERTIES, Limits::PROPERTIES),
         };
+        if layout.is_of_kubeadm {
+            return ObservePodScript.section().between(&script.assignments(), &OBSERVATION);
+        }
         script.assignments() + &OBSERVATION
     }
 }

@@ -1,10 +1,13 @@
 //! The shell functions that scripts share, and how a script for a member is assembled.
 
-use super::scripts::{CreateConfigScript, EnterConfigScript, MemberScript, ObserveScript, RollbackScript};
+use super::scripts::{
+    CreateConfigScript, EnterConfigScript, MemberScript, ObserveScript, PodMemberScript, ReturnManifestsScript,
+    RollbackScript,
+};
 use common::script::ScriptSection;
 use model::desired::config::own_address;
-use model::host::{HostLayout, LAYOUT1_MARK, run_own};
-use model::inventory::Host;
+use model::host::{HostLayout, LAYOUT1_MARK, MARK, run_own};
+use model::inventory::{Host, Supervisor};
 use std::sync::LazyLock;
 
 /// `require_visible PATH`: for a script that takes a missing file for an answer, and may run without root.
@@ -69,7 +72,27 @@ pub fn member_script(host: &Host, steps: MemberSection) -> String {
         endpoint: &own_address(host).url(),
         peer_port: &host.peer_port,
     };
-    script.followed_by(enter_config.followed_by(steps))
+    let supervisor_functions = match host.supervisor() {
+        Supervisor::Unit => MemberSection::empty(),
+        Supervisor::StaticPod => build_pod_functions(&layout, host.peer_port),
+    };
+    script.followed_by(enter_config.followed_by(supervisor_functions).followed_by(steps))
+}
+
+/// Returns the shell functions that stop and start a member in a static pod.
+fn build_pod_functions(layout: &HostLayout, peer_port: u16) -> MemberSection {
+    const RETURN_UNIT: &str = "etcd-ha-return-manifests";
+    let (data, wal_folder) = (&layout.paths.data, &layout.wal);
+    let return_script = ReturnManifestsScript { data, wal_folder, peer_port: &peer_port, return_unit: &RETURN_UNIT };
+    let functions = PodMemberScript {
+        data,
+        wal_folder,
+        pod_folder: &layout.pod_folder(),
+        return_unit: &RETURN_UNIT,
+        return_script: &format!("{MARK}\n{}", return_script.text()),
+        run_return: &run_own(&layout.paths.config, "return.sh", ""),
+    };
+    functions.section()
 }
 
 /// Returns the script that brings back the files from before the last change, unless the member at the client URL `endpoint`

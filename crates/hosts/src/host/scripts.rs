@@ -4,11 +4,13 @@ use super::script::{
     AS_USER, DELETED_FILES, FREEZER, LAYOUT1, OF_DISK, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, UNTRUSTED,
     VISIBLE, WAL_HEAD, WORK,
 };
-use model::host::{ENTER, LISTENS, OPEN_ETCDCTL, SYNC};
+use model::host::{ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, SYNC};
 
 const DEPENDENTS: &str = include_str!("dependents.sh");
 const LOCK_FUNCTIONS: &str = include_str!("lock_functions.sh");
 const MEMBER: &str = include_str!("member.sh");
+const POD_API_SERVER: &str = include_str!("pod/api_server.sh");
+const POD_MANIFESTS: &str = include_str!("pod/manifests.sh");
 const SPAWNING: &str = include_str!("spawning.sh");
 
 common::scripts! {
@@ -39,7 +41,7 @@ common::scripts! {
 
     /// Prints the facts about a host.
     ObserveScript {
-        delimiter, again, checked, adopted, sources, logs, setting_files, mark, layout1_mark, unit, unit_file, account,
+        delimiter, again, checked, adopted, is_pod, sources, logs, setting_files, mark, layout1_mark, unit, unit_file, account,
         installers, install, config, data, wal, bin, trash, old_data, restore_data, backup_job, backup_unit, marks_unit,
         firewall, spec_file, ports, port_filter, routes, former_routes, properties,
     } = [
@@ -74,6 +76,9 @@ common::scripts! {
         include_str!("observe.sh"),
     ];
 
+    /// The functions with which [`ObserveScript`] reports a static pod.
+    ObservePodScript in ObserveScript {} = [POD_FILES, include_str!("observe/pod.sh")];
+
     /// Prints the unit's journal, its state over time, and who listens on the ports.
     CloseUpScript { unit, data, ports, lines_at_most, bytes_at_most } =
         [OF_DISK, UNTRUSTED, include_str!("close_up.sh")];
@@ -104,10 +109,19 @@ common::scripts! {
         DEPENDENTS,
         START_BLOCK,
         MEMBER,
+        include_str!("unit.sh"),
         RETIRE,
         LAYOUT1,
         include_str!("layout1_keep.sh"),
     ];
+
+    /// Replaces the functions that stop and start a unit by those for a static pod of kubeadm.
+    PodMemberScript in MemberScript { data, wal_folder, pod_folder, return_unit, return_script, run_return } =
+        [POD_FILES, POD_PROGRAMS, POD_MANIFESTS, POD_API_SERVER, include_str!("pod/member.sh")];
+
+    /// Returns the parked manifests. The host stores it, and runs it without the controller.
+    ReturnManifestsScript { data, wal_folder, peer_port, return_unit } =
+        [SYNC, LISTENS, POD_FILES, POD_MANIFESTS, POD_API_SERVER, include_str!("pod/return.sh")];
 
     /// Creates the config folder if it is missing.
     CreateConfigScript in MemberScript {} = ["[ -e \"$CONFIG\" ] || enter \"$CONFIG\" 755\n"];

@@ -27,7 +27,7 @@ pub use fact::{Fact, Facts, Reason};
 pub use members::member_state::{MemberState, member_state};
 pub use members::node::Node;
 pub use members::restriction::Restriction;
-pub use members::{adopted, left_out, replacement, start_hazard};
+pub use members::{adopted, left_out, pods, replacement, start_hazard};
 pub use state::{Cluster, Disruption, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn};
 pub use versions::running::member_version;
 pub use versions::{downgrade, found_version};

@@ -2,7 +2,7 @@
 
 use super::config::own_address;
 use super::sha256;
-use crate::host::{BackupTimer, HostLayout, MARK, run_own};
+use crate::host::{BackupTimer, HostLayout, MARK, build_pod_program_functions, run_own};
 use crate::inventory::{Host, Inventory};
 use crate::scripts::BackupJobScript;
 use common::script::ScriptSection;
@@ -22,6 +22,20 @@ pub struct BackupJob {
     pub expiring: Vec<String>,
 }
 
+/// Returns the shell code with which each run of a pod's backup job follows kubeadm's upgrades. Empty for a member with a unit.
+fn build_preparation_for_pod(host: &Host) -> String {
+    if !host.is_pod() {
+        return String::new();
+    }
+    let layout = HostLayout::of(host);
+    let mut calls = "copy_pod_programs".to_owned();
+    for (name, path) in &layout.certificate_sources {
+        calls += &format!("; link_certificate {name} {}", common::shell::quote(path));
+    }
+    // A plan runs the job with the argument `denied`, and must change nothing.
+    format!("{}if [ \"${{1:-}}\" != denied ]; then {calls}; fi\n", build_pod_program_functions(&layout))
+}
+
 impl BackupJob {
     /// The same job for members that log in with a password.
     #[must_use]
@@ -36,14 +50,15 @@ impl BackupJob {
         let (settings, layout) = (&inventory.backup, HostLayout::of(host));
         let (job, cluster, schedule) =
             (layout.backup_folder(), &inventory.cluster, settings.schedule.as_deref().unwrap_or_default());
-        let client = if settings.client.is_some() { format!("{job}/client") } else { layout.certificate("server") };
+        let active = if host.is_pod() { layout.pod_folder() } else { layout.active() };
+        let client = if settings.client.is_some() { format!("{job}/client") } else { format!("{active}/ssl/server") };
         // A path has no spaces.
-        let tls = format!("--cacert {} --cert {client}.pem --key {client}-key.pem", layout.certificate("ca.pem"));
+        let tls = format!("--cacert {active}/ssl/ca.pem --cert {client}.pem --key {client}-key.pem");
         let tls = if host.tls.serves_http() { String::new() } else { tls };
         let metrics = settings.metrics_folder.as_ref().map(|folder| format!("{folder}/{}.prom", layout.backup_unit()));
         let script = BackupJobScript {
             job: &job,
-            active: &layout.active(),
+            active: &active,
             fence: &layout.fence_file(),
             database: &format!("{}/member/snap/db", host.paths.data),
             rewound_log: &if settings.rewind { layout.wal.as_str() } else { "" },
@@ -59,7 +74,7 @@ impl BackupJob {
             targets: &self.senders.keys().map(|number| format!("{number} ")).collect::<String>(),
         };
         let senders: String = self.senders.values().map(String::as_str).collect();
-        let text = script.preceded_by(ScriptSection::from_code(senders));
+        let text = script.preceded_by(ScriptSection::from_code(senders + &build_preparation_for_pod(host)));
         let head = format!("{MARK}\n[Unit]\nDescription=backup of etcd cluster {cluster}\n");
         let run = run_own(&job, "run.sh", "");
         let service =

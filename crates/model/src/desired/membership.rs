@@ -42,7 +42,7 @@ impl Membership {
 
 /// The file that allows `host` its first start as a new member of a cluster with these members. etcd compares their number and
 /// their peer URLs with the cluster's, and only its own name matters.
-pub(super) fn join_file(host: &Host, members: &[Listed]) -> String {
+pub(crate) fn join_file(host: &Host, members: &[Listed]) -> String {
     let own = peer_url(host);
     let peers = members.iter().flat_map(|member| {
         let name = if member.peer_urls.contains(&own) { host.name.clone() } else { member.id.to_string() };

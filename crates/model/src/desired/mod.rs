@@ -20,6 +20,7 @@ mod without_spec;
 pub use backup_job::{BackupJob, JobFiles};
 pub use certificates::{CertificateFile, describe_holding, have_expired};
 pub use files::Desired;
+pub(crate) use membership::join_file;
 pub use membership::{Founding, Membership};
 pub use sha256::sha256;
 pub use time_marks::marks_unit;

@@ -2,7 +2,7 @@
 
 use super::layout::{FOUND, LAYOUT1_MARK, USER};
 use crate::host::facts::UnitOwner;
-use crate::host::{HostFacts, digest_of};
+use crate::host::{HostFacts, StaticPod, digest_of};
 use crate::inventory::Host;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,9 +65,22 @@ impl Installation {
 }
 
 impl HostFacts {
+    /// The member's static pod, if the inventory lets etcd-ha stop and start it.
+    #[must_use]
+    pub fn managed_pod(&self) -> Option<&StaticPod> {
+        if self.service.unit_owner != UnitOwner::Kubelet {
+            return None;
+        }
+        self.service.pod.as_deref()
+    }
+
     /// The user who can work with the member's data now, by name or number. Before a takeover, that is the old unit's.
     #[must_use]
     pub fn data_user(&self, host: &Host) -> String {
+        if self.managed_pod().is_some() {
+            let folder_owner = self.files.get(&host.paths.data).and_then(|data| data.owner.split(':').next());
+            return folder_owner.unwrap_or("root").to_owned();
+        }
         let owns_folder =
             self.files.get(&host.paths.data).is_some_and(|data| data.owner.starts_with(&format!("{USER}:")));
         if !self.installation().has_other_unit()
@@ -84,7 +97,7 @@ impl HostFacts {
         let runs = self.running_generation() == Some(digest_of(FOUND));
         match self.service.unit_owner {
             UnitOwner::Foreign => return Installation::Foreign { runs },
-            UnitOwner::ReadOnly => return Installation::ReadOnly { runs },
+            UnitOwner::ReadOnly | UnitOwner::Kubelet => return Installation::ReadOnly { runs },
             UnitOwner::Rewritten => return Installation::Rewritten,
             UnitOwner::Ours => {}
         }

@@ -88,6 +88,8 @@ pub struct HostLayout {
     pub wal: String,
     /// Whether the member may be one that others have set up.
     pub is_adopted: bool,
+    /// Whether the member is a static pod of kubeadm, even if etcd-ha may only read it.
+    pub is_of_kubeadm: bool,
     /// The member's log files that are in folders below /var/log.
     pub logs: Vec<String>,
     pub setting_files: Vec<SettingFile>,
@@ -110,6 +112,7 @@ impl HostLayout {
             paths: host.paths.clone(),
             wal,
             is_adopted: host.adopted.is_some(),
+            is_of_kubeadm: host.is_of_kubeadm(),
             logs: log_files(host.settings.get("log-outputs")),
             setting_files: setting_files(host),
             certificate_sources: sources.map(|(name, path)| (name, path.to_owned())).collect(),
@@ -219,6 +222,12 @@ impl HostLayout {
     #[must_use]
     pub fn join_file(&self) -> String {
         format!("{}/join", self.paths.config)
+    }
+
+    /// The folder with a copy of a static pod's programs, in `bin`, and with links to its certificates, in `ssl`.
+    #[must_use]
+    pub fn pod_folder(&self) -> String {
+        format!("{}/pod", self.paths.install)
     }
 }
 

@@ -10,6 +10,10 @@ pub const OPEN_ETCDCTL: &str = include_str!("open_etcdctl.sh");
 pub const LISTENS: &str = include_str!("listens.sh");
 /// `sync FILE...`, and `SYNC_FLAG` for the program of that name. Every script of a run has both.
 pub const SYNC: &str = include_str!("sync.sh");
+/// Functions that find the manifests and the processes of kubeadm's static pods.
+pub const POD_FILES: &str = include_str!("pod_files.sh");
+/// `copy_pod_programs`, and the other files that a pod's backup job needs.
+pub const POD_PROGRAMS: &str = include_str!("pod_programs.sh");
 /// Stores its input as a file in a folder of backups.
 pub const RECEIVE: &str = include_str!("receive.sh");
 

@@ -2,6 +2,7 @@
 
 use crate::yaml::{At, Entry, Node, parse};
 use common::release::Arch;
+use etcd::identity::ClusterId;
 use semver::Version;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,6 +11,12 @@ use std::ops::Range;
 #[must_use]
 pub fn with_version(text: &str, version: &Version) -> Option<String> {
     with_value(text, &["etcd", "version"], &version.to_string())
+}
+
+/// Sets `adopted.cluster_id`. `None` if that would change other values too.
+#[must_use]
+pub fn with_cluster_id(text: &str, cluster_id: ClusterId) -> Option<String> {
+    with_value(text, &["adopted", "cluster_id"], &cluster_id.to_string())
 }
 
 /// Adds the digests of a version's archives to `release.sha256`. Existing digests stay. `None` if that would change other

@@ -22,11 +22,11 @@ mod values;
 pub use crate::yaml::{DocumentError, Problem};
 pub use backup::{BackupSettings, BackupTarget, Place, Retention, is_recipient};
 pub use clients::{ClientKind, DeclaredClient, UserSettings, certificates_name_users, patroni_prefix};
-pub use edit::{with_digests, with_version};
+pub use edit::{with_cluster_id, with_digests, with_version};
 pub use edit_hosts::{with_address, with_entry, with_host, without_certificates, without_host};
 pub use model::{
     Adopted, Become, ClientNetworks, Confirm, Firewall, Hardening, Host, Inventory, Metrics, Paths, ROOT, Source,
-    WHY_NOT_ROOT,
+    Supervisor, WHY_NOT_ROOT,
 };
 pub use rules::{is_extra_name, is_loopback, is_unit_line};
 pub use schema::build_usual_schema;

@@ -135,6 +135,17 @@ pub struct Adopted {
     pub read_only: bool,
     /// Whether the host did not answer at the adoption, so that its keys follow those of the others.
     pub unread: bool,
+    pub supervisor: Supervisor,
+}
+
+/// The way in which etcd-ha stops and starts a member.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Supervisor {
+    /// Through systemd.
+    #[default]
+    Unit,
+    /// By moving the manifest that kubeadm has written for the kubelet.
+    StaticPod,
 }
 
 impl Inventory {
@@ -149,6 +160,12 @@ impl Inventory {
         self.hosts.first()?.adopted
     }
 
+    /// Whether etcd-ha stops and starts the members as static pods of kubeadm.
+    #[must_use]
+    pub fn has_pods(&self) -> bool {
+        self.hosts.iter().any(Host::is_pod)
+    }
+
     /// Whether the cluster was set up with certificates from elsewhere for all hosts, such as those of a company's CA.
     #[must_use]
     pub fn orders_certificates(&self) -> bool {
@@ -160,6 +177,24 @@ impl Host {
     /// Whether the inventory says that something else keeps managing the member.
     pub fn is_read_only(&self) -> bool {
         self.adopted.is_some_and(|adopted| adopted.read_only)
+    }
+
+    #[must_use]
+    pub fn supervisor(&self) -> Supervisor {
+        self.adopted.map_or(Supervisor::Unit, |adopted| adopted.supervisor)
+    }
+
+    /// Whether etcd-ha stops and starts the member as a static pod of kubeadm.
+    #[must_use]
+    pub fn is_pod(&self) -> bool {
+        self.supervisor() == Supervisor::StaticPod
+    }
+
+    /// Whether the member is a static pod of kubeadm. For one that etcd-ha only reads, the place of its CA certificate shows that.
+    #[must_use]
+    pub fn is_of_kubeadm(&self) -> bool {
+        let has_ca_of_kubeadm = self.tls.files.as_ref().is_some_and(|files| files.ca.ends_with("/pki/etcd/ca.crt"));
+        self.is_pod() || (self.is_read_only() && has_ca_of_kubeadm)
     }
 
     /// The file to which a member logs, if nothing goes to the journal.

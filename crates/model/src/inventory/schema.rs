@@ -124,6 +124,16 @@ pub(super) struct Adopted {
     pub(super) cluster_id: Field<String>,
     /// Something else keeps managing the members: only queries, backups and `maintain` work. Default: false.
     pub(super) read_only: Field<bool>,
+    /// `kubeadm`: the members are its static pods. etcd-ha backs them up, repairs and restores them, unless `read_only` is set.
+    pub(super) managed_by: Field<Manager>,
+}
+
+/// The tool that keeps the members' settings, version and certificates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub(super) enum Manager {
+    Kubeadm,
 }
 
 /// A member's certificates on its host.

@@ -10,7 +10,7 @@ use crate::planner::take_over::format_error_with_hint;
 use common::error::line;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::{Finding, Severity};
-use diagnosis::kubeadm::is_of_kubeadm;
+use diagnosis::kubeadm::has_read_only_pods;
 use diagnosis::refusal::{Refusal, Step};
 use diagnosis::remedy::Remedy;
 use diagnosis::{Details, kubeadm};
@@ -162,8 +162,8 @@ pub(crate) fn advice(cluster: &Cluster<'_>, evidence: &Evidence, details: &Detai
     for finding in &mut findings {
         finding.remedies = finding.steps().cloned().collect();
     }
-    if is_of_kubeadm(cluster.inventory) {
-        kubeadm::advise(&mut findings, cluster.inventory);
+    if has_read_only_pods(cluster.inventory) {
+        kubeadm::advise(&mut findings, cluster);
     }
     accepted(findings, cluster, evidence)
 }

@@ -135,7 +135,7 @@ fn fill_in_host_details<'a>(cluster: &mut Cluster<'a>, host: &'a Host, needs: Ne
     if needs.installed {
         cluster.installed.insert(&host.name, Arc::default());
     }
-    if needs.desired {
+    if needs.desired && !cluster.inventory.has_pods() {
         let desired = estimate_desired_files(cluster, host, &facts, require_membership(cluster, host)?)?;
         cluster.desired.insert(&host.name, Arc::new(desired));
     }

@@ -14,6 +14,7 @@ pub(crate) mod maintain;
 mod membership;
 pub(crate) mod next_pass;
 pub(crate) mod pass;
+mod pods;
 mod put_back;
 pub(crate) mod repair;
 mod restore;

@@ -17,6 +17,7 @@ use super::guards::own_writes::{protect_own_writes, report_own_writes_before_dat
 use super::maintain::plan_maintenance;
 use super::membership::{plan_remove, plan_replace};
 use super::pass::Pass;
+use super::pods::{adapt_passes_to_pods, plan_deploy_of_backup_job};
 use super::put_back::plan_put_back;
 use super::repair::plan_repair;
 use super::restore::plan_restore;
@@ -99,6 +100,10 @@ fn plan_request(
 
     let mut passes = plan_intent(request, cluster, evidence, remarks)?;
 
+    if inventory.has_pods() {
+        adapt_passes_to_pods(inventory, cluster, &mut passes);
+    }
+
     // Check what the passes would do.
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
     note_unreached_hosts(cluster, evidence, &mut passes)?;
@@ -133,6 +138,7 @@ fn plan_intent(
         Intent::Destroy { data } => vec![plan_destroy(request, *data)?],
         Intent::Maintain => vec![plan_maintenance(request, cluster)?],
         Intent::PutBack(wanted) => plan_put_back(request, cluster, evidence, wanted, remarks)?,
+        Intent::Deploy { .. } if request.inventory.has_pods() => vec![plan_deploy_of_backup_job(request, remarks)?],
         Intent::Deploy { playbook, upgrade, prune } => {
             let options = DeployOptions { playbook, upgrade, prune: *prune };
             plan_deploy(request, cluster, evidence, &options, remarks)?

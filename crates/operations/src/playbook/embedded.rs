@@ -16,6 +16,7 @@ const STEPS: &[(&str, &str)] = embed!("steps":
     "certs-outage" "clean-up" "destroy-data" "reboot-all" "reboot-if-required" "remove-forget" "repair-alarm"
     "repair-cancel-join" "repair-certificates" "repair-files" "repair-firewall" "repair-remove" "repair-remove-wrong"
     "restore-cancel" "restore-discard" "restore-return" "restore-undo" "earlier-spec" "stop-old" "stop-some" "repair-address"
+    "deploy-job"
 );
 
 /// The names of the embedded playbooks, the templates first.

@@ -36,12 +36,14 @@ pub use install::change_pki::ChangePki;
 pub use install::firewall::Firewall;
 pub use install::rollback::{BUSY, GRACE, roll_back, roll_back_now_script, timer_rollback_script};
 pub use membership::unretired;
+pub(crate) use membership::{prepare_join::PrepareJoin, return_manifest::ReturnManifest};
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub use restore::restoring::restoring_script;
 pub use restore::swap_data::swap_data_script;
 pub(crate) use service::await_members::{AwaitMembers, is_quorum_possible_without, list_hosts_that_stay_down};
 pub(crate) use service::compact::Compact;
 pub(crate) use service::force_restart::ForceRestart;
+pub use service::pod::is_fit_for_api_server;
 pub(crate) use service::resume::Resume;
 pub(crate) use service::save_open_files::SaveOpenFiles;
 pub use service::wait_healthy::STEADY;
@@ -147,6 +149,10 @@ tasks! {
         service::stop_dependents::StopDependents,
         /// Start the units that systemd has stopped with the member.
         service::start_dependents::StartDependents,
+        /// Let the next start of a static pod join the cluster.
+        membership::prepare_join::PrepareJoin,
+        /// Restart a new member's pod from kubeadm's manifest.
+        membership::return_manifest::ReturnManifest,
         /// Do nothing.
         install::record_cluster::RecordCluster,
         /// Activate the staged files of a member that is down, or start it.

@@ -4,6 +4,7 @@ use hosts::host::scripts::MemberScript;
 use hosts::host::{AS_USER, DELETED_FILES, FREEZER, RETIRE, SELINUX, START_BLOCK, WORK};
 use model::host::{ENTER, OPEN_ETCDCTL};
 
+const SCHEDULE_RETURN: &str = "if [ -n \"$RETURN_AFTER\" ]; then schedule_return \"$RETURN_AFTER\"; fi\n";
 const THAW: &str = include_str!("service/thaw.sh");
 
 common::scripts! {
@@ -130,6 +131,19 @@ common::scripts! {
 
     /// Restarts the member.
     RestartScript in MemberScript { limit, renew, steady } = [include_str!("service/restart.sh")];
+
+    /// Replaces the member's static pod by a new one.
+    RestartPodScript in MemberScript { return_after } = [SCHEDULE_RETURN, "restart_pod\n"];
+
+    /// Stops the API server beside a static pod.
+    StopApiServerScript in MemberScript { return_after } = [SCHEDULE_RETURN, "stop_api_server 2\n"];
+
+    /// Starts the API server beside a static pod, and prints a line if it does not become ready again.
+    StartApiServerScript in MemberScript { limit } =
+        ["unpark kube-apiserver.yaml\ncancel_return\nstart_api_server \"$LIMIT\"\n"];
+
+    /// Stores the options for the first start of a new member in a static pod.
+    PrepareJoinScript in MemberScript { join } = [include_str!("membership/prepare_join.sh")];
 
     /// Lets systemd start the member again.
     UnblockStartScript { unit_file, unit } = [START_BLOCK, "unblock_start\nsystemctl daemon-reload\n"];

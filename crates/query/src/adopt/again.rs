@@ -15,8 +15,9 @@ use etcd::identity::MemberId;
 use futures::future::join_all;
 use hosts::fleet::{TaskError, blocking};
 use hosts::host::Connection;
+use model::cluster::health::ClusterHealth;
 use model::desired::config::peer_url;
-use model::inventory::{Host, Inventory, with_entry};
+use model::inventory::{Host, Inventory, with_cluster_id, with_entry, with_version};
 
 /// What a second adoption has added.
 pub struct Completion {
@@ -30,12 +31,39 @@ fn is_unread(host: &Host) -> bool {
     host.adopted.is_some_and(|adopted| adopted.unread)
 }
 
+/// Writes the version and the cluster ID of kubeadm's pods into the inventory's text, if all members answer and agree on the ID.
+fn update_version_and_cluster_id(inventory: &Inventory, health: &ClusterHealth, done: &mut Completion) {
+    let statuses: Vec<_> = health.reports().map(|(_, report)| &report.status).collect();
+    let agree_on_id = statuses.iter().all(|status| status.cluster == statuses[0].cluster);
+    if statuses.len() < inventory.hosts.len() || !agree_on_id {
+        done.notes.push(
+            "the version and the cluster ID stay as they are, until all members answer as one cluster".to_owned(),
+        );
+        return;
+    }
+    let cluster_id = statuses[0].cluster;
+    let oldest_version = statuses.iter().filter_map(|status| status.version.parse().ok()).min();
+    let version = oldest_version.unwrap_or_else(|| inventory.version.clone());
+    let values = format!("`etcd.version: {version}` and `adopted.cluster_id: \"{cluster_id}\"`");
+    let path = inventory.path.display();
+    match with_version(&done.text, &version).and_then(|text| with_cluster_id(&text, cluster_id)) {
+        Some(text) if inventory.edited(&text).is_ok() => {
+            done.text = text;
+            done.notes.push(format!("{path} has {values} now"));
+        }
+        _ => done
+            .notes
+            .push(format!("write {values} into {path} by hand, and delete the settings that this version lacks")),
+    }
+}
+
 impl Search {
     /// Whether a second adoption can add anything to this inventory.
     #[must_use]
     pub fn completes(&self, inventory: &Inventory) -> bool {
         let takes_key = self.ca_key.is_some() && inventory.pki.is_without_ca_key();
-        inventory.adopted().is_some() && (takes_key || inventory.hosts.iter().any(is_unread))
+        let is_of_kubeadm = inventory.hosts.iter().any(Host::is_of_kubeadm);
+        inventory.adopted().is_some() && (takes_key || is_of_kubeadm || inventory.hosts.iter().any(is_unread))
     }
 }
 
@@ -55,6 +83,10 @@ impl Hosts {
                 Err(error) => format!("{} is still unread: {}", host.name, line(error)),
             };
             done.notes.push(note);
+        }
+        if inventory.hosts.iter().any(Host::is_of_kubeadm) {
+            let health = fleet.get_health_not_older_than(None).await?;
+            update_version_and_cluster_id(inventory, &health, &mut done);
         }
         if let Some(given) = search.ca_key.as_ref().filter(|_| inventory.pki.is_without_ca_key()) {
             let usual = inventory.hosts.iter().find_map(|host| Some(key_paths(&host.tls.files.as_ref()?.ca).to_vec()));
@@ -87,7 +119,7 @@ impl Hosts {
         let visit = Visit::of(connection.clone(), host.ssh.ssh_address.as_deref().unwrap_or(&host.address)).await?;
         let Some(member) = visit.member(is_it)? else { return Ok(format!("{name} has no unit of others to read")) };
         let member = Member { listed: Some(listed), ..member };
-        if let Some(why) = member.why_read_only().filter(|_| !adopted.read_only) {
+        if let Some(why) = member.why_read_only().filter(|_| !adopted.read_only && !host.is_pod()) {
             return Err(TaskError::refused(AdoptionObstacle::OnlyReadable {
                 name: name.to_string(),
                 why: why.to_string(),
@@ -103,7 +135,7 @@ impl Hosts {
             ca,
             enables_v2: false,
         };
-        let lines = entry(&member, &addresses.collect::<Vec<_>>(), &given, adopted.read_only);
+        let lines = entry(&member, &addresses.collect::<Vec<_>>(), &given, adopted.read_only || host.is_pod());
         let by_hand =
             || TaskError::refused(AdoptionObstacle::EntryNotEditable { name: name.to_string(), lines: lines.clone() });
         *text = with_entry(text, name, &lines).ok_or_else(by_hand)?;

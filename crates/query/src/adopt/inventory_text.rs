@@ -69,7 +69,11 @@ pub fn inventory_text(members: &[Member], given: &Given<'_>) -> String {
         key("etcd.version", given.version),
     ]);
     all.extend(members.first().map(|member| tls_keys(&member.tls(given.ca))).unwrap_or_default());
-    if is_read_only {
+    let is_of_kubeadm = is_read_only && read().all(Member::is_pod_of_kubeadm);
+    if is_of_kubeadm {
+        all.extend([key("adopted.managed_by", "kubeadm")]);
+    }
+    if is_read_only && !is_of_kubeadm {
         all.extend([key("adopted.read_only", true)]);
     } else {
         // The old unit keeps all its files.

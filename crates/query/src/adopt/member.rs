@@ -261,6 +261,13 @@ impl Member {
         Some(parent.ok_or(wal.as_str()))
     }
 
+    /// Whether the member is a static pod with kubeadm's layout, which etcd-ha can stop and start.
+    pub fn is_pod_of_kubeadm(&self) -> bool {
+        let has_ca_of_kubeadm = self.options.get("trusted-ca-file").is_some_and(|path| path.ends_with("/etcd/ca.crt"));
+        let has_unusual_wal = matches!(self.wal(), Some(Err(_)));
+        self.process.is_in_pod() && has_ca_of_kubeadm && !has_unusual_wal
+    }
+
     /// What keeps etcd-ha from taking the member over, as the end of a sentence about it.
     pub fn why_read_only(&self) -> Option<&'static str> {
         let tls = self.tls(None);

@@ -155,13 +155,18 @@ impl Process {
             .then_some(name)
     }
 
+    #[must_use]
+    pub fn is_in_pod(&self) -> bool {
+        self.group.contains("kubepods")
+    }
+
     /// What keeps etcd-ha from replacing the way in which the member is started, as the end of a sentence about it.
     #[must_use]
     pub fn why_read_only(&self) -> Option<&'static str> {
         let is_container =
             ["docker", "libpod", "containerd", "crio"].iter().any(|runtime| self.group.contains(runtime));
         Some(match self.service() {
-            _ if self.group.contains("kubepods") => "is a pod, which the kubelet would start again",
+            _ if self.is_in_pod() => "is a pod, which the kubelet would start again",
             _ if is_container || self.has_own_root => "runs in a container",
             None => "has no systemd unit of its own, to which a rollback could return",
             Some(name) if name.starts_with("snap.") => "belongs to a snap",

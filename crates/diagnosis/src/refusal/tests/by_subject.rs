@@ -19,6 +19,8 @@ fn adoption() {
         AdoptionObstacle::DataInContainer { ssh: "10.19.0.56".into() },
         AdoptionObstacle::OldMemberOutOfReach { name: "node02".into() },
         AdoptionObstacle::V2KeysWouldStay { keys: "KEYS".into() },
+        AdoptionObstacle::OfKubeadm(crate::kubeadm::KubeadmsWork::Version),
+        AdoptionObstacle::PodsOfOtherCluster { adopt_command: "etcd-ha adopt 10.0.0.1 --cluster prod".into() },
         AdoptionObstacle::OtherClusterAdopted { other: ClusterId(1), adopted: ClusterId(1) },
         AdoptionObstacle::ExpiredCertificate { path: "/etc/ssl/etcd.pem".into(), host: "node02".into() },
         AdoptionObstacle::SharedLogFolder { host: "node02".into(), other_file: "OTHER_FILE".into() },

@@ -112,7 +112,7 @@ pub async fn read_log_excerpts(
         unit: &HostLayout::of(host).unit,
         file: &host.log_file().unwrap_or_default(),
         account: &facts.data_user(host),
-        may_be_pod: &host.is_read_only(),
+        may_be_pod: &(host.is_read_only() || host.is_pod()),
         since: &period.start.max(0.0).floor(),
         until: &period.end.max(0.0).ceil(),
         words: &WORDS.join("\n"),

@@ -147,7 +147,8 @@ impl Fleet {
         needs: Needs,
     ) -> Result<(), TaskError> {
         let Some(host) = self.inventory.host(host_name) else { return Ok(()) };
-        if needs.desired {
+        // kubeadm decides the files of its pods.
+        if needs.desired && !self.inventory.has_pods() {
             cluster.desired.insert(&host.name, Arc::new(self.desired(host).await?));
         }
         if needs.installed {

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC3013
-# inputs: ADOPTED DATA LOGS UNIT
+# inputs: ADOPTED DATA IS_POD LOGS UNIT
 # Facts about the member's process, and about other processes of etcd. `report_units` must have run.
 
 # Reports the counters by which the controller tells a slow member from a stuck one.
@@ -65,7 +65,8 @@ find_adopted_process() {
 # For an adopted member before its takeover, reports how its process was started, and how its unit would start one.
 report_adopted_member() {
   adopted_pid=
-  if [ -z "$ADOPTED" ] || runs_our_generation; then return 0; fi
+  if [ -n "$IS_POD" ]; then report_static_pod; fi
+  if [ -n "$adopted_pid" ] || [ -z "$ADOPTED" ] || runs_our_generation; then return 0; fi
   start_facts=
   if find_adopted_process; then start_facts=$(started "$adopted_pid") 2>/dev/null || start_facts=; fi
   if [ -n "$start_facts" ] && ! has_our_unit; then configured "$UNIT" "$DATA" | sed 's/^started-/next-start-/' || :; fi

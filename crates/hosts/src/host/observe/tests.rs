@@ -23,6 +23,7 @@ pub(super) fn script_below(root: &str) -> String {
         setting_files: Vec::new(),
         certificate_sources: Vec::new(),
         is_adopted: false,
+        is_of_kubeadm: false,
         logs: Vec::new(),
     };
     Observer { layout, ports: vec![2379], addresses: vec![LOOPBACK], earlier: None }.script("root")

@@ -84,7 +84,10 @@ impl Found {
             host: host.name.clone(),
             data_dir: host.paths.data.clone(),
             client_url: advertised_url(host),
-            adopted: host.adopted.filter(|_| facts.installation().is_foreign()).map(|adopted| adopted.cluster_id),
+            adopted: host
+                .adopted
+                .filter(|_| facts.installation().is_foreign())
+                .map(|adopted| crate::cluster::pods::find_expected_cluster_id(adopted, facts)),
             wal_dir: HostLayout::of(host).wal,
             data: facts.data.is_some(),
             configured_peer_url: read_configured_peer_url(facts).map(str::to_owned),

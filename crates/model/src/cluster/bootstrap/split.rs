@@ -192,7 +192,8 @@ mod tests {
         }
         scene.members = Some(ClusterHealth::assess(probes).into());
         for host in &mut scene.inventory.hosts {
-            host.adopted = Some(Adopted { cluster_id: adopted, read_only: false, unread: false });
+            host.adopted =
+                Some(Adopted { cluster_id: adopted, read_only: false, unread: false, supervisor: Default::default() });
         }
         let sides = Split::of(&scene.cluster()).unwrap().sides;
         assert_eq!(sides.iter().map(|side| side.hosts.join(" ")).collect::<Vec<_>>(), ["node01", "node02 node03"]);

@@ -5,7 +5,8 @@ use crate::desired::Desired;
 use crate::desired::config::options_in;
 use crate::host::facts::{DataFiles, Runtime, UnitOwner};
 use crate::host::{
-    BINARIES, DropIns, FOUND, FileKind, FileState, HostFacts, HostLayout, Process, Release, UnitState, digest_of,
+    API_SERVER, ApiServer, BINARIES, DropIns, FOUND, FileKind, FileState, HostFacts, HostLayout, Manifest, Process,
+    Release, UnitState, digest_of,
 };
 
 /// The predicted facts about the node's host after `change`.
@@ -16,6 +17,10 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
         (Change::Stage, Ok(desired)) => {
             let release = Release { archive_sha256: desired.archive.sha256.clone(), whole: true };
             facts.releases.insert(desired.release_name(node.facts), release);
+        }
+        (Change::Activate, _) if node.host.is_pod() => {
+            crate::cluster::pods::forget_retirement(&mut facts);
+            facts.config.join = crate::cluster::pods::build_join_file(node);
         }
         (Change::Activate, Ok(desired)) => activate(&mut facts, node, desired),
         (Change::RollBack, _) => {
@@ -48,7 +53,26 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
         }
         _ => {}
     }
+    if node.host.is_pod() {
+        move_manifests(&mut facts, change);
+    }
     facts
+}
+
+/// Puts the manifests of a member's static pod and of its API server where the change leaves them.
+fn move_manifests(facts: &mut HostFacts, change: Change) {
+    let Some(pod) = &mut facts.service.pod else { return };
+    let is_first_start = facts.config.join.is_some() && pod.manifest != Manifest::Temporary;
+    pod.manifest = match change {
+        Change::Stop | Change::Retire if pod.manifest != Manifest::Missing => Manifest::Parked,
+        Change::Start | Change::Restart if is_first_start => Manifest::Temporary,
+        Change::Start | Change::Restart | Change::ForceRestart => Manifest::InPlace,
+        _ => return,
+    };
+    if pod.api_server != ApiServer::Missing {
+        facts.unit.dependents.clear();
+        facts.service.stopped_dependents.insert(API_SERVER.to_owned());
+    }
 }
 
 fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {

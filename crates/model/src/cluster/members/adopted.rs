@@ -4,7 +4,7 @@ use crate::cluster::bootstrap::wal_head;
 use crate::desired::config::{CLUSTER, found_environment, has_place_of, peer_url, value_of};
 use crate::host::facts::UnitOwner;
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
-use crate::inventory::{Adopted, Host};
+use crate::inventory::{Adopted, Host, Supervisor};
 use etcd::options::{environment_name, started};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,10 @@ fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) ->
         Some((has_place_of(&urls, &peer_url(host)) || has_new_address) && options.get("name") == Some(&host.name))
     };
     let is_recorded = facts.config.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));
-    wal_head(facts).map_or(adopted.read_only, |wal| wal.cluster == adopted.cluster_id)
+    // A restore by hand gives a pod another ID, and the pod may be down.
+    let is_pod_of_host = facts.service.pod.is_some();
+    is_pod_of_host
+        || wal_head(facts).map_or(adopted.read_only, |wal| wal.cluster == adopted.cluster_id)
         || is_recorded
         || has_place() == Some(true)
 }
@@ -81,6 +84,9 @@ fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
     if adopted.read_only {
         return UnitOwner::ReadOnly;
     }
+    if adopted.supervisor == Supervisor::StaticPod {
+        return UnitOwner::Kubelet;
+    }
     let is_our_unit = facts.service.unit_text.as_deref().is_some_and(is_ours);
     let has_other_unit = facts.unit.is_loaded() && !is_our_unit;
     let is_foreign = match facts.config.active.as_deref() {
@@ -99,7 +105,11 @@ fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
 /// Describes an adopted member of the cluster with this name like one of ours. Any other etcd stays foreign.
 #[must_use]
 pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
-    let Some(adopted) = host.adopted.filter(|adopted| is_member(host, *adopted, cluster, &facts)) else {
+    if host.is_pod() {
+        super::pods::describe_pod_like_unit(&mut facts);
+    }
+    let Some(adopted) = host.adopted.filter(|adopted| host.is_pod() || is_member(host, *adopted, cluster, &facts))
+    else {
         facts.service.started = None;
         return facts;
     };
@@ -110,10 +120,12 @@ pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts
             let source = facts.tls.sources.get(&format!("{name}.pem"));
             facts.tls.certificates.extend(source.map(|source| (name.to_owned(), source.certificates.clone())));
         }
+        let cluster_id = super::pods::find_expected_cluster_id(adopted, &facts);
+        let entry = Host { adopted: Some(Adopted { cluster_id, ..adopted }), ..host.clone() };
         facts
             .config
             .environment
-            .get_or_insert_with(|| found_environment(host, &variables.clone().unwrap_or_default(), cluster));
+            .get_or_insert_with(|| found_environment(&entry, &variables.clone().unwrap_or_default(), cluster));
     }
     let pid = facts.service.started.as_ref().map_or(0, |started| started.pid);
     if adopted.read_only && pid != 0 && !facts.unit.runs() {

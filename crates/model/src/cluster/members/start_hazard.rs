@@ -46,7 +46,8 @@ impl StartHazard {
 /// Returns why the host's unit must not be started or restarted. `None` if that is safe, or the unit is etcd-ha's own.
 #[must_use]
 pub fn find_start_hazard(node: &HostNode<'_>) -> Option<StartHazard> {
-    if is_run_by_adopted_unit(node.facts) && !node.facts.has_data() {
+    let is_pod_without_data = node.host.is_pod() && !node.facts.can_start();
+    if is_pod_without_data || (is_run_by_adopted_unit(node.facts) && !node.facts.has_data()) {
         return Some(StartHazard::NoData);
     }
     find_hazard_in_unit(node)

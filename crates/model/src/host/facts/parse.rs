@@ -206,6 +206,8 @@ impl HostFacts {
                 _ => {
                     if let Some(key) = key.strip_prefix("started-") {
                         facts.service.started.get_or_insert_default().read(key, value);
+                    } else if let Some(key) = key.strip_prefix("pod-") {
+                        facts.service.pod.get_or_insert_default().read_fact(key, value);
                     } else if let Some(key) = key.strip_prefix("next-start-") {
                         facts.service.next_start.get_or_insert_default().read(key, value);
                     }

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Service {
     /// Decisions use [`HostFacts::installation`](super::HostFacts::installation).
     pub unit_owner: UnitOwner,
+    /// The manifests, if the inventory is of a cluster of kubeadm.
+    pub pod: Option<Box<crate::host::StaticPod>>,
     /// The unit file's content.
     pub unit_text: Option<String>,
     /// A drop-in that replaces the program of etcd's unit.
@@ -81,6 +83,8 @@ pub enum UnitOwner {
     Foreign,
     /// The member is adopted, and something else keeps managing it.
     ReadOnly,
+    /// The member is a static pod of kubeadm, which etcd-ha may stop and start.
+    Kubelet,
     /// Another unit has taken the place of ours since the takeover.
     Rewritten,
 }

@@ -1,7 +1,7 @@
 //! The keys for clusters that differ from those that etcd-ha would set up.
 
 use super::checker::Checker;
-use crate::inventory::model::Adopted;
+use crate::inventory::model::{Adopted, Supervisor};
 use crate::inventory::tls::{CertificateFiles, Tls};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Texts};
@@ -17,11 +17,12 @@ impl Checker<'_> {
             let help = "up to 16 hexadecimal digits, as `etcd-ha adopt` writes them";
             self.refuse(&id.span, format!("{} is not the ID of a cluster", quoted(&id.value)), help);
         }
-        Some(Adopted {
-            cluster_id: cluster_id?,
-            read_only: written.read_only.value().unwrap_or_default(),
-            unread: false,
-        })
+        let read_only = written.read_only.value().unwrap_or_default();
+        let supervisor = match written.managed_by.value() {
+            Some(schema::Manager::Kubeadm) if !read_only => Supervisor::StaticPod,
+            _ => Supervisor::Unit,
+        };
+        Some(Adopted { cluster_id: cluster_id?, read_only, unread: false, supervisor })
     }
 
     pub(super) fn auth(&mut self, written: Field<schema::Auth>) -> Option<(String, SecretSource)> {

@@ -74,6 +74,13 @@ pub(in crate::inventory) fn check(
     checker.members(&written, &hosts);
     pki.key_is_optional = hosts.iter().any(|host| !host.tls.is_issued());
     checker.warnings.extend(member_count(hosts.len()));
+    if let Some(rewind) = &backup.rewind.at
+        && rewind.value
+        && hosts.iter().any(|host| host.is_pod())
+    {
+        let help = "delete the key; `etcd-ha undelete` works without it";
+        checker.refuse(&rewind.span, "`backup.rewind` changes etcd's settings, which are kubeadm's", help);
+    }
     let backup = checker.backup(backup, &defaults, &hosts);
     for host in hosts.iter_mut().filter(|_| backup.rewind) {
         host.settings.entry("max-wals".to_owned()).or_insert_with(|| REWIND_WALS.to_string());

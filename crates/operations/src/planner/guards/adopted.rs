@@ -27,14 +27,17 @@ const TURN_OFF_OTHER_TOOL: &str = "turn off the tool that set the members up, fo
 
 /// Returns the observed hosts of adopted members, which still have the systemd unit of another tool.
 pub(crate) fn find_adopted_hosts<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
-    cluster.observed().filter(|(_, facts)| facts.installation().is_foreign()).collect()
+    cluster.observed().filter(|(host, facts)| !host.is_pod() && facts.installation().is_foreign()).collect()
 }
 
 /// Returns why etcd-ha must not change the cluster freely: it was adopted read-only, another tool has rewritten a unit, or members
-/// are not taken over yet. `None` if etcd-ha manages all members.
+/// are not taken over yet. `None` if etcd-ha manages all members, or may stop and start them as pods.
 pub(crate) fn find_restriction(cluster: &Cluster<'_>) -> Option<Restriction> {
     if cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
         return Some(Restriction::ReadOnly);
+    }
+    if cluster.inventory.has_pods() {
+        return None;
     }
     let file = cluster.inventory.shell_path();
     let rewritten_hosts = list_hosts_by_installation(cluster, |installation| installation == Installation::Rewritten);
@@ -66,6 +69,9 @@ pub(crate) fn check_request_on_adopted_cluster(
     evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<Option<Restriction>, Halt> {
+    if request.inventory.has_pods() {
+        super::kubeadm::check_request_on_pods(request, cluster)?;
+    }
     let Some(restriction) = find_restriction(cluster) else { return Ok(None) };
     refuse_cluster_recreated_since_adoption(cluster)?;
     if can_run_under_restriction(&request.intent, &restriction) {

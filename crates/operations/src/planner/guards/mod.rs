@@ -6,4 +6,5 @@ pub(crate) mod clients;
 pub(crate) mod credentials;
 pub(crate) mod edits;
 pub(crate) mod found_certificates;
+pub(crate) mod kubeadm;
 pub(crate) mod own_writes;

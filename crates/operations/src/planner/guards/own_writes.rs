@@ -95,7 +95,8 @@ fn require_own_writes_given_up(
 /// Whether the user has chosen to lose the writes that only `host` has: with `--discard-writes`, or by an earlier restore of the
 /// cluster without this host.
 fn has_user_given_up_own_writes(request: &Request, cluster: &Cluster<'_>, host: &Host, comparison: &OwnWrites) -> bool {
-    if request.discards_writes {
+    let is_empty_pod = host.is_pod() && model::cluster::pods::has_founded_empty_cluster(cluster, host);
+    if request.discards_writes || (is_empty_pod && matches!(comparison, OwnWrites::Found(_))) {
         return true;
     }
     // The restore counts as a choice only if it is known which writes are lost.

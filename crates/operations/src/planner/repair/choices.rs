@@ -9,7 +9,7 @@ use common::text::some_of;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
-use diagnosis::kubeadm::is_of_kubeadm;
+use diagnosis::kubeadm::has_read_only_pods;
 use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::needs_new_member;
@@ -65,7 +65,7 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             }
             // That quorum may accept writes.
             Cause::TooFewServe { .. } if !is_corrupt => {}
-            cause if cause.is_of_quorum() && is_stuck && !has_move && !is_of_kubeadm(cluster.inventory) => {
+            cause if cause.is_of_quorum() && is_stuck && !has_move && !has_read_only_pods(cluster.inventory) => {
                 let choices = for_recovery(cluster, evidence)?;
                 if !choices.is_empty() {
                     finding

@@ -203,7 +203,9 @@ fn warn_of_hosts_without_member(cluster: &Cluster<'_>, findings: &[Finding], rem
         return;
     }
     for host in cluster.inventory.hosts.iter().filter(|host| cluster.is_pending(host)) {
-        remarks.push(Remark::Warning(format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name)));
+        let name = &host.name;
+        let command = if host.is_pod() { format!("replace {name}") } else { "deploy".to_owned() };
+        remarks.push(Remark::Warning(format!("`{name}` is not a member; `etcd-ha {command}` adds it")));
     }
 }
 

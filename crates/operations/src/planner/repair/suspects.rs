@@ -342,7 +342,9 @@ pub(super) fn leave_own_writes_to_user(
             !keeps_data && (has_command || (is_outvoted && finding.is_fault()))
         };
         let Some(first) = findings.iter().position(|finding| is_own(finding) && is_at_risk(finding)) else { continue };
-        if let Some(dispute) = diagnose_own_writes(cluster, evidence, host)? {
+        if let Some(figures) = describe_writes_into_empty_cluster(cluster, evidence, host)? {
+            findings[first].evidence.extend(figures);
+        } else if let Some(dispute) = diagnose_own_writes(cluster, evidence, host)? {
             findings.iter_mut().filter(|finding| is_own(finding)).for_each(Finding::postpone);
             findings.insert(first + 1, dispute);
         } else if find_own_writes(cluster, evidence, host)? == OwnWrites::NotCompared {
@@ -365,4 +367,23 @@ pub(super) fn leave_own_writes_to_user(
         }
     }
     Ok(())
+}
+
+/// Describes the writes that an API server has made after its member's pod had lost its data and founded an empty cluster. They are
+/// saved, but do not hold up a repair. `None` for any other member, and if saving them has failed.
+fn describe_writes_into_empty_cluster(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+) -> Result<Option<Vec<String>>, Halt> {
+    if !host.is_pod() || !model::cluster::pods::has_founded_empty_cluster(cluster, host) {
+        return Ok(None);
+    }
+    let OwnWrites::Found(sides) = find_own_writes(cluster, evidence, host)? else { return Ok(None) };
+    if matches!(sides.backup, Some(Err(_))) {
+        return Ok(None);
+    }
+    let mut sentences = vec!["its pod has started without data, and has founded an empty cluster".to_owned()];
+    sentences.extend(sides.describe());
+    Ok(Some(sentences))
 }

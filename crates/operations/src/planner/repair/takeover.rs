@@ -7,7 +7,7 @@ use model::cluster::Cluster;
 
 /// Whether the remedy of the finding changes files of an installation that is not taken over.
 pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
-    let mut foreign = cluster.observed().filter(|(_, facts)| facts.installation().is_foreign());
+    let mut foreign = cluster.observed().filter(|(host, facts)| !host.is_pod() && facts.installation().is_foreign());
     match finding.fix() {
         Some(Fix::RenewFound) => foreign.next().is_some(),
         Some(Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Move | Fix::Rebuild) => {

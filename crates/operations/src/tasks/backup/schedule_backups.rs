@@ -174,11 +174,18 @@ async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<
     context.progress("trying the backup job");
     let job = node.layout().backup_folder();
     let script = TryBackupJobScript { job: &job, run: &run_own(&job, "run.sh", "trial"), limit: &LIMIT.as_secs() };
-    let text = script.text();
+    let text = build_note_of_cluster_id(node) + &script.text();
     let answer = context.output(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
     let mut lines = answer.lines();
     let Some(message) = lines.next() else { return Ok(None) };
     Ok(Some(JobFailure::new(message.chars().take(300).collect(), lines.next())))
+}
+
+/// Returns the shell code that tells a pod's backup job the ID of its cluster. Empty for a unit, whose files have the ID.
+fn build_note_of_cluster_id(node: &HostNode<'_>) -> String {
+    let Some(adopted) = node.host.adopted.filter(|_| node.host.is_pod()) else { return String::new() };
+    let cluster_id = model::cluster::pods::find_expected_cluster_id(adopted, node.facts);
+    format!("{}note_cluster_id {cluster_id}\n", model::host::build_pod_program_functions(&node.layout()))
 }
 
 impl HostTask for ScheduleBackups {

@@ -45,6 +45,9 @@ impl HostTask for Preflight {
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         // A host that has our unit was tried before.
+        if node.host.is_pod() {
+            return None;
+        }
         marked_removed::probe(node).or_else(|| node.facts.service.unit_text.is_none().then(Inabilities::script))
     }
 
@@ -71,6 +74,11 @@ impl HostTask for Preflight {
         }
         if !self.replaces {
             require_not_retired(node)?;
+        }
+        if node.host.is_pod() {
+            // The other checks are about files that etcd-ha would install.
+            crate::tasks::service::pod::require_startable_pod(node)?;
+            return Ok(Decision::Nothing);
         }
         let change = version_objection(node)
             .filter(|_| !self.any_version)
@@ -114,7 +122,8 @@ fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Ok(());
     }
     // Unlike ours, other units start etcd without data.
-    let other_unit = node.facts.installation().has_other_unit().then(|| node.host.service.clone());
+    let has_other_unit = node.facts.installation().has_other_unit() && !node.host.is_pod();
+    let other_unit = has_other_unit.then(|| node.host.service.clone());
     Err(Obstacle::DownWithData { host: node.host.name.clone(), data_dir: node.host.paths.data.clone(), other_unit }
         .into())
 }

@@ -78,6 +78,7 @@ impl HostTask for RetireData {
             let waiting = "without a quorum, it is not certain that the others have removed the member";
             return Ok(Decision::unhealthy(waiting, ObservedIn::Cluster));
         }
+        crate::tasks::service::pod::require_stoppable_pod(node)?;
         Ok(Decision::one(Change::Retire, text))
     }
 

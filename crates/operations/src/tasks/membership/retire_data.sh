@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: DATA HAS_OUR_UNIT OLD REST_OF SUCCESSORS UNIT WAL
+# inputs: DATA HAS_OUR_UNIT OLD REST_OF SUCCESSORS WAL
 # Stops a removed member, and moves its data aside, within its folder: that may be the top of a disk.
 if [ -n "$SUCCESSORS" ]; then
   retire removal 'the removal of the member'
@@ -15,15 +15,12 @@ if [ -n "$REST_OF" ]; then
     if [ -e "$file" ]; then
       echo "etcd has started in the meantime, and has data again" >&2
       unblock_start; unretire; reload
-      systemctl start --no-block "$UNIT"
+      start_member
       exit 1
     fi
   done
-elif has_unit; then
-  # Disabled first, so that a reboot does not start it.
-  systemctl disable --quiet "$UNIT"; stop_member
-  # A removed member may exit with an error. `systemctl --failed` does not have to list it.
-  systemctl reset-failed "$UNIT" 2>/dev/null || :
+else
+  disable_member
 fi
 # An old copy of the inventory still names this host, and must not lead to a second cluster.
 if [ -n "$SUCCESSORS" ] && only_ours .; then printf %s "$SUCCESSORS" >successors; rm -f left-out; sync successors; fi

@@ -2,6 +2,7 @@
 
 use super::restoring::request;
 use crate::tasks::check::preflight::{refuse, require_space};
+use crate::tasks::service::pod::require_startable_pod;
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
@@ -53,13 +54,11 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     if !problems.is_empty() {
         return Err(problems.into());
     }
-    refuse(unfit(node), ExitStatus::Failed)?;
-    refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
-    refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
-    // Another address or folder would defeat the restore. A mere setting must not hold it up.
-    let mut overridden = find_overridden_options(node.host, node.facts, &node.cluster.inventory.version);
-    overridden.retain(|overridden| !node.host.settings.contains_key(&overridden.option));
-    refuse(overridden.iter().map(object_to_override).collect(), ExitStatus::Refused)?;
+    if node.host.is_pod() {
+        require_startable_pod(node)?;
+    } else {
+        require_host_fit_for_unit(node)?;
+    }
     if node.restore_stage() >= Some(Stage::Staged) {
         return Ok(());
     }
@@ -67,11 +66,26 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     require_space(node, needed, true)
 }
 
+/// Refuses a host on which etcd-ha's own unit could not run the restored member.
+fn require_host_fit_for_unit(node: &HostNode<'_>) -> Result<(), TaskError> {
+    refuse(unfit(node), ExitStatus::Failed)?;
+    refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
+    refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
+    // Another address or folder would defeat the restore. A mere setting must not hold it up.
+    let mut overridden = find_overridden_options(node.host, node.facts, &node.cluster.inventory.version);
+    overridden.retain(|overridden| !node.host.settings.contains_key(&overridden.option));
+    refuse(overridden.iter().map(object_to_override).collect(), ExitStatus::Refused)?;
+    Ok(())
+}
+
 /// Refuses an undo that would take a restored cluster down for files with which a member could not start. Before the restored
 /// members serve, and once the undo has begun, the cluster is down anyway, and the other members still help.
 fn check_files_from_before(node: &HostNode<'_>) -> Result<(), TaskError> {
     if node.restore_stage() < Some(Stage::Verified) || node.cluster.restore_reached(Stage::Undoing) {
         return Ok(());
+    }
+    if node.host.is_pod() {
+        return require_startable_pod(node);
     }
     let Some(restore) = &node.facts.restores.last else { return Ok(()) };
     refuse(object_to_start(node, &decode(&restore.old_environment)), ExitStatus::Refused)

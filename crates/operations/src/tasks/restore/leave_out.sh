@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: BACKUP CAUSE KIND SUCCESSORS UNIT UNIT_FILE
+# inputs: BACKUP CAUSE KIND SUCCESSORS UNIT_FILE
 # Keeps a member from starting, also at a boot, and from taking backups. Its data stays where it is.
 stop_timer
 if [ ! -e "$RETIRED" ]; then
@@ -7,5 +7,7 @@ if [ ! -e "$RETIRED" ]; then
   retire "$KIND" "$CAUSE"
 fi
 if [ -e "${UNIT_FILE%/*}/$BACKUP.timer" ]; then systemctl disable --quiet --now "$BACKUP.timer"; fi
-if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; stop_member; printf %s "$dependents"; fi
+dependents=
+disable_own_member
+printf %s "$dependents"
 sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants

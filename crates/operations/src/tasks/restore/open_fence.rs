@@ -1,6 +1,7 @@
 //! `open_fence`: stops a verified member, so that its next start listens for clients.
 
 use super::restoring::{request, run};
+use crate::tasks::service::pod::has_temporary_manifest;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
@@ -17,7 +18,8 @@ impl HostTask for OpenFence {
         request(node.cluster)?;
         let fence = fence_address(node.host).url();
         let runs_fenced =
-            node.facts.process.iter().flat_map(|process| &process.variables).any(|line| line.ends_with(&fence));
+            node.facts.process.iter().flat_map(|process| &process.variables).any(|line| line.ends_with(&fence))
+                || has_temporary_manifest(node);
         if node.restore_stage() >= Some(Stage::Verified) && !node.facts.restores.fenced && !runs_fenced {
             return Ok(Decision::Nothing);
         }

@@ -25,11 +25,8 @@ pub fn restoring_script(node: &HostNode<'_>, calls: &str) -> String {
     let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
     let leads = status.is_some_and(|status| status.leader == Some(status.member));
     let entries = format!("member wal {RESTORE_DATA}*");
-    let take_data = node
-        .facts
-        .installation()
-        .has_other_unit()
-        .then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
+    let is_takeover = node.facts.installation().has_other_unit() && !node.host.is_pod();
+    let take_data = is_takeover.then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
     let script = RestoringScript {
         account: &node.facts.data_user(node.host),
         our_account: &USER,

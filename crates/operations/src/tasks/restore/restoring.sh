@@ -48,13 +48,6 @@ stage_data() {
   write restore/stage staged
 }
 
-# Stops the member while all others stop. A leader would wait 7 s for a successor that is stopping, so it lets them go first.
-stop_with_others() {
-  if [ -n "$LEADS" ]; then sleep 0.4; fi
-  stop_member
-  systemctl reset-failed "$UNIT" 2>/dev/null || :
-}
-
 # take_down STAGE: stops the member so that no reboot, no rollback and no other unit starts it.
 take_down() {
   stop_timer
@@ -69,16 +62,15 @@ take_down() {
     systemctl disable --quiet "$UNIT"
     sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants
   fi
-  if [ "$(systemctl is-active "$UNIT")" != inactive ]; then stop_with_others; fi
+  if ! is_inactive; then stop_with_others "$LEADS"; fi
 }
 
 # Earlier generations name another cluster, so no rollback may return to them.
 drop_history() { rm -f fallback newer previous join rollback.sh rolled-back; }
 
 require_stopped() {
-  # The user may have lifted the block, and earlier releases set none.
-  if [ ! -e "$SWAP_BLOCK" ]; then block_start "$SWAP_BLOCK"; systemctl daemon-reload; fi
-  if [ "$(systemctl show "$UNIT" -p MainPID --value)" != 0 ]; then echo "etcd was started again in the meantime" >&2; exit 1; fi
+  block_start_for_swap
+  if may_have_process; then echo "etcd was started again in the meantime" >&2; exit 1; fi
 }
 
 # take_data: gives the data of a member that another unit has run to our user, with what was staged beside it.
@@ -98,7 +90,7 @@ open_fence() {
   write restore/stage verified
   rm -f fence
   sync .
-  stop_with_others
+  stop_with_others "$LEADS"
 }
 
 # Deletes data that was only staged.
@@ -126,7 +118,7 @@ with_present_trust() {
   link active "generations/$name-undo"
 }
 
-# Returns to the data and the generation from before, and starts the member if there was one.
+# swap_back [START]: returns to the data from before, and starts the member with the function START.
 swap_back() {
   require_stopped
   take_data
@@ -134,6 +126,12 @@ swap_back() {
   on_data 'cd "$2"; if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..'
   drop_history
   rm -f fence
+  "${1:-start_former_generation}"
+  write restore/stage undone
+}
+
+# Returns to the generation from before, and starts the member if there was one.
+start_former_generation() {
   set -- restore/generation/*
   if [ -f "$1/ssl/ca.pem" ] && [ -f active/ssl/ca.pem ] && [ ! -d "$1/drop-ins" ] && [ "$(trust "$1")" != "$(trust active)" ]; then
     with_present_trust "$1"
@@ -164,7 +162,6 @@ swap_back() {
     systemctl daemon-reload
   fi
   prune
-  write restore/stage undone
 }
 
 # The record goes first: without it, no run tries to return to the data.

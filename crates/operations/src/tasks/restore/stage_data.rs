@@ -17,13 +17,21 @@ use serde::Deserialize;
 #[serde(deny_unknown_fields)]
 pub struct StageData {}
 
+/// Returns the host's folder with the etcdutl that fits the restored member.
+fn find_program_folder(node: &HostNode<'_>) -> Result<String, TaskError> {
+    if node.host.is_pod() {
+        return Ok(format!("{}/bin", node.layout().pod_folder()));
+    }
+    Ok(node.desired()?.release_folder(node.host, node.facts))
+}
+
 impl HostTask for StageData {
     fn needs(&self) -> Needs {
         Needs { desired: true, ..Needs::default() }
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        node.desired()?;
+        find_program_folder(node)?;
         let record = &request(node.cluster)?.record;
         if node.has_restored_data() {
             return Ok(Decision::Nothing);
@@ -36,13 +44,13 @@ impl HostTask for StageData {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let (restore, host) = (request(node.cluster)?, node.host);
-        let (desired, file) = (node.desired()?, restore.file.as_ref().ok_or_else(|| TaskError::unobserved(host))?);
+        let file = restore.file.as_ref().ok_or_else(|| TaskError::unobserved(host))?;
         let record = &restore.record;
         let abandoned = node.facts.restores.last.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut words = vec![
             record.text(),
             abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
-            desired.release_folder(host, node.facts),
+            find_program_folder(node)?,
             record.sha256.clone(),
             format!("--name={}", host.name),
             format!("--initial-advertise-peer-urls={}", peer_url(host)),
@@ -53,7 +61,8 @@ impl HostTask for StageData {
             words.extend([format!("--bump-revision={}", record.bump), "--mark-compacted".to_owned()]);
         }
         let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
-        let text = restoring_script(node, &format!("stage_data {}", words.join(" ")));
+        let preparation = if host.is_pod() { "copy_pod_programs\n(enter \"$DATA\" 700)\n" } else { "" };
+        let text = restoring_script(node, &format!("{preparation}stage_data {}", words.join(" ")));
         let progress = context.upload_progress("uploading the snapshot".to_owned(), record.size);
         let limit = LIMIT + 3 * disk_time(record.size);
         context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(limit)).await

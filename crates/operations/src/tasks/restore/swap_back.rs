@@ -43,6 +43,10 @@ impl HostTask for SwapBack {
         let call = match request(node.cluster)?.action {
             Action::Cancel => "cancel",
             _ if node.restore_stage() <= Some(Stage::Staged) => "unstage",
+            _ if node.host.is_pod() => {
+                let former_id = request(node.cluster)?.record.former.cluster_id.unwrap_or_default();
+                &format!("note_cluster_id {former_id:x}\nswap_back start_former_member")
+            }
             _ => "swap_back",
         };
         run(node, context, "undo the restore", call).await

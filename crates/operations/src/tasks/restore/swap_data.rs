@@ -24,7 +24,9 @@ impl HostTask for SwapData {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        node.desired()?;
+        if !node.host.is_pod() {
+            node.desired()?;
+        }
         let folder = request(node.cluster)?.record.folder();
         if node.restore_stage() >= Some(Stage::Swapped) {
             return Ok(Decision::Nothing);
@@ -46,10 +48,13 @@ impl HostTask for SwapData {
 /// # Errors
 /// The member's desired files are unknown.
 pub fn swap_data_script(node: &HostNode<'_>) -> Result<String, TaskError> {
-    let desired = node.desired()?;
-    let generation = desired.generation_on(node.host, node.facts);
-    let record = node.next_record(&Occasion::Restore, &generation);
-    let activate = activation(node, &generation, "fallback", None, Some(&record));
+    let activate = if node.host.is_pod() {
+        format!("note_cluster_id {:x}\n", request(node.cluster)?.record.cluster_id)
+    } else {
+        let generation = node.desired()?.generation_on(node.host, node.facts);
+        let record = node.next_record(&Occasion::Restore, &generation);
+        activation(node, &generation, "fallback", None, Some(&record))
+    };
     let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());
     Ok(restoring_script(node, &calls))
 }

@@ -32,6 +32,7 @@ pub(crate) fn require_safe_start(node: &HostNode<'_>) -> Result<(), TaskError> {
 /// Refuses to start an adopted unit with harmful options or a harmful program. The caller has to ensure that the member has data.
 /// `node.probe` is the exit status of [`build_data_folder_probe`], if that has run.
 pub(crate) fn require_safe_unit(node: &HostNode<'_>) -> Result<(), TaskError> {
+    super::pod::require_startable_pod(node)?;
     if let Some(hazard) = find_hazard_in_unit(node) {
         return Err(refuse_unsafe_start(node, hazard));
     }
@@ -59,7 +60,7 @@ fn refuse_restart_with_expired_certificate(node: &HostNode<'_>) -> Result<(), Ta
 fn refuse_unsafe_start(node: &HostNode<'_>, hazard: StartHazard) -> TaskError {
     let is_data_in_doubt = hazard == StartHazard::NoData || may_have_forced_others_out(node);
     let refusal = Refusal::from(AdoptionObstacle::UnsafeStart { hazard });
-    if is_data_in_doubt {
+    if is_data_in_doubt || node.host.is_pod() {
         // Another unit would not help, and the remedy depends on the other members.
         return refusal
             .text(Joint::Also, "otherwise `etcd-ha explain` says how the member gets the cluster's data")

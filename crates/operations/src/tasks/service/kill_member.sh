@@ -44,7 +44,7 @@ rename_copies() {
   done
 }
 
-if ! grep -qsF "/$UNIT" "/proc/$ETCD_PID/cgroup"; then echo "process $ETCD_PID has ended, or is not part of $UNIT" >&2; exit 1; fi
+if ! is_member_process "$ETCD_PID"; then echo "process $ETCD_PID has ended, or is not part of $UNIT" >&2; exit 1; fi
 owner=$(stat -c %U "/proc/$ETCD_PID")
 was_blocked=
 if is_start_blocked; then was_blocked=yes; fi
@@ -65,6 +65,7 @@ if [ -n "$deleted_files" ] && ! copy_deleted_files; then
   echo "the deleted files of process $ETCD_PID could not be saved, so the member was not stopped; to give them up, kill that process" >&2
   exit 1
 fi
+prevent_restart
 kill -KILL "$ETCD_PID"
 rename_copies
 trap - HUP PIPE TERM

@@ -10,6 +10,7 @@ pub(super) mod disarm_corrupt;
 pub(super) mod force_restart;
 pub(super) mod hand_over_leadership;
 pub(super) mod move_leadership;
+pub(super) mod pod;
 pub(super) mod reboot;
 pub(super) mod restart;
 pub(super) mod resume;

@@ -99,7 +99,8 @@ impl HostTask for Restart {
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         // systemd is about to start a member that was killed.
-        if node.facts.unit.is_down() && !node.facts.unit.comes_up() {
+        let is_parked = node.host.is_pod() && node.facts.unit.is_stopping();
+        if is_parked || (node.facts.unit.is_down() && !node.facts.unit.comes_up()) {
             fit(node)?;
             require_safe_start(node)?;
             return Ok(Decision::one(Change::Restart, "start etcd, which is down"));
@@ -135,6 +136,9 @@ impl HostTask for Restart {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         reload_and_check_edited_unit(node, context).await?;
+        if node.host.is_pod() {
+            return super::pod::restart_pod(node, context).await.map(drop);
+        }
         if node.turn.is_some_and(|turn| turn.without_quorum) {
             // The member becomes ready only with a quorum, which may need members that are changed later.
             return start(node, context).await.map(drop);

@@ -4,6 +4,7 @@
 //! once the process listens on its peer port. The play ends once the member is healthy.
 
 use super::adopted_unit::{build_data_folder_probe, reload_and_check_edited_unit, require_safe_start};
+use super::pod::{require_startable_pod, restart_pod};
 use super::wait_healthy::readiness;
 use crate::tasks::install::rollback::renewed;
 use crate::tasks::scripts::{StartScript, UnblockStartScript};
@@ -69,7 +70,7 @@ impl HostTask for Start {
         if later {
             return Ok(Decision::all(Change::Harmless, changes));
         }
-        if unit.is_down() {
+        if unit.is_down() || (node.host.is_pod() && unit.is_stopping()) {
             require_safe_start(node)?;
             changes.push(Summary::new("start etcd"));
         } else if !unit.ready() && !member && !node.facts.runs_active() {
@@ -120,6 +121,9 @@ pub(crate) fn unblock_script(node: &HostNode<'_>) -> String {
 
 /// Starts the member. Returns whether its process listens on its peer port.
 pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
+    if node.host.is_pod() {
+        return restart_pod(node, context).await;
+    }
     context.progress("waiting for its peer port");
     Ok(context.output(Script::new("start etcd", &script(node))).await?.starts_with("listening"))
 }
@@ -143,6 +147,9 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Err(vec![problem].into());
     }
     require_not_retired(node)?;
+    if !node.facts.unit.ready() {
+        require_startable_pod(node)?;
+    }
     if node.facts.installation().is_foreign() && node.facts.unit.load == "not-found" {
         return Err(Obstacle::NoUnit.into());
     }

@@ -19,6 +19,9 @@ pub(crate) fn left_stopped(facts: &HostFacts) -> Vec<String> {
 }
 
 pub(crate) fn stays_stopped(unit: &str) -> String {
+    if unit == model::host::API_SERVER {
+        return "its API server stays stopped: both manifests are parked until the host has a member again".to_owned();
+    }
     format!("`{unit}` depends on this member, and stays stopped until you start it")
 }
 
@@ -28,11 +31,17 @@ impl HostTask for StartDependents {
         if facts.service.stopped_dependents.is_empty() || !facts.unit.ready() || facts.restores.fenced {
             return Ok(Decision::Nothing);
         }
+        if node.host.is_pod() && !super::pod::is_fit_for_api_server(node) {
+            return Ok(Decision::Nothing);
+        }
         let units = Vec::from_iter(facts.service.stopped_dependents.iter().cloned()).join(", ");
         Ok(Decision::one(Change::StartDependents, format!("start {units} again")))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        if node.host.is_pod() {
+            return super::pod::start_api_server(node, context).await;
+        }
         let limit = context.fleet.options.health_timeout;
         let text = member_script(node.host, StartDependentsScript { limit: &limit.as_secs() }.section());
         context.progress("waiting for the units that depend on etcd");

@@ -37,13 +37,14 @@ fn find_reason_for_block(node: &HostNode<'_>) -> Option<&'static str> {
 
 impl HostTask for Stop {
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        if !node.facts.unit.is_loaded() || !node.facts.service.start_blocks.is_empty() {
+        if node.host.is_pod() || !node.facts.unit.is_loaded() || !node.facts.service.start_blocks.is_empty() {
             return None;
         }
         Some(WouldBeStartedScript { unit: &node.layout().unit }.text())
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        super::pod::require_stoppable_pod(node)?;
         let unit = &node.facts.unit;
         // A crashed member has no process now, but systemd is about to start it again, unless it has given up.
         let idle = unit.stopped() || unit.active == "failed";
@@ -60,6 +61,9 @@ impl HostTask for Stop {
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         match find_start_hazard(node) {
             Some(hazard) => vec![format!("`start` will refuse this member, and its host should not reboot: {hazard}")],
+            None if node.host.is_pod() => {
+                vec!["etcd and the API server stay stopped until `etcd-ha start`, even after a reboot".to_owned()]
+            }
             None => Vec::new(),
         }
     }

@@ -25,6 +25,9 @@ impl HostTask for StopDependents {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        if node.host.is_pod() {
+            return super::pod::stop_api_server(node, context).await;
+        }
         let script = StopDependentsScript { limit: &LIMIT.as_secs(), renew: &renewed(node) };
         let text = member_script(node.host, script.section());
         context.progress("stopping the units that depend on etcd");

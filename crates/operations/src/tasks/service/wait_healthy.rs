@@ -33,6 +33,14 @@ pub(super) fn crashed(node: &HostNode<'_>) -> Result<(), TaskError> {
 
 /// The error for a member that keeps crashing.
 fn unsteady(node: &HostNode<'_>) -> TaskError {
+    if let Some(pod) = node.facts.managed_pod() {
+        let last_message = exit_reason(node.facts.service.journal.lines());
+        return TaskError::Crashed {
+            state: pod.describe(node.facts.unit.runs()),
+            last_message,
+            unit: "kubelet".to_owned(),
+        };
+    }
     let state = node.facts.unit.describe();
     TaskError::Crashed {
         state,

@@ -12,7 +12,8 @@ use std::sync::Arc;
 pub(crate) fn found(flags: &str) -> Scene {
     let mut scene = Scene::deployed();
     for host in &mut scene.inventory.hosts {
-        host.adopted = Some(Adopted { cluster_id: CLUSTER, read_only: false, unread: false });
+        host.adopted =
+            Some(Adopted { cluster_id: CLUSTER, read_only: false, unread: false, supervisor: Default::default() });
         let started = Started {
             arguments: flags.replace("10.19.0.55", &host.address).split(' ').map(str::to_owned).collect(),
             program: Some("/bin/etcd".to_owned()),
@@ -88,7 +89,12 @@ fn only_data_of_the_adopted_cluster_is_recognized() {
     let mut scene = found("--name=a");
     let (host, facts) = (&mut scene.inventory.hosts[0], &scene.facts["node01"]);
     assert_eq!(facts.installation(), Installation::Foreign { runs: true });
-    host.adopted = Some(Adopted { cluster_id: etcd::identity::ClusterId(1), read_only: false, unread: false });
+    host.adopted = Some(Adopted {
+        cluster_id: etcd::identity::ClusterId(1),
+        read_only: false,
+        unread: false,
+        supervisor: Default::default(),
+    });
     let other = recognized(
         host,
         "prod",

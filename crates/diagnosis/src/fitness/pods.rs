@@ -1,0 +1,104 @@
+//! What keeps etcd-ha from stopping or starting a static pod of kubeadm, and the dangers in its manifests.
+
+use super::{Objection, Subject};
+use crate::cause::Cause;
+use common::shell::quote;
+use model::host::{HostFacts, Manifest, StaticPod};
+use model::inventory::Host;
+
+/// How the protection from an empty cluster outlasts an upgrade.
+pub(crate) const KEEP_PROTECTION: &str = "`kubeadm upgrade` writes the manifest anew, so also add `initial-cluster-state` with the value \
+                                          `existing` to `etcd.local.extraArgs` in the ConfigMap `kubeadm-config`";
+
+/// Returns the shell command that moves a second manifest out of the kubelet's folder.
+pub(crate) fn build_command_to_move_away(pod: &StaticPod, manifest: &str) -> String {
+    format!("mv -n {} {}", quote(manifest), quote(&format!("{}/..", pod.folder)))
+}
+
+/// Returns the shell command after which the pod refuses to start without data. The kubelet ignores a file with a dot in front.
+pub(crate) fn build_command_to_forbid_new_cluster(pod: &StaticPod) -> String {
+    let add_flag = "/--initial-cluster-state=/d; /- --data-dir=/{p;s/--data-dir=.*/--initial-cluster-state=existing/}";
+    format!(
+        "cd {} && umask 077 && sed '{add_flag}' etcd.yaml >.etcd.yaml && mv .etcd.yaml etcd.yaml",
+        quote(&pod.folder)
+    )
+}
+
+fn object_to_second_manifests(pod: &StaticPod) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    for manifest in &pod.second_manifests {
+        let message = format!("{}: the kubelet also runs `{manifest}`", Cause::SecondManifest);
+        let hint = format!("run `{}` on that host", build_command_to_move_away(pod, manifest));
+        objections.push(Objection::failed(Subject::Manifests, message).hint(hint));
+    }
+    objections
+}
+
+/// Returns the reasons why the member's pod would not stay stopped. There are none for a unit.
+#[must_use]
+pub fn object_to_stop_of_pod(facts: &HostFacts) -> Vec<Objection> {
+    facts.managed_pod().map(object_to_second_manifests).unwrap_or_default()
+}
+
+/// Returns the reasons why the member's pod could not be stopped and started again. There are none for a unit.
+#[must_use]
+pub fn object_to_start_of_pod(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+    let Some(pod) = facts.managed_pod() else { return Vec::new() };
+    let mut objections = object_to_second_manifests(pod);
+    objections.extend(find_obstacle_to_start(host, facts, pod));
+    objections
+}
+
+fn find_obstacle_to_start(host: &Host, facts: &HostFacts, pod: &StaticPod) -> Option<Objection> {
+    let object =
+        |message: String, hint: &str| Some(Objection::failed(Subject::Manifests, message).hint(hint.to_owned()));
+    let manifest = format!("{}/etcd.yaml", pod.folder);
+    if pod.manifest == Manifest::Missing {
+        let hint = "move the manifest back. A host that was reset needs `kubeadm join --control-plane`; `restore` and `recover` \
+                    leave it out with `--without`";
+        return object(format!("there is no `{manifest}`"), hint);
+    }
+    if !pod.kubelet_runs {
+        return object("the kubelet does not run".to_owned(), "run `systemctl start kubelet` on that host");
+    }
+    if pod.flag("data-dir").map(|folder| folder.trim_end_matches('/')) != Some(&host.paths.data) {
+        let message = format!("`{manifest}` has no line `- --data-dir={}`", host.paths.data);
+        return object(
+            message,
+            "the inventory's `paths.data`, that flag and the pod's volume must name the same folder",
+        );
+    }
+    if pod.flags.iter().any(|flag| flag == "--force-new-cluster" || flag == "--force-new-cluster=true") {
+        return object(
+            format!("`{manifest}` has `--force-new-cluster`, so the member would drop the others"),
+            "delete that line",
+        );
+    }
+    for (name, path) in host.tls.files.iter().flat_map(|files| files.by_name()) {
+        if !facts.tls.sources.contains_key(name) {
+            return object(
+                format!("`{path}` is missing"),
+                "put it back, or issue it again with `kubeadm init phase certs`",
+            );
+        }
+    }
+    None
+}
+
+/// Returns what `check` reports about the manifests of a pod, whether or not etcd-ha may change it.
+pub(super) fn list_warnings_about_pod(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+    let Some(pod) = &facts.service.pod else { return Vec::new() };
+    let mut warnings = object_to_second_manifests(pod);
+    if host.is_pod() {
+        warnings.extend(find_obstacle_to_start(host, facts, pod));
+    }
+    if pod.would_found_empty_cluster() {
+        let hint =
+            format!("run `{}` on one host at a time. {KEEP_PROTECTION}", build_command_to_forbid_new_cluster(pod));
+        warnings.push(Objection::warning(Subject::FirstStart, Cause::WouldFoundEmptyCluster.to_string()).hint(hint));
+    }
+    for warning in &mut warnings {
+        warning.weight = super::Weight::Warning;
+    }
+    warnings
+}

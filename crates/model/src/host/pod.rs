@@ -1,0 +1,160 @@
+//! A member that runs in a static pod of kubeadm.
+
+use super::{HostLayout, UnitState, decode};
+use crate::scripts::PodProgramsScript;
+use semver::Version;
+
+/// The name of the API server among the dependents of a member.
+pub const API_SERVER: &str = "kube-apiserver";
+
+/// What a host has of etcd's static pod.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StaticPod {
+    /// The kubelet's `staticPodPath`.
+    pub folder: String,
+    pub manifest: Manifest,
+    pub api_server: ApiServer,
+    /// The paths of further files that define the pod of etcd or of the API server.
+    pub second_manifests: Vec<String>,
+    pub kubelet_runs: bool,
+    /// etcd's flags in kubeadm's manifest, each as `--NAME=VALUE`.
+    pub flags: Vec<String>,
+    /// The version in the tag of the image.
+    pub version: Option<Version>,
+}
+
+/// Where kubeadm's manifest for etcd is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub enum Manifest {
+    InPlace,
+    /// etcd-ha has moved it out of the kubelet's folder.
+    Parked,
+    /// It is parked, and the pod runs from a copy with other flags.
+    Temporary,
+    #[default]
+    Missing,
+}
+
+/// Where the manifest of the host's API server is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub enum ApiServer {
+    InPlace,
+    Parked,
+    /// It is back in place, but no run has seen the server ready again.
+    Starting,
+    #[default]
+    Missing,
+}
+
+impl StaticPod {
+    /// Adds a fact of the observation, whose key had the prefix `pod-`.
+    pub(super) fn read_fact(&mut self, key: &str, value: &str) {
+        match (key, value) {
+            ("folder", _) => self.folder = value.to_owned(),
+            ("manifest", "in-place") => self.manifest = Manifest::InPlace,
+            ("manifest", "parked") => self.manifest = Manifest::Parked,
+            ("manifest", "temporary") => self.manifest = Manifest::Temporary,
+            ("api-server", "in-place") => self.api_server = ApiServer::InPlace,
+            ("api-server", "parked") => self.api_server = ApiServer::Parked,
+            ("api-server", "starting") => self.api_server = ApiServer::Starting,
+            ("second-manifest", _) => self.second_manifests.push(value.to_owned()),
+            ("kubelet", _) => self.kubelet_runs = true,
+            ("flags", _) => self.flags = decode(value).lines().map(str::to_owned).collect(),
+            ("image", _) => self.version = parse_version_of_image(value),
+            _ => {}
+        }
+    }
+
+    /// The value of one of etcd's flags in the manifest. The last one counts.
+    #[must_use]
+    pub fn flag(&self, name: &str) -> Option<&str> {
+        let prefix = format!("--{name}=");
+        self.flags.iter().rev().find_map(|flag| flag.strip_prefix(&prefix))
+    }
+
+    /// Whether the pod would start a new cluster of its own if its data were gone.
+    #[must_use]
+    pub fn would_found_empty_cluster(&self) -> bool {
+        let Some(initial_members) = self.flag("initial-cluster") else { return false };
+        let lists_only_itself = !initial_members.contains(',');
+        lists_only_itself && self.flag("initial-cluster-state") != Some("existing")
+    }
+
+    /// Describes the pod like a systemd unit, so that the same decisions apply to both. `pid` is 0 if etcd has no process.
+    #[must_use]
+    pub fn as_unit(&self, pid: u32) -> UnitState {
+        let is_wanted_by_kubelet = matches!(self.manifest, Manifest::InPlace | Manifest::Temporary);
+        let (active, sub) = match (pid, self.manifest) {
+            (0, _) if is_wanted_by_kubelet => ("activating", "auto-restart"),
+            (0, _) => ("inactive", "dead"),
+            (_, Manifest::Parked) => ("deactivating", "stop"),
+            _ => ("active", "running"),
+        };
+        let mut unit = UnitState { active: active.into(), sub: sub.into(), main_pid: pid, ..UnitState::not_found() };
+        if self.manifest != Manifest::Missing {
+            unit.load = "loaded".into();
+            unit.enabled = if is_wanted_by_kubelet { "enabled" } else { "disabled" }.into();
+        }
+        if matches!(self.api_server, ApiServer::InPlace | ApiServer::Starting) {
+            unit.dependents.insert(API_SERVER.to_owned());
+        }
+        unit
+    }
+
+    /// The state in words for the user.
+    #[must_use]
+    pub fn describe(&self, has_process: bool) -> String {
+        match self.manifest {
+            Manifest::Missing => format!("there is no {}/etcd.yaml", self.folder),
+            Manifest::Parked => "etcd-ha has parked the manifest of its pod".to_owned(),
+            _ if has_process => "its pod runs".to_owned(),
+            _ if !self.kubelet_runs => "the kubelet does not run".to_owned(),
+            _ => "its pod has no process".to_owned(),
+        }
+    }
+}
+
+/// Returns `3.6.5` for `registry.example/etcd:3.6.5-0`. A digest may follow the tag.
+fn parse_version_of_image(image: &str) -> Option<Version> {
+    let without_digest = image.split('@').next()?;
+    let (_name, tag) = without_digest.rsplit_once(':')?;
+    let tagged: Version = tag.trim_start_matches('v').parse().ok()?;
+    Some(Version::new(tagged.major, tagged.minor, tagged.patch))
+}
+
+/// Returns shell code that defines `copy_pod_programs`, `note_cluster_id` and `link_certificate` for a host.
+#[must_use]
+pub fn build_pod_program_functions(layout: &HostLayout) -> String {
+    PodProgramsScript { data: &layout.paths.data, pod_folder: &layout.pod_folder() }.text()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tag_of_an_image_has_its_version() {
+        for (image, version) in [
+            ("registry.example/etcd:3.6.5-0", Some("3.6.5")),
+            ("registry.example:5000/etcd:v3.5.21", Some("3.5.21")),
+            ("registry.example/etcd:3.5.21-0@sha256:0123", Some("3.5.21")),
+            ("registry.example:5000/etcd", None),
+            ("registry.example/etcd:latest", None),
+        ] {
+            assert_eq!(parse_version_of_image(image).map(|version| version.to_string()).as_deref(), version, "{image}");
+        }
+    }
+
+    #[test]
+    fn only_a_new_member_that_lists_no_other_founds_a_cluster() {
+        for (flags, founds) in [
+            ("--initial-cluster=a=https://a:2380", true),
+            ("--initial-cluster=a=https://a:2380 --initial-cluster-state=new", true),
+            ("--initial-cluster=a=https://a:2380 --initial-cluster-state=existing", false),
+            ("--initial-cluster=a=https://a:2380,b=https://b:2380", false),
+        ] {
+            let pod = StaticPod { flags: flags.split(' ').map(str::to_owned).collect(), ..StaticPod::default() };
+            assert_eq!(pod.would_found_empty_cluster(), founds, "{flags}");
+        }
+    }
+}
