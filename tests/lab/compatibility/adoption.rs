@@ -518,7 +518,10 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
     require_micromamba();
     let site = existing(Site::up(1), "kubeadm", None);
     let (files, process) = (site.manifest(1), site.lab.read("node01", "pgrep -x etcd"));
-    adopt(&site, "").says(&["Adopted for reading", "is a pod", "not copied: the CA key"]);
+    // The pod is a stand-in without a kubelet. Its inventory is as earlier releases wrote it.
+    let forbid_changes = || edit(&site, "managed_by: kubeadm", "read_only: true");
+    adopt(&site, "").says(&["kubeadm keeps settings", "is a pod", "not copied: the CA key"]);
+    forbid_changes();
     assert_readable(&site);
     crate::slowness::assert_complete_report(&site);
     site.lab.read("node01", "/root/ctl put lost found && /root/ctl del lost");
@@ -530,9 +533,10 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
         "stop --yes",
         "rollback",
         "restore latest --yes-restore lab",
+        "recover",
         "destroy --yes-destroy lab",
     ] {
-        site.run(command).exits(4).says(&["adopted for reading only"]);
+        site.run(command).exits(4).says(&["adopted for reading only", "managed_by: kubeadm"]);
     }
     assert_same_files(&files, &site.manifest(1));
     assert_eq!(site.lab.read("node01", "pgrep -x etcd"), process);
@@ -540,7 +544,9 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
     site.lab.read("node01", "pkill -x etcd; while pgrep -x etcd; do sleep 0.1; done");
     let (written, files) = (inventory(&site), site.manifest(1));
     shell(&site.path(""), "rm -r lab.yaml lab.pki");
-    adopt(&site, "").says(&["no process runs", "kubeadm init phase etcd local"]);
+    adopt(&site, "").says(&["no process runs", "the kubelet does not run"]);
+    forbid_changes();
+    site.run("explain").says(&["kubeadm init phase etcd local --config"]);
     assert_eq!(inventory(&site), written);
     site.run("backup").exits(0).says(&["unconfirmed copy"]);
     site.run_with("backup get -i lab.yaml latest adopted").exits(0).says(&["yes"]);
