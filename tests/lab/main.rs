@@ -60,6 +60,9 @@ fn main() -> ExitCode {
     let tests = tests![
         life::every_command_works_on_hardened_hosts,
         life::every_command_works_with_uutils,
+        kubeadm::a_killed_restore_and_its_undo_leave_no_stale_list_or_watch,
+        kubeadm::kubeadm_and_the_backup_job_keep_working,
+        kubeadm::keys_and_members_come_back,
         life::the_main_commands_work_on_hardened_hosts,
         random_changes::three_controllers_share_only_the_inventory_and_the_ca,
         ci_jobs::the_jobs_for_github_manage_staging,

@@ -91,10 +91,16 @@ pub enum Step {
     SetRoutes(BTreeMap<IpAddr, Option<IpAddr>>),
     Restore(RestoreStep),
     Extra(Extra),
+    Pod(crate::pods::PodStep),
 }
 
 /// The steps of a task on the host.
 pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> Rc<HostFiles>) -> Vec<Step> {
+    if node.host.is_pod()
+        && let Some(steps) = crate::pods::list_steps_for_pod(task, node)
+    {
+        return steps;
+    }
     let generation = || node.desired().expect("the task needs it").generation_on(node.host, node.facts);
     let record = |occasion: &Occasion| node.next_record(occasion, &generation());
     match task {
@@ -301,7 +307,7 @@ impl Site {
                 disk.retired |= disk.data.take().is_some();
                 machine.alarm = false;
             }
-            Step::NoteSuccessors(hosts) if hosts.is_empty() || !disk.prepared => {}
+            Step::NoteSuccessors(hosts) if hosts.is_empty() || (!disk.prepared && machine.pod.is_none()) => {}
             Step::NoteSuccessors(hosts) => (disk.successors, disk.left_out) = (hosts.clone(), Vec::new()),
             Step::DropPrevious => {
                 disk.previous = None;
@@ -339,6 +345,7 @@ impl Site {
             Step::SetRoutes(routes) => {
                 machine.interface.as_mut().ok_or("ip: not found")?.former_routes.clone_from(routes)
             }
+            Step::Pod(step) => crate::pods::run_pod_step(self, place, *step)?,
             Step::Extra(change) => disk.extras.change(change),
             Step::Restore(step) => self.run_restore_step(place, step)?,
             Step::RollBack => {
@@ -374,7 +381,7 @@ impl Site {
         machine.unit.failed = None;
         machine.unit.restarts = 0;
         if machine.process.is_none() {
-            if self.plays_state && machine.has_old_unit() && machine.disk.data.is_none() {
+            if self.plays_state && machine.has_old_unit() && machine.disk.data.is_none() && !machine.is_joining_pod() {
                 self.invariants.report(3, format!("the adopted unit of node{:02} was started without data", place + 1));
             }
             self.invariants

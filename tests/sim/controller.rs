@@ -223,6 +223,12 @@ impl<'a> Sim<'a> {
     pub async fn script(&self, place: usize, script: &[Step]) -> Result<(), TaskError> {
         self.connect(place).await?;
         let boot = self.site.borrow().machines[place].boot;
+        let is_pod = self.site.borrow().machines[place].pod.is_some();
+        let script: &[Step] = if is_pod {
+            &script.iter().flat_map(crate::pods::translate_step_for_pod).collect::<Vec<_>>()
+        } else {
+            script
+        };
         let streams = script
             .iter()
             .any(|step| matches!(step, Step::Unpack(_) | Step::Stage(..) | Step::Restore(RestoreStep::Unpack(_))));

@@ -10,6 +10,11 @@ use etcd_ha::host::{FOUND, HostFacts, Started, digest_of, is_ours};
 use etcd_ha::inventory::Host;
 
 impl Machine {
+    /// Whether the member is a pod whose temporary manifest lets it start without data.
+    pub fn is_joining_pod(&self) -> bool {
+        self.disk.join.is_some() && self.pod.as_ref().is_some_and(|pod| pod.is_temporary)
+    }
+
     /// Whether the next start is by the old unit.
     pub fn has_old_unit(&self) -> bool {
         self.disk.unit.as_ref().is_some_and(|unit| !is_ours(&unit.text))
@@ -45,7 +50,7 @@ pub fn check_takeover(site: &mut Site, place: usize, step: &Step) {
         step,
         Step::KeepFound | Step::InstallUnit | Step::PutAside | Step::Enable | Step::Disable | Step::Restore(_)
     );
-    if changes && site.machines[place].disk.hides_found && !site.may_take_over {
+    if changes && site.machines[place].disk.hides_found && !site.may_take_over && site.machines[place].pod.is_none() {
         site.invariants.report(19, format!("{step:?} changes the old installation on node{:02}", place + 1));
     }
 }
@@ -80,5 +85,6 @@ pub fn as_found(machine: &Machine, host: &Host, mut facts: HostFacts) -> HostFac
         facts.files.retain(|path, _| !path.starts_with(&host.paths.bin));
         facts.releases.retain(|_, _| disk.prepared);
     }
+    crate::pods::add_facts_of_pod(machine, host, &mut facts);
     recognized(host, "prod", facts)
 }

@@ -30,6 +30,7 @@
 //! 28. The advice leads from each state of the table to a healthy cluster within three commands, plus one for each host to
 //!     replace. No command is refused, no state repeats, and only a choice loses writes.
 //! 29. Outside a rotation, all copies of the PKI folder with the same CA give the same plan.
+//! 30. No API server beside a pod sees an empty or unverified member, and none stays stopped.
 
 use crate::machine::Time;
 use crate::site::Site;

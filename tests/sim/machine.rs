@@ -23,6 +23,8 @@ pub struct Machine {
     pub disk: Disk,
     pub unit: Unit,
     pub dependent: Dependent,
+    /// The manifests, if the member is a static pod of kubeadm.
+    pub pod: Option<crate::pods::Pod>,
     /// The etcd process, if it runs.
     pub process: Option<Process>,
     /// When a process last crashed, or 0.

@@ -36,6 +36,7 @@ mod mutants;
 mod network;
 mod observe;
 mod outvoted;
+mod pods;
 mod previews;
 mod promises;
 mod quota;

@@ -20,6 +20,8 @@ use std::sync::Arc;
 /// A scheduled event. The numbers are the place and the process ID.
 #[derive(Debug, Clone, Copy)]
 pub enum Event {
+    /// The timer of a pod's restart expires.
+    ReturnManifests(usize),
     /// The process listens for peers.
     Listens(usize, u32),
     /// The process begins to serve.
@@ -264,6 +266,7 @@ impl Site {
                 self.rollback(place, false);
             }
             Event::Start(place) if self.machines[place].up => self.start_member(place),
+            Event::ReturnManifests(place) => crate::pods::return_manifests(self, place, false),
             Event::Boot(place) => self.power_on(place),
             Event::Election(cluster) => self.elect_leader(cluster),
             Event::StartFault(index) => self.start_fault(self.faults[index].1),
@@ -305,7 +308,7 @@ impl Site {
             machine.unit.started = self.now;
             return self.fail(place, 203, "etcd.service: Failed at step EXEC");
         }
-        if self.plays_state && machine.has_old_unit() && machine.disk.data.is_none() {
+        if self.plays_state && machine.has_old_unit() && machine.disk.data.is_none() && !machine.is_joining_pod() {
             machine.unit.started = self.now;
             return self.fail(place, 1, "member has already been bootstrapped");
         }
@@ -433,5 +436,6 @@ impl Site {
             machine.started_by_us = false;
             self.launch(place);
         }
+        crate::pods::return_manifests(self, place, true);
     }
 }

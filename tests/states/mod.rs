@@ -111,6 +111,8 @@ dimension! {
         Ours = "ours",
         /// Another tool. `adopt` wrote the inventory while the cluster was healthy, and nothing was taken over.
         Adopted = "adopted",
+        /// kubeadm, as static pods. A stopped one has its manifest parked, and one that has failed waits for the kubelet.
+        Pods = "pods",
     }
 }
 
@@ -215,6 +217,9 @@ impl State {
             return Some("too many hosts are affected");
         }
         let first = self.host(0);
+        if self.members == 1 && self.units == Units::Pods && first == HostState::DEAD {
+            return Some("no control plane is left, and only kubeadm can create one");
+        }
         if self.members == 1 {
             return first.why_impossible(None);
         }

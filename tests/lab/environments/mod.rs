@@ -4,6 +4,7 @@ pub mod clients;
 pub mod control_plane;
 pub mod dependents;
 pub mod firewalls;
+pub mod kubeadm;
 pub mod networks;
 pub mod setups;
 pub mod side_by_side;

@@ -19,8 +19,12 @@ pub const SETTLING_TIME: Time = 5000;
 /// Breaks the cluster in the order that the table prescribes.
 pub async fn set_up_state(sequence: &Sequence<'_>, state: &State) {
     let site = &sequence.site;
-    if state.units == Units::Adopted {
+    if state.units != Units::Ours {
         sequence.adopt();
+    }
+    if state.units == Units::Pods {
+        let hosts = sequence.hosts();
+        crate::pods::turn_into_pods(&mut site.borrow_mut(), &hosts);
     }
     prepare_hosts(&mut site.borrow_mut(), state);
     sequence.pause(SETTLING_TIME).await;
@@ -130,7 +134,14 @@ fn break_process(site: &mut Site, place: usize, host: HostState) {
                 process.is_stopped_by_signal = host.process == Process::Frozen;
             }
         }
-        Process::Stopped => site.stop(place),
+        Process::Stopped => {
+            site.stop(place);
+            let machine = &mut site.machines[place];
+            if let Some(pod) = &mut machine.pod {
+                pod.is_api_server_parked = true;
+                machine.unit.enabled = false;
+            }
+        }
         Process::FailedOnce => {
             const SIGKILL: i32 = 9;
             site.fail(place, SIGKILL, "etcd.service: Main process exited, code=killed, status=9/KILL");

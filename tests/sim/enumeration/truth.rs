@@ -35,6 +35,9 @@ fn why_member_is_not_healthy(site: &Site, cluster: usize, place: usize) -> Optio
     if site.cluster_of(place) != Some(cluster) || !site.is_healthy(place) || !site.votes(place) {
         return Some("does not serve");
     }
+    if crate::pods::has_displaced_manifest(machine) {
+        return Some("lacks a manifest of kubeadm");
+    }
     if machine.disk.is_data_unlinked {
         return Some("runs on deleted files");
     }
@@ -62,7 +65,12 @@ pub fn summarize_site(site: &Site) -> String {
         let disk = &machine.disk;
         let is_started = matches!(machine.unit.phase, Phase::Running | Phase::Waiting);
         let process = [is_started, machine.is_frozen(), site.is_healthy(place)];
-        let host = [site.is_reached(place), machine.has_port_taken, disk.is_data_unlinked];
+        let host = [
+            site.is_reached(place),
+            machine.has_port_taken,
+            crate::pods::has_displaced_manifest(machine),
+            disk.is_data_unlinked,
+        ];
         let data = disk.data.as_ref().map(|data| format!("{} {} {}", data.cluster, data.member, data.has_large_file));
         text += &format!("{process:?} {host:?} {data:?} {:?}\n", disk.active);
     }

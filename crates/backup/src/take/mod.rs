@@ -176,7 +176,9 @@ async fn warn_unless_adopted_cluster(facts_cache: &FactsCache, notifier: Notifie
         return;
     }
     // Once etcd-ha has its own configuration on the host, a restore may have changed the ID, so a difference means nothing.
-    let is_managed = facts_cache.get_or_observe(host).await.is_ok_and(|facts| facts.config.active.is_some());
+    let is_managed = facts_cache.get_or_observe(host).await.is_ok_and(|facts| {
+        facts.config.active.is_some() || model::cluster::pods::find_expected_cluster_id(adopted, &facts) == served
+    });
     if !is_managed {
         notifier
             .warn(format!("{} serves cluster {served}, but `adopted.cluster_id` is {}", host.name, adopted.cluster_id));

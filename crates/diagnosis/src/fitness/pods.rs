@@ -61,6 +61,12 @@ fn find_obstacle_to_start(host: &Host, facts: &HostFacts, pod: &StaticPod) -> Op
     if !pod.kubelet_runs {
         return object("the kubelet does not run".to_owned(), "run `systemctl start kubelet` on that host");
     }
+    if let Some(address) = model::cluster::bootstrap::Found::on(host, facts).lost_address {
+        return object(
+            format!("`{manifest}` is for {address}, which the host no longer has"),
+            "give the host that address back",
+        );
+    }
     if pod.flag("data-dir").map(|folder| folder.trim_end_matches('/')) != Some(&host.paths.data) {
         let message = format!("`{manifest}` has no line `- --data-dir={}`", host.paths.data);
         return object(

@@ -43,6 +43,15 @@ pub(super) fn add_lost_address(
     findings: &mut Vec<Finding>,
 ) {
     let mut finding = Finding::of(node.host, Cause::AddressLost { old_address });
+    if node.host.is_pod() {
+        // kubeadm has written the address into the manifests and the certificates of the whole control plane.
+        findings.iter_mut().for_each(Finding::demote);
+        let step = format!(
+            "give the host {old_address} back, and write that into the inventory; or run `kubeadm reset` and `kubeadm join` there"
+        );
+        findings.push(finding.by_hand(ManualStep::RestoreAddress, step));
+        return;
+    }
     findings.iter_mut().filter(|other| is_ended_by_move(&other.cause)).for_each(Finding::demote);
     // A member that is rebuilt gets the new address anyway.
     if !findings.iter().any(Finding::is_fault) {

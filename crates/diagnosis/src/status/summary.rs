@@ -145,7 +145,10 @@ impl ClusterStatus {
         if is_in_headline || matches!(finding.subject, Subject::Outsider(_)) {
             return;
         }
-        if *cause == Cause::BackupsFail {
+        if *cause == Cause::WouldFoundEmptyCluster {
+            // Nearly each cluster of kubeadm has this notice, and its steps are long.
+            self.warnings.push(format!("{}; `etcd-ha explain` has the remedy", finding.headline()));
+        } else if *cause == Cause::BackupsFail {
             self.problems.extend(self.backups.iter().flat_map(|backups| backups.problems.clone()));
         } else if is_about_value_in_row(cause) {
             self.warnings.push(line(finding, file));

@@ -5,7 +5,7 @@ use super::evidence::Halt;
 use super::next_pass::Remark;
 use super::pass::{Edit, Pass};
 use super::single_playbook::plan_playbook;
-use crate::playbook::{NamedTask, Playbook, Tasks};
+use crate::playbook::{NamedTask, Play, Playbook, Tasks};
 use crate::request::Request;
 use crate::tasks::{ControllerTaskKind, HostTaskKind, PrepareJoin, ReturnManifest};
 use etcd::identity::ClusterId;
@@ -46,6 +46,20 @@ fn adapt_playbook_to_pods(playbook: &mut Playbook) {
         Tasks::Controller(tasks) => !tasks.is_empty(),
         Tasks::Hosts { tasks, .. } => !tasks.is_empty(),
     });
+    start_api_servers_after_restore(playbook);
+}
+
+/// Adds a play that starts the API servers as soon as the restored members are open. Otherwise they would wait for the trial of the
+/// backup job, and the restore would count as complete without them.
+fn start_api_servers_after_restore(playbook: &mut Playbook) {
+    let opens_members = |play: &Play| match &play.tasks {
+        Tasks::Hosts { tasks, .. } => tasks.iter().any(|named| matches!(named.task, HostTaskKind::OpenFence(_))),
+        Tasks::Controller(_) => false,
+    };
+    let Some(position) = playbook.plays.iter().position(opens_members) else { return };
+    let later_plays = playbook.plays.split_off(position + 1);
+    playbook.plays.extend(Playbook::of_host_task("Start the API servers", HostTaskKind::start_dependents()).plays);
+    playbook.plays.extend(later_plays);
 }
 
 /// Whether the task prepares a release, certificates or ports for etcd-ha's own unit.
@@ -67,10 +81,6 @@ fn translate_task_for_pods(named: NamedTask<HostTaskKind>) -> Vec<NamedTask<Host
         task if stages_installation(task) => Vec::new(),
         HostTaskKind::Activate(_) => vec![untitled(HostTaskKind::PrepareJoin(PrepareJoin))],
         HostTaskKind::PromoteMember(_) => vec![untitled(HostTaskKind::ReturnManifest(ReturnManifest)), named],
-        // A restore is complete only with the API servers, and they should not wait for the trial of a backup job.
-        HostTaskKind::ScheduleBackups(_) | HostTaskKind::FinishRestore(_) => {
-            vec![untitled(HostTaskKind::start_dependents()), named]
-        }
         _ => vec![named],
     }
 }

@@ -36,6 +36,7 @@ impl Cluster {
         let site = Site::prepared(&name, size, |site| match state.units {
             Units::Ours => deploy(site, size),
             Units::Adopted => install_like_kubespray(site, size),
+            Units::Pods => panic!("only the simulation plays the states of pods"),
         });
         let addresses = (1..=size).map(|host| (host, site.lab.address(host))).collect();
         Self { site, state: state.clone(), addresses, has_returned_data: false, host_count: size }
@@ -64,7 +65,7 @@ impl Cluster {
     pub fn client_certificates(&self) -> PathBuf {
         match self.state.units {
             Units::Ours => self.site.path("lab.pki"),
-            Units::Adopted => self.site.path("given"),
+            Units::Adopted | Units::Pods => self.site.path("given"),
         }
     }
 

@@ -115,3 +115,14 @@ stop_etcd_pod() {
     end_process "$pod_pid" "${etcd_grace:-20}"
   done
 }
+
+# Whether the kubelet is done with each former pod of etcd. Its last step deletes the pod's control group. A static pod has 32 digits
+# as its ID.
+is_former_pod_gone() {
+  for pod_folder in /var/lib/kubelet/pods/????????????????????????????????; do
+    if [ ! -d "$pod_folder/containers/etcd" ]; then continue; fi
+    for pod_group in /sys/fs/cgroup/kubepods*/*/*"${pod_folder##*/}"* /sys/fs/cgroup/*/kubepods*/*/*"${pod_folder##*/}"*; do
+      if [ -d "$pod_group" ]; then return 1; fi
+    done
+  done
+}

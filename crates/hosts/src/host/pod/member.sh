@@ -62,6 +62,8 @@ stop_with_others() {
 
 # Returns etcd's manifest, or a temporary one while clients must stay away or the member has to fetch its data.
 start_member() {
+  # The kubelet puts a pod off for 10 s if its predecessor is still there.
+  wait_until 5 is_former_pod_gone || :
   if [ -e fence ]; then
     place_temporary_manifest "--listen-client-urls=$(sed -n 's/^ETCD_LISTEN_CLIENT_URLS=//p' fence)" --initial-cluster-state=existing
   elif has_log; then
