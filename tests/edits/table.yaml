@@ -225,10 +225,10 @@
 
 - keys: [adopted, paths.wal_dir, hosts.unread]
   treatment: refused
-  does: "`adopt` writes these keys to describe an installation of others. With `read_only`, every deploy is refused."
+  does: "`adopt` writes these keys to describe an installation of others. With `read_only`, every deploy is refused. With `managed_by`, a deploy installs only the backup job."
   edits:
     - name: read-only
-      edit: { adopted: { cluster_id: abc, read_only: true }, paths: { wal_dir: /var/lib/etcd/member/wal }, first: { unread: true } }
+      edit: { adopted: { cluster_id: abc, read_only: true, managed_by: kubeadm }, paths: { wal_dir: /var/lib/etcd/member/wal }, first: { unread: true } }
       outcome: refused
       says: [for reading only]
 

@@ -12,7 +12,7 @@ use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::pods::build_join_file;
 use etcd_ha::host::{ApiServer, HostFacts, Manifest, Stage, StaticPod};
 use etcd_ha::inventory::Host;
-use etcd_ha::tasks::{HostTaskKind, is_fit_for_api_server};
+use etcd_ha::tasks::{HostTaskKind, may_host_return_manifests};
 
 /// No API server sees an empty or unverified member, and none stays stopped.
 pub const API_SERVERS: u8 = 30;
@@ -22,6 +22,8 @@ pub const RETURN_AFTER: Time = 60_000;
 #[derive(Debug, Clone, Default)]
 pub struct Pod {
     pub is_temporary: bool,
+    /// Whether the user has written a quota of 4 GiB into the manifest.
+    pub has_higher_quota: bool,
     pub is_api_server_parked: bool,
     /// When the host returns both manifests, unless it boots earlier.
     pub returns_at: Option<Time>,
@@ -41,7 +43,8 @@ pub enum PodStep {
 /// The steps of a task that has a script of its own for pods.
 pub fn list_steps_for_pod(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
     use RestoreStep::{DropHistory, Fence, MoveFromNew, MoveToOld, Reinstate, RequireStopped, Write};
-    let mut stop_api_server = Vec::from_iter(is_fit_for_api_server(node).then_some(Step::Pod(PodStep::ScheduleReturn)));
+    let mut stop_api_server =
+        Vec::from_iter(may_host_return_manifests(node).then_some(Step::Pod(PodStep::ScheduleReturn)));
     stop_api_server.push(Step::Pod(PodStep::ParkApiServer));
     let restart =
         [stop_api_server.clone(), vec![Step::Disable, Step::StopForGood, Step::Pod(PodStep::PlaceManifest)]].concat();
@@ -98,14 +101,20 @@ pub fn run_pod_step(site: &mut Site, place: usize, step: PodStep) -> Result<(), 
         }
         PodStep::ReturnApiServer => {
             pod.is_api_server_parked = false;
-            let has_verified_data = machine.disk.data.is_some() && !machine.disk.restores.fenced && !pod.is_temporary;
-            if !has_verified_data || !site.votes(place) {
-                site.invariants
-                    .report(API_SERVERS, format!("the API server of node{:02} returns too early", place + 1));
-            }
+            check_data_for_api_server(site, place);
         }
     }
     Ok(())
+}
+
+/// Reports an API server beside a member that has no data, unverified data, or no vote yet.
+fn check_data_for_api_server(site: &mut Site, place: usize) {
+    let machine = &site.machines[place];
+    let is_temporary = machine.pod.as_ref().is_some_and(|pod| pod.is_temporary);
+    let is_learner = site.cluster_of(place).is_some() && !site.votes(place);
+    if machine.disk.data.is_none() || machine.disk.restores.fenced || is_temporary || is_learner {
+        site.invariants.report(API_SERVERS, format!("the API server of node{:02} returns too early", place + 1));
+    }
 }
 
 /// What the host does by itself, at the time that a restart has set or at its boot.
@@ -116,10 +125,10 @@ pub fn return_manifests(site: &mut Site, place: usize, is_boot: bool) {
         return;
     }
     if machine.disk.data.is_some() {
+        pod.is_api_server_parked = false;
         site.clear_facts(place);
-        for step in [PodStep::PlaceManifest, PodStep::ReturnApiServer] {
-            run_pod_step(site, place, step).expect("the member has data");
-        }
+        run_pod_step(site, place, PodStep::PlaceManifest).expect("the member has data");
+        check_data_for_api_server(site, place);
     }
 }
 
@@ -136,16 +145,21 @@ pub fn add_facts_of_pod(machine: &Machine, host: &Host, facts: &mut HostFacts) {
     let mut flags: Vec<String> =
         variables.map(|(name, value)| format!("--{}={value}", name.to_lowercase().replace('_', "-"))).collect();
     flags.push(format!("--data-dir={}", host.paths.data));
+    flags.extend(pod.has_higher_quota.then(|| format!("--quota-backend-bytes={}", 4_u64 << 30)));
+    let is_starting = machine.stage() == Some(crate::machine::Stage::Born);
     facts.service.unit_text = None;
     facts.service.stopped_dependents.clear();
     facts.service.pod = Some(Box::new(StaticPod {
         folder: "/etc/kubernetes/manifests".to_owned(),
         manifest,
         api_server: if pod.is_api_server_parked { ApiServer::Parked } else { ApiServer::InPlace },
-        second_manifests: Vec::new(),
+        is_starting,
+        was_restarted: is_starting && machine.unit.restarts > 0,
+        volumes: vec![host.paths.data.clone()],
         kubelet_runs: true,
         flags,
         version: files.release.version.parse().ok(),
+        ..StaticPod::default()
     }));
 }
 

@@ -34,6 +34,9 @@ pub fn measure_pages_in_use(site: &Site, cluster: usize) -> u64 {
 /// Whether the member's file has reached the quota with which its process runs.
 fn is_at_quota(site: &Site, place: usize) -> bool {
     let Some(process) = &site.machines[place].process else { return false };
+    if site.machines[place].pod.as_ref().is_some_and(|pod| pod.has_higher_quota) {
+        return false;
+    }
     let size = measure_file(site, place);
     size > SMALL_FILE && size >= quota_in_file(&process.environment.text)
 }

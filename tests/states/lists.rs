@@ -47,26 +47,36 @@ pub fn two_host_states() -> Vec<State> {
             states.extend(list_states_with(&[first, second]));
         }
     }
-    shuffle(&mut states, 0);
-    states
+    let mut kinds = split_units_from_pods(states);
+    kinds.iter_mut().for_each(|states| shuffle(states, 0));
+    kinds.concat()
+}
+
+/// Separates the states with units from those with pods. Each kind gets a sample of its own, since only the simulation plays pods.
+pub fn split_units_from_pods(states: Vec<State>) -> [Vec<State>; 2] {
+    let (with_units, with_pods) = states.into_iter().partition(|state| state.units != Units::Pods);
+    [with_units, with_pods]
 }
 
 /// A few states with two affected hosts, in which every possible pair of values occurs.
 pub fn two_host_pairs() -> Vec<State> {
-    cover_pairs(&two_host_states())
+    split_units_from_pods(two_host_states()).map(|states| cover_pairs(&states)).concat()
 }
 
 /// The states of CI: every possible pair of values occurs with one affected host, and with two.
 pub fn covering_sample() -> Vec<State> {
-    let mut with_one_host = one_host_states();
-    shuffle(&mut with_one_host, 0);
-    [cover_pairs(&with_one_host), two_host_pairs()].concat()
+    let mut sample = two_host_pairs();
+    for mut with_one_host in split_units_from_pods(one_host_states()) {
+        shuffle(&mut with_one_host, 0);
+        sample.extend(cover_pairs(&with_one_host));
+    }
+    sample
 }
 
-/// Draws different states at random. They have one and two affected hosts in turn.
+/// Draws different states with units at random. They have one and two affected hosts in turn.
 pub fn draw(seed: u64, count: usize) -> Vec<State> {
-    let mut with_one_host = one_host_states();
-    let mut with_two_hosts = two_host_states();
+    let [mut with_one_host, _] = split_units_from_pods(one_host_states());
+    let [mut with_two_hosts, _] = split_units_from_pods(two_host_states());
     shuffle(&mut with_one_host, seed);
     shuffle(&mut with_two_hosts, seed);
     with_one_host.into_iter().zip(with_two_hosts).flat_map(<[State; 2]>::from).take(count).collect()

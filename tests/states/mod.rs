@@ -15,7 +15,7 @@
 
 mod lists;
 
-pub use lists::{covering_sample, draw, one_host_states, two_host_pairs, two_host_states};
+pub use lists::{covering_sample, draw, one_host_states, split_units_from_pods, two_host_pairs, two_host_states};
 use std::fmt;
 use std::str::FromStr;
 

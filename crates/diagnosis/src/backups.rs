@@ -77,6 +77,11 @@ impl BackupStatus {
         if timers.is_empty() {
             return (!unread.is_empty()).then(|| Self { unread, ..Self::default() });
         }
+        let has_no_job = timers.iter().all(|(_, timer)| timer.is_none());
+        if has_no_job && cluster.inventory.hosts.iter().any(|host| host.is_read_only()) {
+            let problem = "`backup.schedule` has no effect with `adopted.read_only`; for kubeadm's pods, write `managed_by: kubeadm` instead";
+            return Some(Self { problems: vec![problem.to_owned()], unread, ..Self::default() });
+        }
         Some(Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
     }
 

@@ -7,6 +7,7 @@ pub use work::KubeadmsWork;
 use super::cause::Cause;
 use super::command::{Command, command_line};
 use super::finding::Finding;
+use super::manual_step::ManualStep;
 use super::remedy::{Fix, Remedy};
 use model::cluster::Cluster;
 use model::cluster::pods::has_founded_empty_cluster;
@@ -14,6 +15,8 @@ use model::inventory::{Host, Inventory};
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 const ALLOW_CHANGES: &str = "write `managed_by: kubeadm` in the place of `read_only: true` in the inventory";
+const CHANGE_OPTIONS: &str = "edit `etcd.local.extraArgs` with `kubectl -n kube-system edit configmap kubeadm-config`, and run \
+                              `kubeadm upgrade node` on one control-plane node after the other";
 /// Renews the certificates of etcd and of its clients on one host.
 const RENEW_CERTIFICATES: &str = "for name in etcd-server etcd-peer etcd-healthcheck-client apiserver-etcd-client; do kubeadm certs renew $name; done";
 
@@ -147,6 +150,15 @@ pub fn leave_files_to_kubeadm(cluster: &Cluster<'_>, mut finding: Finding) -> Fi
     if let Some(steps) = list_steps_of_kubeadm(&finding, cluster.inventory) {
         finding.remedies = steps;
         return finding;
+    }
+    let is_about_quota =
+        |remedy: &Remedy| matches!(remedy, Remedy::Manual(ManualStep::MakeRoom | ManualStep::RaiseQuota, _));
+    if finding.remedies.iter().any(is_about_quota) || matches!(finding.cause, Cause::NearQuota(_)) {
+        finding.remedies.retain(|remedy| !writes_files_of_member(remedy));
+        let step = format!(
+            "a pod takes its quota from `--quota-backend-bytes` in {MANIFEST}, not from the inventory. To keep that flag, {CHANGE_OPTIONS}"
+        );
+        finding.remedies.push(Remedy::text(step));
     }
     if finding.is_fault() && finding.cause != Cause::BackupsFail && finding.remedies.iter().any(writes_files_of_member)
     {

@@ -107,6 +107,12 @@ pub fn raise_quota(site: &mut Site) -> bool {
     if site.inventory.contains(SETTING) {
         return false;
     }
+    for machine in &mut site.machines {
+        if let Some(pod) = &mut machine.pod {
+            pod.has_higher_quota = true;
+            machine.facts = None;
+        }
+    }
     site.inventory = site.inventory.replace("etcd:\n", &format!("etcd:\n{SETTING}"));
     true
 }

@@ -30,9 +30,10 @@ fn select_states(selection: &str) -> Vec<State> {
             let for_pairs = two_host_pairs();
             let mut others = two_host_states();
             others.retain(|state| !for_pairs.contains(state));
-            others.truncate(RANDOM_TWO_HOST_STATES);
-            [for_pairs, others].concat()
+            let [with_units, with_pods] = crate::states::split_units_from_pods(others);
+            [&for_pairs, &with_units[..RANDOM_TWO_HOST_STATES], &with_pods[..RANDOM_TWO_HOST_STATES / 4]].concat()
         }
+        "pods" => select_states("full").into_iter().filter(|state| state.units == crate::states::Units::Pods).collect(),
         "full" => [select_states("one-host"), select_states("two-hosts")].concat(),
         texts => texts.split_whitespace().map(|text| text.parse().unwrap()).collect(),
     }

@@ -28,8 +28,8 @@ fn the_sample_has_every_pair_of_values() {
 /// `docs/states.md` has these numbers. A rule that excludes more states shows here.
 #[test]
 fn the_table_has_as_many_states_as_the_manual_says() {
-    assert_eq!(one_host_states().len(), 1_494);
-    assert_eq!(two_host_states().len(), 147_288);
+    assert_eq!(one_host_states().len(), 2_239);
+    assert_eq!(two_host_states().len(), 220_932);
 }
 
 #[test]

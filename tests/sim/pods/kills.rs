@@ -72,18 +72,21 @@ fn is_restore_complete(sequence: &Sequence<'_>, case: &Case) -> bool {
 
 fn kill_at_each_step(case: &Case) {
     let runner = Runner::new();
+    // A restore has about a hundred steps. Only the full tier has the time for each.
+    let is_full_tier = std::env::var("ETCD_HA_SIM_STATES").is_ok_and(|states| states == "full");
+    let stride = if is_full_tier { 1 } else { 7 };
     for reboots in [false, true] {
         let was_killed = Cell::new(true);
-        let mut step = 0;
+        let mut step = if reboots { stride / 2 } else { 0 };
         while was_killed.get() {
-            step += 1;
+            step += stride;
             let (violation, trace) = runner.on_cluster(3, step as u64, true, async |sequence| {
                 set_up(sequence, case).await;
                 was_killed.set(kill_and_finish(sequence, case, step, reboots).await);
             });
             assert!(violation.is_none(), "{trace}\n`{}`, step {step}, reboot {reboots}: {violation:?}", case.command);
         }
-        assert!(step > 5, "`{}` has hardly any steps", case.command);
+        assert!(step > stride + 3, "`{}` has hardly any steps", case.command);
     }
 }
 

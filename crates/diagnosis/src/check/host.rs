@@ -229,7 +229,7 @@ fn time_zone(zone: &str, skew: f64) -> CheckResult {
 
 fn open_files(files: u64) -> CheckResult {
     let measured = if files == u64::MAX { "unlimited".to_owned() } else { files.to_string() };
-    let threshold = format!("{OPEN_FILES}, as the unit asks; etcd does not start with {RESERVED_FILES} or fewer");
+    let threshold = format!("{OPEN_FILES}; etcd does not start with {RESERVED_FILES} or fewer");
     let verdict = match files {
         OPEN_FILES.. => Verdict::Ok,
         0..=RESERVED_FILES => Verdict::Failed,
@@ -238,7 +238,7 @@ fn open_files(files: u64) -> CheckResult {
     CheckResult::new("open files", verdict, measured)
         .expected(threshold, Source::ETCD)
         .whole("files", files)
-        .hint("systemd cannot set a higher limit: raise `fs.nr_open`, or the container's limit of open files")
+        .hint("no process can get a higher limit: raise `fs.nr_open`, or the container's limit of open files")
 }
 
 #[cfg(test)]

@@ -6,22 +6,28 @@ use common::shell::quote;
 use model::host::{HostFacts, Manifest, StaticPod};
 use model::inventory::Host;
 
+/// The flags that a temporary manifest replaces.
+const REWRITTEN_FLAGS: [&str; 4] =
+    ["--listen-client-urls", "--initial-cluster", "--initial-cluster-state", "--initial-cluster-token"];
+
 /// How the protection from an empty cluster outlasts an upgrade.
 pub(crate) const KEEP_PROTECTION: &str = "`kubeadm upgrade` writes the manifest anew, so also add `initial-cluster-state` with the value \
                                           `existing` to `etcd.local.extraArgs` in the ConfigMap `kubeadm-config`";
 
-/// Returns the shell command that moves a second manifest out of the kubelet's folder.
+/// Returns the shell command that moves a second manifest out of the kubelet's folder. A pod's only manifest gets kubeadm's file name
+/// instead.
 pub(crate) fn build_command_to_move_away(pod: &StaticPod, manifest: &str) -> String {
-    format!("mv -n {} {}", quote(manifest), quote(&format!("{}/..", pod.folder)))
+    let target = pod.misnamed.get(manifest).map_or("..", String::as_str);
+    format!("mv -n {} {}", quote(manifest), quote(&format!("{}/{target}", pod.folder)))
 }
 
 /// Returns the shell command after which the pod refuses to start without data. The kubelet ignores a file with a dot in front.
 pub(crate) fn build_command_to_forbid_new_cluster(pod: &StaticPod) -> String {
-    let add_flag = "/--initial-cluster-state=/d; /- --data-dir=/{p;s/--data-dir=.*/--initial-cluster-state=existing/}";
-    format!(
-        "cd {} && umask 077 && sed '{add_flag}' etcd.yaml >.etcd.yaml && mv .etcd.yaml etcd.yaml",
-        quote(&pod.folder)
-    )
+    let delete_old_flag = "/--initial-cluster-state=/d";
+    // The new line begins as a copy of the line with `--data-dir`, so that it has the right indentation.
+    let add_new_flag = "/^ *- .*--data-dir=/{p;s/- .*/- --initial-cluster-state=existing/}";
+    let edit = format!("sed '{delete_old_flag}; {add_new_flag}' etcd.yaml >.etcd.yaml");
+    format!("cd {} && umask 077 && {edit} && mv .etcd.yaml etcd.yaml", quote(&pod.folder))
 }
 
 fn object_to_second_manifests(pod: &StaticPod) -> Vec<Objection> {
@@ -67,12 +73,17 @@ fn find_obstacle_to_start(host: &Host, facts: &HostFacts, pod: &StaticPod) -> Op
             "give the host that address back",
         );
     }
-    if pod.flag("data-dir").map(|folder| folder.trim_end_matches('/')) != Some(&host.paths.data) {
-        let message = format!("`{manifest}` has no line `- --data-dir={}`", host.paths.data);
+    if !pod.volumes.iter().any(|volume| std::path::Path::new(&host.paths.data).starts_with(volume)) {
+        let message = format!("`{manifest}` does not mount `{}`", host.paths.data);
         return object(
             message,
-            "the inventory's `paths.data`, that flag and the pod's volume must name the same folder",
+            "set the host's `paths.data` in the inventory to the folder that the pod mounts for its data",
         );
+    }
+    let has_value_on_own_line = |flag: &String| REWRITTEN_FLAGS.contains(&flag.as_str());
+    if pod.flag("data-dir").is_none() || pod.flags.iter().any(has_value_on_own_line) {
+        let message = format!("`{manifest}` does not list etcd's flags as kubeadm does");
+        return object(message, "write each flag on a line of its own, as `- --NAME=VALUE`");
     }
     if pod.flags.iter().any(|flag| flag == "--force-new-cluster" || flag == "--force-new-cluster=true") {
         return object(

@@ -1,6 +1,6 @@
 //! What kubeadm keeps for itself, and how the user does it there.
 
-use super::RENEW_CERTIFICATES;
+use super::{CHANGE_OPTIONS, MANIFEST, RENEW_CERTIFICATES};
 
 /// A change that etcd-ha refuses on static pods of kubeadm.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -9,6 +9,8 @@ pub enum KubeadmsWork {
     Version,
     #[error("kubeadm decides the members' settings, and the pod on `{host}` lacks the inventory's `{option}`")]
     Setting { option: String, host: String },
+    #[error("the data has {size} bytes, which is not below the quota in the pods' manifests")]
+    Quota { size: u64 },
     #[error("kubeadm writes the members' manifests")]
     Manifests,
     #[error("kubeadm issues the members' certificates")]
@@ -29,13 +31,14 @@ impl KubeadmsWork {
     /// How the user makes the change.
     #[must_use]
     pub fn describe_way(&self) -> String {
-        const CHANGE_OPTIONS: &str = "edit `etcd.local.extraArgs` with `kubectl -n kube-system edit configmap kubeadm-config`, and run \
-                                      `kubeadm upgrade node` on one control-plane node after the other";
         match self {
             Self::Version => "run `kubeadm upgrade apply` on one control-plane node, and `kubeadm upgrade node` on each other one; the \
                               inventory's `etcd.version` only follows"
                 .to_owned(),
             Self::Setting { .. } => format!("delete the setting from the inventory; or {CHANGE_OPTIONS}"),
+            Self::Quota { .. } => format!(
+                "write a higher `--quota-backend-bytes` into {MANIFEST} on each host. To keep that flag afterwards, {CHANGE_OPTIONS}"
+            ),
             Self::Manifests => format!("to change them, {CHANGE_OPTIONS}"),
             Self::Certificates => format!("run `{RENEW_CERTIFICATES}` on each control-plane node"),
             Self::NewNode { .. } => "run `kubeadm join --control-plane` there, and give the host an entry like the others in the \

@@ -77,7 +77,7 @@ common::scripts! {
     ];
 
     /// The functions with which [`ObserveScript`] reports a static pod.
-    ObservePodScript in ObserveScript {} = [POD_FILES, include_str!("observe/pod.sh")];
+    ObservePodScript in ObserveScript {} = [LISTENS, POD_FILES, include_str!("observe/pod.sh")];
 
     /// Prints the unit's journal, its state over time, and who listens on the ports.
     CloseUpScript { unit, data, ports, lines_at_most, bytes_at_most } =
@@ -119,7 +119,7 @@ common::scripts! {
     PodMemberScript in MemberScript { data, wal_folder, pod_folder, return_unit, return_script, run_return } =
         [POD_FILES, POD_PROGRAMS, POD_MANIFESTS, POD_API_SERVER, include_str!("pod/member.sh")];
 
-    /// Returns the parked manifests. The host stores it, and runs it without the controller.
+    /// Puts the parked manifests back. The host stores it, and runs it without the controller.
     ReturnManifestsScript { data, wal_folder, peer_port, return_unit } =
         [SYNC, LISTENS, POD_FILES, POD_MANIFESTS, POD_API_SERVER, include_str!("pod/return.sh")];
 

@@ -33,7 +33,7 @@ fn build_preparation_for_pod(host: &Host) -> String {
         calls += &format!("; link_certificate {name} {}", common::shell::quote(path));
     }
     // A plan runs the job with the argument `denied`, and must change nothing.
-    format!("{}if [ \"${{1:-}}\" != denied ]; then {calls}; fi\n", build_pod_program_functions(&layout))
+    format!("{}is_pod=yes\nif [ \"${{1:-}}\" != denied ]; then {calls}; fi\n", build_pod_program_functions(&layout))
 }
 
 impl BackupJob {

@@ -21,7 +21,14 @@ pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
     if facts.installation().is_foreign() && facts.config.environment.as_deref().is_some_and(is_ours) {
         // The inventory is the only description of its options in our terms.
         let Tls { clients, peers, .. } = served(&present_options(facts)?, &host.tls)?;
-        return Some(Host { tls: Tls { clients, peers, ..host.tls.clone() }, ..host.clone() });
+        let mut deployed = Host { tls: Tls { clients, peers, ..host.tls.clone() }, ..host.clone() };
+        if let Some(pod) = facts.managed_pod() {
+            // A pod keeps the quota of its manifest, whatever the inventory says.
+            const QUOTA: &str = "quota-backend-bytes";
+            deployed.settings.remove(QUOTA);
+            deployed.settings.extend(pod.flag(QUOTA).map(|bytes| (QUOTA.to_owned(), bytes.to_owned())));
+        }
+        return Some(deployed);
     }
     let mut deployed = deployed_entry(host, facts)?;
     if deployed.address != host.address {

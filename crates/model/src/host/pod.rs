@@ -3,6 +3,7 @@
 use super::{HostLayout, UnitState, decode};
 use crate::scripts::PodProgramsScript;
 use semver::Version;
+use std::collections::BTreeMap;
 
 /// The name of the API server among the dependents of a member.
 pub const API_SERVER: &str = "kube-apiserver";
@@ -16,7 +17,15 @@ pub struct StaticPod {
     pub api_server: ApiServer,
     /// The paths of further files that define the pod of etcd or of the API server.
     pub second_manifests: Vec<String>,
+    /// kubeadm's file name for each of those paths whose file is the only manifest of its pod.
+    pub misnamed: BTreeMap<String, String>,
     pub kubelet_runs: bool,
+    /// Whether etcd's process has not loaded its data yet.
+    pub is_starting: bool,
+    /// Whether the kubelet has started that process after another one had ended.
+    pub was_restarted: bool,
+    /// The host's folders that the pod mounts.
+    pub volumes: Vec<String>,
     /// etcd's flags in kubeadm's manifest, each as `--NAME=VALUE`.
     pub flags: Vec<String>,
     /// The version in the tag of the image.
@@ -58,6 +67,14 @@ impl StaticPod {
             ("api-server", "parked") => self.api_server = ApiServer::Parked,
             ("api-server", "starting") => self.api_server = ApiServer::Starting,
             ("second-manifest", _) => self.second_manifests.push(value.to_owned()),
+            ("misnamed", _) => {
+                self.misnamed.extend(value.split_once(' ').map(|(name, path)| (path.to_owned(), name.to_owned())))
+            }
+            ("starting", _) => self.is_starting = true,
+            ("restarted", _) => self.was_restarted = true,
+            ("volumes", _) => {
+                self.volumes = decode(value).lines().map(|path| path.trim_end_matches('/').to_owned()).collect()
+            }
             ("kubelet", _) => self.kubelet_runs = true,
             ("flags", _) => self.flags = decode(value).lines().map(str::to_owned).collect(),
             ("image", _) => self.version = parse_version_of_image(value),
@@ -88,9 +105,11 @@ impl StaticPod {
             (0, _) if is_wanted_by_kubelet => ("activating", "auto-restart"),
             (0, _) => ("inactive", "dead"),
             (_, Manifest::Parked) => ("deactivating", "stop"),
+            _ if self.is_starting => ("activating", "start"),
             _ => ("active", "running"),
         };
         let mut unit = UnitState { active: active.into(), sub: sub.into(), main_pid: pid, ..UnitState::not_found() };
+        unit.restarts = u32::from(self.was_restarted);
         if self.manifest != Manifest::Missing {
             unit.load = "loaded".into();
             unit.enabled = if is_wanted_by_kubelet { "enabled" } else { "disabled" }.into();

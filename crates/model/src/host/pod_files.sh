@@ -6,11 +6,12 @@ MANIFESTS=$(sed -n "s/^staticPodPath: *[\"']\{0,1\}\(\/[^\"' ]*[^\"' \/]\).*/\1/
 MANIFESTS=${MANIFESTS:-/etc/kubernetes/manifests}
 # The kubelet runs each manifest in its folder, whatever the name of the file. So the manifests of stopped pods wait beside it.
 PARKED=${MANIFESTS%/*}/etcd-ha-parked
-# The first line of a manifest that etcd-ha has derived from kubeadm's.
-TEMPORARY_MARK='# Temporary manifest of etcd-ha. The original is in the folder etcd-ha-parked.'
+# This flag marks a manifest that etcd-ha has derived from kubeadm's. It has no effect on a member of an existing cluster, and unlike
+# a comment, it outlasts each editor.
+TEMPORARY_MARK=--initial-cluster-token=etcd-ha-temporary-manifest
 
 # is_temporary FILE
-is_temporary() { { IFS= read -r manifest_header <"$1"; } 2>/dev/null && [ "$manifest_header" = "$TEMPORARY_MARK" ]; }
+is_temporary() { grep -qsF -e "$TEMPORARY_MARK" "$1"; }
 
 # is_in_place NAME: whether kubeadm's own manifest with that file name is in the kubelet's folder.
 is_in_place() { [ -f "$MANIFESTS/$1" ] && ! is_temporary "$MANIFESTS/$1"; }
@@ -23,14 +24,17 @@ find_original() {
   [ -f "$original" ]
 }
 
-# Prints the image of etcd's pod.
-print_etcd_image() {
-  if find_original etcd.yaml; then sed -n 's/^[ -]*image: *//p' "$original" | tr -d "\"'" | head -n 1; fi
+# print_manifest_values PREFIX: prints the word after each such beginning of a line in etcd's manifest, without quotes and comments.
+print_manifest_values() {
+  if find_original etcd.yaml; then tr -d "\"'\r" <"$original" | sed -n "s/^ *\(- *\)\{0,1\}$1 *\([^ ]*\).*/\2/p"; fi
 }
 
-# defines_pod FILE POD: whether a manifest, in YAML or JSON, gives its pod that name.
+print_etcd_image() { print_manifest_values image: | head -n 1; }
+
+# defines_pod FILE POD: whether a manifest, in YAML or JSON, gives its pod that name. A label `name` is indented further.
 defines_pod() {
-  sed -n '/^metadata:/,/^[a-z]/p' "$1" | grep -Eq "(^|[{,]) *name: *[\"']?$2[\"']?[[:space:]]*(\$|[,}#])" ||
+  indentation=$(sed -n '/^metadata:/,$s/^\(  *\)[a-z].*/\1/p' "$1" | head -n 1)
+  sed -n '/^metadata:/,/^[a-z]/p' "$1" | grep -Eq "(^$indentation|^metadata:.*[{,] *)name: *[\"']?$2[\"']?[[:space:]]*(\$|[,}#])" ||
     tr -d ' \t\r\n' <"$1" | grep -q "\"metadata\":{.*\"name\":\"$2\".*\"spec\":"
 }
 
@@ -63,5 +67,7 @@ find_pod_process() {
   return 1
 }
 
-find_etcd_process() { find_pod_process etcd "(--data-dir=)?$DATA/?"; }
+# The pod may see the data folder under another path than the host.
+data_in_pod=$(print_manifest_values --data-dir= 2>/dev/null | tail -n 1)
+find_etcd_process() { find_pod_process etcd "(--data-dir=)?($DATA|${data_in_pod:-$DATA})/?"; }
 find_api_server_process() { find_pod_process kube-apiserver '--etcd-servers.*'; }

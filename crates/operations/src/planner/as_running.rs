@@ -31,6 +31,10 @@ pub(super) fn derive_running_inventory(
     let as_written = user_inventory.at(running_version);
     let as_running = with_deployed_hosts(cluster, as_written.clone(), rebuilt_host);
 
+    if user_inventory.has_pods() {
+        // No command of etcd-ha would give the pods what the inventory says.
+        return RunningInventory { inventory: as_running, warning: None };
+    }
     let mut differences = list_differing_host_keys(&as_written, &as_running, rebuilt_host);
     if as_running.version != user_inventory.version {
         differences.insert(format!("etcd {} instead of {}", as_running.version, user_inventory.version));

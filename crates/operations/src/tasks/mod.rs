@@ -43,7 +43,7 @@ pub use restore::swap_data::swap_data_script;
 pub(crate) use service::await_members::{AwaitMembers, is_quorum_possible_without, list_hosts_that_stay_down};
 pub(crate) use service::compact::Compact;
 pub(crate) use service::force_restart::ForceRestart;
-pub use service::pod::is_fit_for_api_server;
+pub use service::pod::may_host_return_manifests;
 pub(crate) use service::resume::Resume;
 pub(crate) use service::save_open_files::SaveOpenFiles;
 pub use service::wait_healthy::STEADY;

@@ -83,6 +83,7 @@ stopped() {
     if grep -qs 'Written by etcd-ha' "/etc/systemd/system/$name"; then v ours yes; fi
   done
   file=/etc/kubernetes/manifests/etcd.yaml
+  if [ ! -f $file ] || grep -qs etcd-ha-temporary-manifest $file; then file=/etc/kubernetes/etcd-ha-parked/etcd.yaml; fi
   case " $seen " in *' pod '*) ;; *) if [ -f $file ]; then
     v member ''
     v started-arguments "$({ echo etcd; sed -n 's/^ *- \(--.*\)/\1/p' $file; } | tr '\n' '\0' | base64 -w 0)"

@@ -15,22 +15,43 @@ report_manifests() {
   elif [ -f "$PARKED/kube-apiserver.yaml" ]; then
     v pod-api-server parked
   fi
-  list_second_manifests | while IFS= read -r second_manifest; do v pod-second-manifest "$second_manifest"; done
+  list_second_manifests | while IFS= read -r second_manifest; do
+    v pod-second-manifest "$second_manifest"
+    for pod in etcd kube-apiserver; do
+      if ! find_original "$pod.yaml" && defines_pod "$second_manifest" "$pod"; then v pod-misnamed "$pod.yaml $second_manifest"; fi
+    done
+  done
 }
 
 # Reports how kubeadm's manifest starts etcd.
 report_pod_options() {
   if ! find_original etcd.yaml; then return 0; fi
-  v pod-flags "$(sed -n "s/^ *- *[\"']\{0,1\}\(--[^\"' ]*\).*/\1/p" "$original" | base64 -w 0)"
+  v pod-flags "$(print_manifest_values '- *--' | sed 's/^/--/' | base64 -w 0)"
+  v pod-volumes "$(print_manifest_values path: | base64 -w 0)"
   v pod-image "$(print_etcd_image)"
 }
 
-# Reports the end of the newest log of etcd's pod like a unit's journal. Each line begins with the time, the stream and a flag.
+# Prints the paths of the logs of etcd's containers, the newest first.
+list_pod_logs() { ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log; }
+
+# report_pod_log FILE: reports its end like a unit's journal. Each line begins with the time, the stream and a flag.
 report_pod_log() {
-  # shellcheck disable=SC2012
-  newest_log=$(ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)
-  if [ -z "$newest_log" ]; then return 0; fi
-  v journal "$(tail -n 400 "$newest_log" | cut -d ' ' -f 4- | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
+  if [ -z "$1" ]; then return 0; fi
+  v journal "$(tail -n 400 "$1" | cut -d ' ' -f 4- | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
+}
+
+# Reports a process `pid` that has not loaded its data yet: only then does etcd open the port for the kubelet's probes. It may be about
+# to crash like the container before it.
+report_start_of_pod() {
+  probe_port=$(tr '\0' '\n' <"/proc/$pid/cmdline" | sed -n 's/^--listen-metrics-urls=.*:\([0-9]\{1,5\}\)$/\1/p' | tail -n 1)
+  if [ -z "$probe_port" ] || listens "$probe_port"; then return 0; fi
+  v pod-starting yes
+  v work "$(work)"
+  newest_log=$(list_pod_logs | sed -n 1p) former_log=$(list_pod_logs | sed -n 2p)
+  if [ -n "$former_log" ] && [ "${former_log%/*}" = "${newest_log%/*}" ]; then
+    v pod-restarted yes
+    report_pod_log "$former_log"
+  fi
 }
 
 # Reports the pod's manifests and its process, and sets `adopted_pid` to that process.
@@ -41,8 +62,8 @@ report_static_pod() {
   if find_etcd_process && start_facts=$(started "$pod_pid"); then
     adopted_pid=$pod_pid
     printf '%s\n' "$start_facts"
-    (pid=$pod_pid; report_incoming_snapshot)
+    (pid=$pod_pid; report_incoming_snapshot; report_start_of_pod)
   elif [ -e "$MANIFESTS/etcd.yaml" ]; then
-    report_pod_log
+    report_pod_log "$(list_pod_logs | sed -n 1p)"
   fi
 } 2>/dev/null

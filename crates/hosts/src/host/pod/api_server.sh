@@ -30,12 +30,13 @@ stop_api_server() {
 
 is_api_server_ready_or_pause() { is_api_server_ready || { sleep 0.2; false; }; }
 
-# start_api_server SECONDS: returns its manifest, and waits for it. Prints `not ready` if the server was ready before its stop, but is
+# start_api_server SECONDS: puts its manifest back, and waits for it. Prints `not ready` if the server was ready before its stop, but is
 # not within that time. Any other server gets half a minute.
 start_api_server() {
   unpark kube-apiserver.yaml
   if [ -e "$WAS_READY" ]; then
-    wait_until "$1" is_api_server_ready_or_pause || echo 'not ready'
+    # The file stays, so that no later run goes on to the next API server.
+    wait_until "$1" is_api_server_ready_or_pause || { echo 'not ready'; return 0; }
   elif is_in_place kube-apiserver.yaml; then
     wait_until 30 is_api_server_ready_or_pause || :
   fi

@@ -52,7 +52,7 @@ unpark() {
 
 # print_temporary_manifest FLAG...: prints etcd's parked manifest with these flags, each `--NAME=VALUE`, in the place of its own.
 print_temporary_manifest() {
-  printf '%s\n' "$TEMPORARY_MARK"
+  echo "# Temporary manifest of etcd-ha. The original is in $PARKED."
   has_added_flags=
   while IFS= read -r manifest_line || [ -n "$manifest_line" ]; do
     for flag; do
@@ -69,7 +69,7 @@ print_temporary_manifest() {
 
 # place_temporary_manifest FLAG...: starts etcd's parked pod with other flags.
 place_temporary_manifest() {
-  (umask 077; print_temporary_manifest "$@" >"$PARKED/.temporary")
+  (umask 077; print_temporary_manifest "$@" "$TEMPORARY_MARK" >"$PARKED/.temporary")
   sync "$PARKED/.temporary"
   place "$PARKED/.temporary" etcd.yaml
 }

@@ -4,7 +4,8 @@
 # The working folder is the member's config folder.
 
 # `kubeadm join` has given the host a new member, to which these files do not apply.
-if is_in_place etcd.yaml; then unretire; rm -f join; fi
+if is_in_place etcd.yaml; then unretire; rm -f join; drop_parked_copy etcd.yaml; fi
+if is_in_place kube-apiserver.yaml; then drop_parked_copy kube-apiserver.yaml; fi
 
 # Keeps the host from returning the manifests by itself.
 cancel_return() {
@@ -60,7 +61,7 @@ stop_with_others() {
   stop_member
 }
 
-# Returns etcd's manifest, or a temporary one while clients must stay away or the member has to fetch its data.
+# Puts etcd's manifest back, or a temporary one while clients must stay away or the member has to fetch its data.
 start_member() {
   # The kubelet puts a pod off for 10 s if its predecessor is still there.
   wait_until 5 is_former_pod_gone || :

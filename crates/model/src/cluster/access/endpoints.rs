@@ -45,6 +45,10 @@ pub fn remedy(client: &Connected, inventory: &Inventory) -> String {
 /// What to tell the user once these hosts are the members.
 #[must_use]
 pub fn notes(clients: &[Connected], inventory: &Inventory, hosts: &[Host]) -> Vec<String> {
+    if inventory.has_pods() && clients.is_empty() {
+        // Each API server uses only the member on its own host.
+        return Vec::new();
+    }
     let lacks_one =
         |client: &Connected| hosts.iter().any(|host| !client.endpoints.iter().any(|url| leads_to(url, host)));
     let outdated = clients.iter().filter(|client| lacks_one(client) || !stale(client, hosts).is_empty());

@@ -62,6 +62,9 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
 /// Puts the manifests of a member's static pod and of its API server where the change leaves them.
 fn move_manifests(facts: &mut HostFacts, change: Change) {
     let Some(pod) = &mut facts.service.pod else { return };
+    if change == Change::StartDependents {
+        pod.api_server = ApiServer::InPlace;
+    }
     let is_first_start = facts.config.join.is_some() && pod.manifest != Manifest::Temporary;
     pod.manifest = match change {
         Change::Stop | Change::Retire if pod.manifest != Manifest::Missing => Manifest::Parked,

@@ -106,7 +106,7 @@ fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
 #[must_use]
 pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
     if host.is_pod() {
-        super::pods::describe_pod_like_unit(&mut facts);
+        super::pods::complete_facts_of_pod(&mut facts);
     }
     let Some(adopted) = host.adopted.filter(|adopted| host.is_pod() || is_member(host, *adopted, cluster, &facts))
     else {

@@ -4,32 +4,43 @@ use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::desired::join_file;
-use crate::host::{API_SERVER, ApiServer, HostFacts, Manifest, Stage, Started};
+use crate::host::{API_SERVER, ApiServer, HostFacts, Manifest, Stage, Started, StaticPod};
 use crate::inventory::{Adopted, Host, Supervisor};
 use etcd::identity::ClusterId;
 
-/// Fills the facts about a member's unit from those about its pod. The API server takes the part of a unit that depends on etcd.
-pub(crate) fn describe_pod_like_unit(facts: &mut HostFacts) {
+/// Completes the facts about a member's pod, so that the decisions for units apply to it.
+pub(crate) fn complete_facts_of_pod(facts: &mut HostFacts) {
     let pod = facts.service.pod.get_or_insert_default().clone();
-    let pid = facts.service.started.as_ref().map_or(0, |started| started.pid);
-    if pid == 0 {
-        facts.service.started =
-            Some(Started { arguments: pod.flags.clone(), version: pod.version.clone(), ..Started::default() });
-    }
-    facts.unit = pod.as_unit(pid);
-    facts.process = None;
-    facts.neighbours.process.take_if(|other| other.process == pid || !other.uses_data);
-    if matches!(pod.api_server, ApiServer::Parked | ApiServer::Starting) {
-        facts.service.stopped_dependents.insert(API_SERVER.to_owned());
-    }
+    describe_pod_like_unit(&pod, facts);
     if pod.manifest == Manifest::InPlace {
         // Only `kubeadm join` or the user puts the manifest of a retired member back.
         forget_retirement(facts);
         facts.config.join = None;
     }
-    // A restore leaves the pod's image alone.
+    // A restore leaves the pod's image alone, so the data from before is of the same release.
     for restore in facts.restores.last.iter_mut().chain(&mut facts.restores.previous) {
         restore.old_release = restore.record.version.to_string();
+    }
+}
+
+/// Replaces what systemd says about the member by the state of its pod. The API server counts as a unit that depends on etcd.
+fn describe_pod_like_unit(pod: &StaticPod, facts: &mut HostFacts) {
+    const NO_PROCESS: u32 = 0;
+    let pid = facts.service.started.as_ref().map_or(NO_PROCESS, |started| started.pid);
+    if pid == NO_PROCESS {
+        facts.service.started =
+            Some(Started { arguments: pod.flags.clone(), version: pod.version.clone(), ..Started::default() });
+    }
+    facts.unit = pod.as_unit(pid);
+    facts.process = None;
+    // The pod is outside of each unit, so the observation has taken it for a foreign etcd.
+    let has_rival_for_data =
+        facts.neighbours.process.as_ref().is_some_and(|other| other.uses_data && other.process != pid);
+    if !has_rival_for_data {
+        facts.neighbours.process = None;
+    }
+    if matches!(pod.api_server, ApiServer::Parked | ApiServer::Starting) {
+        facts.service.stopped_dependents.insert(API_SERVER.to_owned());
     }
 }
 
@@ -61,8 +72,7 @@ fn is_explained_by_last_restore(ClusterId(cluster_id): ClusterId, facts: &HostFa
     restore.record.cluster_id == cluster_id
 }
 
-/// Whether a pod has lost its data, and has founded an empty cluster beside the real one, which has a quorum. Its API server
-/// writes into that cluster within seconds.
+/// Whether the pod on this host has lost its data and founded an empty cluster, while the real cluster still has a quorum.
 #[must_use]
 pub fn has_founded_empty_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
     let Ok(facts) = cluster.node(host).facts().required() else { return false };
@@ -73,9 +83,11 @@ pub fn has_founded_empty_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
             let is_stray = matches!(member.issue, Some(HealthIssue::Stray(_)));
             !is_stray && member.probe.report.as_ref().is_ok_and(|report| report.status.cluster == adopted.cluster_id)
         });
-    // Data that was restored by hand has a raft snapshot from its start, and so has a cluster that was in use for long.
-    let is_young = facts.data.as_ref().is_some_and(|data| data.raft_snapshot == 0);
-    real_cluster_serves && wal.cluster != adopted.cluster_id && is_young && pod.would_found_empty_cluster()
+    let was_restored_or_used_for_long = facts.data.as_ref().is_some_and(|data| data.raft_snapshot > 0);
+    if was_restored_or_used_for_long {
+        return false;
+    }
+    real_cluster_serves && wal.cluster != adopted.cluster_id && pod.would_found_empty_cluster()
 }
 
 /// Returns the options for the first start of a member that the cluster has just added. `None` for any other member.

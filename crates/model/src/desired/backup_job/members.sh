@@ -75,7 +75,18 @@ refuse_stray() {
   if [ $((apart * 2)) -gt "$all" ] || { [ "$cluster_id" != "$recorded" ] && [ $((with * 2)) -le "$all" ]; }; then
     fail "this member is not in the same cluster as the other members" data
   fi
+  if [ -n "${is_pod:-}" ]; then refuse_emptied_pod; fi
   note members "$recorded $endpoints"
+}
+
+# A pod that loses its data founds an empty cluster, perhaps with the old ID. If it is the only member, no other one contradicts it.
+refuse_emptied_pod() {
+  present_revision=$(echo "$own" | field Revision)
+  former_revision=$(cat "$ACTIVE/revision" 2>/dev/null) || :
+  if [ "$cluster_id" != "$recorded" ] || [ "$present_revision" -lt "${former_revision:-0}" ]; then
+    fail "this member's data was lost, or restored by hand; if it is the right data, \`etcd-ha deploy\` accepts it" data
+  fi
+  (enter "$ACTIVE"; require_own; echo "$present_revision" >revision)
 }
 
 # hash_at ENDPOINT REVISION: prints `COMPACTED-REVISION HASH`. Only hashes of the same range can be compared.

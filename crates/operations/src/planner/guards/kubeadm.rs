@@ -93,7 +93,7 @@ fn find_setting_that_pod_lacks(host: &Host, facts: &HostFacts, version: &Version
     None
 }
 
-/// Returns what the playbook's first task that does not work on pods would do.
+/// Looks through the playbook for a task that makes a change which only kubeadm may make, and returns the kind of that change.
 fn find_work_of_kubeadm_in(playbook: &Playbook) -> Option<KubeadmsWork> {
     playbook.plays.iter().find_map(|play| match &play.tasks {
         Tasks::Controller(tasks) => tasks.iter().find_map(|named| classify_controller_task(&named.task)),

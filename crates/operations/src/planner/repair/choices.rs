@@ -89,13 +89,22 @@ fn ask_for_room_before_recovery(cluster: &Cluster<'_>, finding: &mut Finding) {
     let reported_sizes = cluster.members.iter().map(|health| health.largest_database());
     let sizes_on_disk = cluster.observed().map(|(_, facts)| facts.data_files.database_size);
     let largest_size = reported_sizes.chain(sizes_on_disk).max().unwrap_or_default();
-    if cluster.inventory.hosts.iter().all(|host| has_room(largest_size, quota_in_settings(&host.settings))) {
+    // A pod has the quota of its manifest.
+    let inventory =
+        if cluster.inventory.has_pods() { &super::build_deployed_inventory(cluster) } else { cluster.inventory };
+    if inventory.hosts.iter().all(|host| has_room(largest_size, quota_in_settings(&host.settings))) {
         return;
     }
     let setting = setting_for(largest_size);
     let step = format!(
         "the data nearly fills its quota, so before a recovery, write `{setting}` into the inventory's `etcd.settings`"
     );
+    let step = if cluster.inventory.has_pods() {
+        "the data nearly fills its quota, so before a recovery, raise `--quota-backend-bytes` in each host's etcd.yaml"
+            .to_owned()
+    } else {
+        step
+    };
     finding.remedies.insert(position, Remedy::Manual(ManualStep::RaiseQuota, step));
 }
 

@@ -25,6 +25,9 @@ pub(super) fn choose_inventory_for_restore(
 ) -> Arc<Inventory> {
     let running = describe_running_cluster(&request.inventory, cluster);
     let began_with_user_inventory = running.inventory.version != restore.record.version;
+    if began_with_user_inventory && request.inventory.has_pods() {
+        return Arc::new(running.inventory.at(restore.record.version.clone()));
+    }
     if began_with_user_inventory {
         return adapt_user_inventory(request, running.inventory);
     }
@@ -50,7 +53,7 @@ pub(super) fn choose_inventory_for_data(
         return adapt_user_inventory(request, running);
     }
     let inventories_agree = differences.is_none() && running.hosts == request.inventory.hosts;
-    if inventories_agree {
+    if inventories_agree && running.version == request.inventory.version {
         return request.inventory.clone();
     }
     if let Some(mut warning) = differences {
@@ -78,6 +81,9 @@ fn must_use_user_inventory(
     running: &Inventory,
     snapshot: Option<&Snapshot>,
 ) -> bool {
+    if request.inventory.has_pods() {
+        return false;
+    }
     if request.as_inventory {
         return true;
     }

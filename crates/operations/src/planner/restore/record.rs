@@ -65,6 +65,10 @@ pub(crate) fn prepare_new_restore(
     // A later undo takes its data from a member whose hash agrees with the others now.
     evidence.require_hashes()?;
     if !fits_into_quota(inventory, snapshot) {
+        if inventory.has_pods() {
+            let higher_quota = diagnosis::kubeadm::KubeadmsWork::Quota { size: snapshot.size };
+            return Err(refused(diagnosis::refusal::AdoptionObstacle::OfKubeadm(higher_quota)));
+        }
         return Err(refused(RestoreObstacle::AboveQuota { size: snapshot.size }));
     }
     warn_of_upgrade_by_restore(snapshot, &inventory.version, remarks);

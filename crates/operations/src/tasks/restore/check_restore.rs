@@ -71,10 +71,11 @@ fn require_host_fit_for_unit(node: &HostNode<'_>) -> Result<(), TaskError> {
     refuse(unfit(node), ExitStatus::Failed)?;
     refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
     refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
-    // Another address or folder would defeat the restore. A mere setting must not hold it up.
-    let mut overridden = find_overridden_options(node.host, node.facts, &node.cluster.inventory.version);
-    overridden.retain(|overridden| !node.host.settings.contains_key(&overridden.option));
-    refuse(overridden.iter().map(object_to_override).collect(), ExitStatus::Refused)?;
+    // Drop-ins may override options. A tuning setting must not hold the restore up, unlike an address or a folder.
+    let overrides = find_overridden_options(node.host, node.facts, &node.cluster.inventory.version);
+    let is_tuning_setting = |option: &String| node.host.settings.contains_key(option);
+    let harmful_overrides = overrides.iter().filter(|entry| !is_tuning_setting(&entry.option));
+    refuse(harmful_overrides.map(object_to_override).collect(), ExitStatus::Refused)?;
     Ok(())
 }
 

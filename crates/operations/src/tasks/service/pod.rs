@@ -10,7 +10,7 @@ use hosts::host::{Script, member_script};
 use model::cluster::HostNode;
 use model::cluster::health::MemberHealth;
 use model::cluster::pods::has_expected_cluster_id;
-use model::host::{Manifest, Stage};
+use model::host::{ApiServer, Manifest, Stage};
 use std::time::Duration;
 
 /// The time limit for stopping both pods and starting etcd's.
@@ -36,8 +36,7 @@ pub(crate) fn has_temporary_manifest(node: &HostNode<'_>) -> bool {
 }
 
 /// Whether the API server may use the member: a voter that serves the cluster's verified data, and runs from kubeadm's manifest.
-#[must_use]
-pub fn is_fit_for_api_server(node: &HostNode<'_>) -> bool {
+pub(crate) fn is_fit_for_api_server(node: &HostNode<'_>) -> bool {
     let restore_stage = node.facts.restores.last.as_ref().map(|restore| restore.stage);
     let is_data_being_swapped = matches!(restore_stage, Some(Stage::Stopped | Stage::Swapped | Stage::Undoing));
     if is_data_being_swapped || has_temporary_manifest(node) {
@@ -46,10 +45,20 @@ pub fn is_fit_for_api_server(node: &HostNode<'_>) -> bool {
     node.member().is_some_and(MemberHealth::serves) && has_expected_cluster_id(node.cluster, node.facts)
 }
 
-/// The seconds after which the host returns its manifests by itself, as an input of a script. Empty, which means never, unless the
-/// API server may use the member.
+/// Whether the host may put both manifests back by itself if the controller dies. It may if the member is fit for its API server, or
+/// if that only brings back the present state.
+#[must_use]
+pub fn may_host_return_manifests(node: &HostNode<'_>) -> bool {
+    let is_nothing_parked = node
+        .facts
+        .managed_pod()
+        .is_some_and(|pod| pod.manifest == Manifest::InPlace && pod.api_server != ApiServer::Parked);
+    is_nothing_parked || is_fit_for_api_server(node)
+}
+
+/// The seconds after which the host puts its manifests back by itself, as an input of a script. Empty means never.
 fn choose_return_delay(node: &HostNode<'_>) -> String {
-    if is_fit_for_api_server(node) { RETURN_AFTER.as_secs().to_string() } else { String::new() }
+    if may_host_return_manifests(node) { RETURN_AFTER.as_secs().to_string() } else { String::new() }
 }
 
 /// Starts a new pod for the member from any state, and leaves the API server stopped. Returns whether etcd listens on its peer port.
@@ -66,7 +75,7 @@ pub(super) async fn stop_api_server(node: &HostNode<'_>, context: &TaskContext<'
     context.run(Script::new("stop the API server", &text).extend_limit(RESTART_LIMIT)).await
 }
 
-/// Returns the API server's manifest. Fails if the server was ready before its stop, but does not become ready again.
+/// Puts the API server's manifest back. Fails if the server was ready before its stop, but does not become ready again.
 pub(super) async fn start_api_server(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
     context.progress("waiting for the API server");
     let limit = context.fleet.options.health_timeout.max(API_SERVER_LIMIT);
@@ -78,6 +87,7 @@ pub(super) async fn start_api_server(node: &HostNode<'_>, context: &TaskContext<
     Err(TaskError::problem(
         ExitStatus::Failed,
         "etcd serves again, and the API server's manifest is back, but that server does not become ready",
-        "its log in /var/log/pods and `journalctl -u kubelet` on that host say why; correct that before you go on",
+        "its log in /var/log/pods and `journalctl -u kubelet` on that host say why; correct that before you go on. To go on without that server, \
+         delete /etc/kubernetes/etcd-ha-parked/.api-server-was-ready there",
     ))
 }
