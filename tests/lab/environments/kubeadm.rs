@@ -38,7 +38,7 @@ pub fn keys_and_members_come_back() {
     site.run("check").says(&["second manifest", "would found an empty cluster"]);
     site.run("restart --yes").exits(4).says(&["etcd.yaml.bak"]);
     let remedy = site.run("explain").line_with("mv -n");
-    site.run_printed_line(&remedy[remedy.find("etcd-ha").unwrap()..]).exits(0);
+    site.run_printed_line(remedy.split_once("etcd-ha ").unwrap().1).exits(0);
     site.run("restart --yes").exits(0);
     nodes.assert_all_serve(&["kept"]);
 
@@ -141,7 +141,7 @@ pub fn kubeadm_and_the_backup_job_keep_working() {
     nodes.wait_for_api_servers();
     nodes.create("late");
     nodes.on(3, "systemctl start etcd-ha-backup.service");
-    site.run_with("backup get -i lab.yaml latest /registry/secrets/shop/late").exits(0);
+    assert!(site.command("backup get -i lab.yaml latest /registry/secrets/shop/late").output().unwrap().status.success());
     try_adopt(site, "").exits(0).says(&["adopted.cluster_id"]);
 
     let manifests = nodes.manifests();

@@ -86,7 +86,7 @@ pub fn logs_folder() -> PathBuf {
     std::env::var_os("ETCD_HA_LAB_LOGS").unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into()).into()
 }
 
-fn save_journals(id: u8) {
+pub fn save_journals(id: u8) {
     let folder = logs_folder().join(format!("lab-{id}"));
     let _ = lab(id).arg("journals").arg(&folder).status();
     eprintln!("the hosts' journals are in {}", folder.display());

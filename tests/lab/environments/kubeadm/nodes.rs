@@ -18,6 +18,9 @@ struct Cleanup(u8);
 
 impl Drop for Cleanup {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            crate::fixture::save_journals(self.0);
+        }
         if std::env::var_os("ETCD_HA_LAB_KEEP").is_none() {
             let _ = Command::new(SCRIPT).arg("down").env("LAB_ID", self.0.to_string()).output();
         }

@@ -1,5 +1,4 @@
 # shellcheck shell=sh disable=SC2154,SC2034
-# inputs: DATA
 # Facts about a member in a static pod of kubeadm.
 
 # Reports where the manifests of etcd and of the API server are.

@@ -102,7 +102,7 @@ end_process() {
   wait_until 60 has_ended "$1" || { echo "process $1 does not end" >&2; exit 1; }
 }
 
-# Stops etcd's pod, and waits until its process has ended.
+# stop_etcd_pod SECONDS: stops etcd's pod, and gives its process that time to end.
 stop_etcd_pod() {
   may_be_starting=
   if [ -e "$MANIFESTS/etcd.yaml" ] && ! find_etcd_process; then may_be_starting=yes; fi
@@ -112,7 +112,7 @@ stop_etcd_pod() {
   while find_etcd_process; do
     # The kubelet may be down, or wait for an API server.
     kill "$pod_pid" 2>/dev/null || :
-    end_process "$pod_pid" "${etcd_grace:-20}"
+    end_process "$pod_pid" "$1"
   done
 }
 

@@ -44,27 +44,30 @@ block_start_for_swap() { :; }
 is_member_process() { find_etcd_process && [ "$pod_pid" = "$1" ]; }
 prevent_restart() { cancel_return; park kube-apiserver.yaml; park etcd.yaml; }
 
-# The API server goes first. While it runs without its etcd, the kubelet takes up to 100 s for each start.
-stop_member() {
+# stop_both_pods API_SERVER_SECONDS ETCD_SECONDS: the API server goes first. While it runs without its etcd, the kubelet takes up to
+# 100 s for each start.
+stop_both_pods() {
   cancel_return
-  stop_api_server "${api_server_grace:-2}"
-  stop_etcd_pod
+  stop_api_server "$1"
+  stop_etcd_pod "$2"
   dependents=kube-apiserver
 }
+stop_member() { stop_both_pods 2 20; }
 stop_unit() { stop_member; }
 disable_member() { stop_member; }
 disable_own_member() { stop_member; }
 
 # All members stop at once, so no request can finish, and a leader finds no successor.
-stop_with_others() {
-  api_server_grace=0 etcd_grace=1
-  stop_member
-}
+stop_with_others() { stop_both_pods 0 1; }
+
+# A kubelet that has not reached an API server since its own start ends no pod, and so starts no successor. A new kubelet knows only
+# the present manifests. The containers of all pods keep running.
+restart_kubelet() { systemctl try-restart kubelet || :; }
 
 # Puts etcd's manifest back, or a temporary one while clients must stay away or the member has to fetch its data.
 start_member() {
   # The kubelet puts a pod off for 10 s if its predecessor is still there.
-  wait_until 5 is_former_pod_gone || :
+  wait_until 6 is_former_pod_gone || restart_kubelet
   if [ -e fence ]; then
     place_temporary_manifest "--listen-client-urls=$(sed -n 's/^ETCD_LISTEN_CLIENT_URLS=//p' fence)" --initial-cluster-state=existing
   elif has_log; then
@@ -83,9 +86,10 @@ is_pod_listening() { listens "$PEER_PORT" && find_etcd_process; }
 # Stops the pod if it is there, and starts a new one, which has no delay from earlier crashes. Prints `listening` once the member does.
 restart_pod() {
   stop_api_server 2
-  stop_etcd_pod
+  stop_etcd_pod 20
   start_member
-  if wait_until 110 is_pod_listening; then echo listening; fi
+  wait_until 30 is_pod_listening || find_etcd_process || restart_kubelet
+  if wait_until 60 is_pod_listening; then echo listening; fi
 }
 
 # Starts the member after the data from before a restore has come back, if there was any.

@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2154,SC2034,SC2153
 # inputs: ACTIVE ENDPOINT JOB TLS
+# provided: is_pod
 # Asks the members whether this one has the cluster's data.
 
 # with_login COMMAND...: etcdctl takes a password only in an argument, which all users can read, or in its environment.
