@@ -39,11 +39,12 @@ impl Stop {
             context.output.err("That is not the cluster's name; nothing was changed.\n");
             return Ok(ExitStatus::Interrupted);
         }
+        let or_reboot = if inventory.has_pods() { "" } else { " or a reboot of the host" };
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
             confirmation: if whole_cluster { Confirmation::Never } else { Confirmation::ByInventory },
             ends: Some(if whole_cluster { "stopped" } else { "running without that member" }),
-            on_success: Box::new(|_| Ok(vec!["`etcd-ha start` or a reboot of the host starts it again".to_owned()])),
+            on_success: Box::new(move |_| Ok(vec![format!("`etcd-ha start`{or_reboot} starts it again")])),
             ..RunOptions::of("stop", Intent::Stop)
         };
         operation.run_on(inventory, &context, options)

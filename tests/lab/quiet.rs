@@ -17,6 +17,11 @@ pub use crate::slowness::{
     a_frozen_leader_is_a_cause_and_a_rolling_change_is_none, nine_of_ten_causes_are_named,
     plain_explain_names_a_disk_that_is_slow_now,
 };
+// Three control planes need both cores.
+pub use crate::kubeadm::{
+    kubeadm_and_the_backup_job_keep_working, kubeadm_gets_keys_and_members_back,
+    kubeadm_has_no_stale_list_or_watch_after_a_killed_restore_or_undo,
+};
 // A busy machine may miss that a host is far.
 pub use crate::far::{
     a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed, hosts_that_are_far_from_each_other_get_uploads,

@@ -16,7 +16,7 @@ fn set_up_shop() -> Nodes {
     nodes
 }
 
-pub fn keys_and_members_come_back() {
+pub fn kubeadm_gets_keys_and_members_back() {
     let nodes = set_up_shop();
     let (site, manifests) = (&nodes.site, nodes.manifests());
     for (command, way) in [
@@ -42,13 +42,16 @@ pub fn keys_and_members_come_back() {
     site.run("restart --yes").exits(0);
     nodes.assert_all_serve(&["kept"]);
 
-    nodes.lose_data(2);
-    site.run("repair --yes").exits(0);
-    nodes.assert_all_serve(&["kept"]);
+    for host in [2, 3] {
+        nodes.lose_data(host);
+        site.run("repair --yes").exits(0);
+        nodes.assert_all_serve(&["kept"]);
+    }
 
     nodes.create("late");
     nodes.lose_data(2);
-    nodes.lose_data(3);
+    // The manifest of the last node lists all members. Without any data, its member would rejoin by itself after an election.
+    nodes.on(3, "pkill -STOP -x etcd; rm /var/lib/etcd/member/snap/db; shred -n 1 -s 1M /var/lib/etcd/member/wal/*.wal; pkill -KILL -x etcd");
     site.run("recover --yes-restore lab").exits(0);
     nodes.assert_all_serve(&["kept", "late"]);
     assert_eq!((nodes.count_voters(), nodes.manifests()), (3, manifests));
@@ -90,7 +93,7 @@ fn kill_at_each_task(nodes: &Nodes, command: &str, tasks: &[&str], tasks_with_re
     nodes.site.run(command).exits(0);
 }
 
-pub fn a_killed_restore_and_its_undo_leave_no_stale_list_or_watch() {
+pub fn kubeadm_has_no_stale_list_or_watch_after_a_killed_restore_or_undo() {
     let nodes = set_up_shop();
     let (site, manifests) = (&nodes.site, nodes.manifests());
     site.run("backup").exits(0);
@@ -141,7 +144,9 @@ pub fn kubeadm_and_the_backup_job_keep_working() {
     nodes.wait_for_api_servers();
     nodes.create("late");
     nodes.on(3, "systemctl start etcd-ha-backup.service");
-    assert!(site.command("backup get -i lab.yaml latest /registry/secrets/shop/late").output().unwrap().status.success());
+    assert!(
+        site.command("backup get -i lab.yaml latest /registry/secrets/shop/late").output().unwrap().status.success()
+    );
     try_adopt(site, "").exits(0).says(&["adopted.cluster_id"]);
 
     let manifests = nodes.manifests();

@@ -24,7 +24,14 @@ pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
     } else {
         // A restore gives the members the inventory's addresses.
         let is_restoring = observation.cluster.unfinished_restore().is_some();
-        of_hosts.iter_mut().filter(|finding| is_restoring || !is_move(finding)).for_each(Finding::demote);
+        let has_pods = observation.cluster.inventory.has_pods();
+        for finding in &mut of_hosts {
+            // No command can start a pod before its host has the manifest's address again.
+            let is_lost_address_of_pod = has_pods && matches!(finding.cause, Cause::AddressLost { .. });
+            if !is_lost_address_of_pod && (is_restoring || !is_move(finding)) {
+                finding.demote();
+            }
+        }
         findings.extend(of_hosts);
         findings.extend(member_list::rivals(observation));
     }
