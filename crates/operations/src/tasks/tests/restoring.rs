@@ -114,7 +114,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("schedule_backups", "it is installed", installed.clone(), nothing()),
         case("schedule_backups", "its trial failed", installed.clone().facts(|facts| facts.backups.timer.as_mut().unwrap().untried = Some("full".into())),
             changes(["try the backup job again"])),
-        case("schedule_backups", "authentication was enabled", Scene { probe: Some(0), ..installed.clone() }, changes(["try the backup job again"])),
+        case("schedule_backups", "authentication was enabled", Scene { probe: Some(0), ..installed.clone() }, changes(["add a user with all rights for the backup job, and try the job again"])),
         case(r#"{"schedule_backups": {"optional": true}}"#, "no credentials", Scene { backup_job: None, ..installed.clone() }, nothing()),
         case(remove, "another host leaves", Scene { leaving: Some("node02".into()), ..installed.clone() }, nothing()),
         case(remove, "all hosts leave", installed, changes(["remove the backup timer and its credentials"])),
