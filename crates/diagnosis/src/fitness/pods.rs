@@ -119,3 +119,25 @@ pub(super) fn list_warnings_about_pod(host: &Host, facts: &HostFacts) -> Vec<Obj
     }
     warnings
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_printed_command_adds_the_flag_once() {
+        for data_line in ["    - --data-dir=/var/lib/etcd\n", "    - \"--data-dir=/var/lib/etcd\"\n"] {
+            let pod = StaticPod { folder: ".".to_owned(), ..StaticPod::default() };
+            let remedy = build_command_to_forbid_new_cluster(&pod);
+            let manifest = quote(&format!("{data_line}    - --initial-cluster-state=new\n"));
+            let script = format!(
+                "folder=$(mktemp -d); cd $folder; printf %s {manifest} >etcd.yaml; {remedy}; {remedy}; cat etcd.yaml; rm -r $folder"
+            );
+            let output = std::process::Command::new("sh").args(["-ec", &script]).output().unwrap().stdout;
+            assert_eq!(
+                String::from_utf8(output).unwrap(),
+                format!("{data_line}    - --initial-cluster-state=existing\n")
+            );
+        }
+    }
+}

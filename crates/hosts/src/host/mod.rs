@@ -15,6 +15,8 @@ mod journal;
 mod lock;
 mod lock_script;
 mod observe;
+#[cfg(test)]
+mod pod_tests;
 mod privilege;
 mod resources;
 mod run;

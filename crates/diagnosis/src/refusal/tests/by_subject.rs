@@ -135,6 +135,11 @@ fn certificates() {
 fn connections() {
     let examples = [
         ConnectionObstacle::LosesLogin,
+        ConnectionObstacle::AuthCutsOffClients { lines: "LINES".into() },
+        ConnectionObstacle::AuthWouldEnd,
+        ConnectionObstacle::AuthLocksOut,
+        ConnectionObstacle::UserTakesNoPassword { name: "app".into() },
+        ConnectionObstacle::ClientsUnchecked,
         ConnectionObstacle::CutsOffClients { lines: "LINES".into() },
         ConnectionObstacle::NoEndpointLeft {
             name: "node02".into(),
