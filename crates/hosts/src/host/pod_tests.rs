@@ -13,6 +13,7 @@ spec:
   - command:
     - etcd
     - \"--data-dir=/var/lib/etcd\"
+    - --feature-gates=InitialCorruptCheck=true
     - --initial-cluster=a=https://a:2380
     image: registry.example/etcd:3.6.5-0 # pinned
 ";
@@ -32,6 +33,7 @@ fn run(steps: &str) -> String {
 fn no_manifest_is_lost_or_overwritten() {
     let temporary = "park etcd.yaml; place_temporary_manifest --initial-cluster=new";
     for (steps, output) in [
+        (format!("{temporary}; grep -o InitialCorruptCheck.* live/*").as_str(), "InitialCorruptCheck=false\n"),
         (
             "park etcd.yaml; park etcd.yaml; ls -A live; unpark etcd.yaml; unpark etcd.yaml; ls -A parked; cat live/*",
             MANIFEST,

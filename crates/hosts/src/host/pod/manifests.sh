@@ -70,6 +70,8 @@ print_temporary_manifest() {
 # place_temporary_manifest FLAG...: starts etcd's parked pod with other flags.
 place_temporary_manifest() {
   (umask 077; print_temporary_manifest "$@" "$TEMPORARY_MARK" >"$PARKED/.temporary")
+  # Members that start at the same moment wait 7 s for each other's hashes. The check runs at the next start, from kubeadm's manifest.
+  sed -i -E 's/(InitialCorruptCheck|initial-corrupt-check)=true/\1=false/' "$PARKED/.temporary"
   sync "$PARKED/.temporary"
   place "$PARKED/.temporary" etcd.yaml
 }
