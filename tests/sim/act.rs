@@ -102,21 +102,20 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
         return steps;
     }
     let generation = || node.desired().expect("the task needs it").generation_on(node.host, node.facts);
-    let record = |occasion: &Occasion| node.next_record(occasion, &generation());
     match task {
         HostTaskKind::PrepareHost(_) => vec![Step::Prepare],
         HostTaskKind::StageRelease(_) => vec![Step::Unpack(host_files())],
         HostTaskKind::StageConfig(_) => vec![Step::Stage(generation(), host_files())],
         HostTaskKind::KeepFound(_) => vec![Step::StopTimer, Step::KeepFound],
         HostTaskKind::Activate(task) if task.only_stores_spec(node) => {
-            vec![Step::StoreSpecs(record(&task.occasion).into())]
+            vec![Step::StoreSpecs(task.record(node, &generation()).into())]
         }
         HostTaskKind::Activate(task) => {
             let join = node.desired().ok().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
-            activate(node, generation(), false, join, Some(record(&task.occasion)))
+            activate(node, generation(), false, join, Some(task.record(node, &generation())))
         }
         HostTaskKind::ActivateCertificates(_) => {
-            activate(node, generation(), false, None, Some(record(&Occasion::Maintenance)))
+            activate(node, generation(), false, None, Some(node.next_record(&Occasion::Maintenance, &generation())))
         }
         HostTaskKind::Start(_) => start(node),
         HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => start(node),

@@ -45,7 +45,8 @@ impl Activate {
     }
 
     /// The record with which the host activates this generation.
-    pub(crate) fn record(&self, node: &HostNode<'_>, generation: &str) -> model::host::SpecRecord {
+    #[must_use]
+    pub fn record(&self, node: &HostNode<'_>, generation: &str) -> SpecRecord {
         if self.always_records_deploy {
             return node.next_record_counting_deploy(&self.occasion, generation);
         }
