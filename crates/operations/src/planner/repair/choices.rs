@@ -39,7 +39,9 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
     let is_at_limit = |finding: &Finding| matches!(finding.cause, Cause::Process(fault) if fault.is_resource_limit());
     let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none() && !is_at_limit(finding));
     let has_fix = findings.iter().filter_map(Finding::fix).any(|fix| fix != Fix::Wait);
-    if !lacks_data && (has_fix || findings.iter().any(awaits_comparison_by_repair)) {
+    // The manifest and the certificates of a pod stay those of its former address.
+    let can_move_members = !cluster.inventory.has_pods();
+    if can_move_members && !lacks_data && (has_fix || findings.iter().any(awaits_comparison_by_repair)) {
         // The repair may lead to a quorum, with which a member can stay at its new address.
         for finding in findings.iter_mut() {
             finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Manual(ManualStep::RestoreAddress, _)));
