@@ -67,7 +67,7 @@ fn find_obstacle_to_start(host: &Host, facts: &HostFacts, pod: &StaticPod) -> Op
     if !pod.kubelet_runs {
         return object("the kubelet does not run".to_owned(), "run `systemctl start kubelet` on that host");
     }
-    if let Some(address) = model::cluster::bootstrap::Found::on(host, facts).lost_address {
+    if let Some(address) = model::cluster::bootstrap::find_lost_address(host, facts) {
         return object(
             format!("`{manifest}` is for {address}, which the host no longer has"),
             "give the host that address back",

@@ -128,7 +128,7 @@ fn versions(observation: &Observation<'_>) -> Option<Finding> {
         }
     }
     // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
-    if hosts.len() == 1 && inventory.hosts.iter().any(|host| host.is_of_kubeadm()) {
+    if hosts.len() == 1 && inventory.is_of_kubeadm() {
         // kubeadm has finished an upgrade, and only the inventory is behind.
         return None;
     }

@@ -68,7 +68,7 @@ fn warn_of_empty_cluster(observation: &Observation<'_>) -> Option<Finding> {
 fn report_outdated_adoption(observation: &Observation<'_>) -> Option<Finding> {
     let cluster = observation.cluster;
     let inventory = cluster.inventory;
-    if !inventory.hosts.iter().any(|host| host.is_of_kubeadm()) {
+    if !inventory.is_of_kubeadm() {
         return None;
     }
     let mut evidence = Vec::new();

@@ -2,6 +2,7 @@
 
 use super::served::{present_options, served};
 use super::without_spec::read_files;
+use crate::cluster::space::OPTION as QUOTA_OPTION;
 use crate::host::{HostFacts, is_ours};
 use crate::inventory::{Host, Tls};
 
@@ -24,9 +25,8 @@ pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
         let mut deployed = Host { tls: Tls { clients, peers, ..host.tls.clone() }, ..host.clone() };
         if let Some(pod) = facts.managed_pod() {
             // A pod keeps the quota of its manifest, whatever the inventory says.
-            const QUOTA: &str = "quota-backend-bytes";
-            deployed.settings.remove(QUOTA);
-            deployed.settings.extend(pod.flag(QUOTA).map(|bytes| (QUOTA.to_owned(), bytes.to_owned())));
+            deployed.settings.remove(QUOTA_OPTION);
+            deployed.settings.extend(pod.flag(QUOTA_OPTION).map(|bytes| (QUOTA_OPTION.to_owned(), bytes.to_owned())));
         }
         return Some(deployed);
     }

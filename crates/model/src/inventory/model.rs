@@ -160,6 +160,12 @@ impl Inventory {
         self.hosts.first()?.adopted
     }
 
+    /// Whether the members are static pods of kubeadm, also if etcd-ha only reads them.
+    #[must_use]
+    pub fn is_of_kubeadm(&self) -> bool {
+        self.hosts.iter().any(Host::is_of_kubeadm)
+    }
+
     /// Whether etcd-ha stops and starts the members as static pods of kubeadm.
     #[must_use]
     pub fn has_pods(&self) -> bool {

@@ -62,8 +62,8 @@ impl Search {
     #[must_use]
     pub fn completes(&self, inventory: &Inventory) -> bool {
         let takes_key = self.ca_key.is_some() && inventory.pki.is_without_ca_key();
-        let is_of_kubeadm = inventory.hosts.iter().any(Host::is_of_kubeadm);
-        inventory.adopted().is_some() && (takes_key || is_of_kubeadm || inventory.hosts.iter().any(is_unread))
+        inventory.adopted().is_some()
+            && (takes_key || inventory.is_of_kubeadm() || inventory.hosts.iter().any(is_unread))
     }
 }
 
@@ -84,7 +84,7 @@ impl Hosts {
             };
             done.notes.push(note);
         }
-        if inventory.hosts.iter().any(Host::is_of_kubeadm) {
+        if inventory.is_of_kubeadm() {
             let health = fleet.get_health_not_older_than(None).await?;
             update_version_and_cluster_id(inventory, &health, &mut done);
         }

@@ -56,7 +56,7 @@ fn find_work_of_kubeadm(request: &Request, cluster: &Cluster<'_>) -> Option<Kube
 /// Returns the first difference between the inventory and the pods that a deploy of the backup job would leave.
 fn find_pending_work_of_kubeadm(cluster: &Cluster<'_>) -> Option<KubeadmsWork> {
     let inventory = cluster.inventory;
-    if inventory.users != Default::default() || inventory.firewall != Firewall::default() {
+    if inventory.users.is_declared() || inventory.firewall != Firewall::default() {
         return Some(KubeadmsWork::Access);
     }
     for (host, facts) in cluster.observed() {

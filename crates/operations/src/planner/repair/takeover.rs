@@ -1,5 +1,6 @@
 //! The fixes that need a takeover.
 
+use crate::planner::guards::adopted::find_adopted_hosts;
 use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
@@ -7,11 +8,11 @@ use model::cluster::Cluster;
 
 /// Whether the remedy of the finding changes files of an installation that is not taken over.
 pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
-    let mut foreign = cluster.observed().filter(|(host, facts)| !host.is_pod() && facts.installation().is_foreign());
+    let adopted_hosts = find_adopted_hosts(cluster);
     match finding.fix() {
-        Some(Fix::RenewFound) => foreign.next().is_some(),
+        Some(Fix::RenewFound) => !adopted_hosts.is_empty(),
         Some(Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Move | Fix::Rebuild) => {
-            foreign.any(|(host, _)| finding.host() == Some(&host.name))
+            adopted_hosts.iter().any(|(host, _)| finding.host() == Some(&host.name))
         }
         _ => false,
     }
