@@ -213,7 +213,9 @@ pub fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     if let Some(message) = facts.config.rolled_back.as_deref().and_then(rolled_back) {
         note(Subject::LastChange, message);
     }
-    if let Some(message) = dependents_warning(facts).filter(|_| !host.is_pod()) {
+    if !host.is_pod()
+        && let Some(message) = dependents_warning(facts)
+    {
         note(Subject::Dependents, message);
     }
     if let Some(message) = later_package(facts) {

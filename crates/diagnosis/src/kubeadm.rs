@@ -99,7 +99,8 @@ fn list_steps_to_save_data(inventory: &Inventory, host: &Host) -> Vec<Remedy> {
 }
 
 fn list_steps_to_rejoin(inventory: &Inventory, host: &Host) -> Vec<Remedy> {
-    let (name, data) = (&host.name, &host.paths.data);
+    let name = &host.name;
+    let data = &host.paths.data;
     vec![
         Remedy::text(format!("once the others serve, take {name} off the member list if it is still there:")),
         advise_command(inventory, "etcdctl", "member list"),

@@ -121,7 +121,7 @@ async fn create_by(
     warn: impl Fn(&str),
 ) -> Result<Vec<String>, Error> {
     let table = read_user_table(fleet).await?;
-    refuse_user_of_somebody_else(fleet, &table, user).await?;
+    refuse_foreign_user(fleet, &table, user).await?;
     let change = plan_role(&table, user, was_connected);
     review(&change)?;
     let mut plan = plan_user(&fleet.inventory, &table, user, &change);
@@ -164,7 +164,7 @@ async fn add_job_users(fleet: &Fleet, plan: &mut UserPlan, warn: &impl Fn(&str))
 }
 
 /// Refuses to give a client an existing user who has more rights than requested, or a password that this machine does not know.
-async fn refuse_user_of_somebody_else(fleet: &Fleet, table: &UserTable, user: &User) -> Result<(), TaskError> {
+async fn refuse_foreign_user(fleet: &Fleet, table: &UserTable, user: &User) -> Result<(), TaskError> {
     let name = user.name.clone();
     if !table.users.contains_key(&name) {
         return Ok(());

@@ -145,7 +145,7 @@ impl ClusterFilter<'_> {
     }
 }
 
-/// Drops the files that somebody has made from an intact backup with `gzip -k` or `gunzip -k`. Such a copy has the backup's name
+/// Drops the files that a user has made from an intact backup with `gzip -k` or `gunzip -k`. Such a copy has the backup's name
 /// with another ending, and no manifest of its own.
 fn drop_copies_made_with_gzip(backups: &mut Vec<Stored>) {
     let mut originals_by_manifest = BTreeMap::new();

@@ -42,7 +42,7 @@ pub struct Opened {
     /// What the user has to know before a restore of it.
     pub warning: Option<String>,
     pub keys: Arc<Keyspace>,
-    /// The same snapshot as its host has compressed it for the download.
+    /// The gzip file of this snapshot, if the host compressed the download.
     pub(crate) compressed: Option<NewSnapshot>,
     /// Deletes the file when it is dropped.
     _temporary: Option<NewSnapshot>,

@@ -162,7 +162,7 @@ fn both_keep_the_same_backups() {
             let home = tempfile::tempdir().unwrap();
             let folder = home.path().join("backups");
             let names = write_history(&folder, &backups);
-            // Somebody has unpacked the second one. Deleting that copy would take the original's manifest along.
+            // A user has unpacked the second one. Deleting that copy would take the original's manifest along.
             fs::write(folder.join(names[1].trim_end_matches(".gz")), "unpacked").unwrap();
             run_job(shell, home.path(), &format!("KEEP={last}; rotate"));
             let is_whole = |name: &String| folder.join(name).exists() && folder.join(manifest_name(name)).exists();

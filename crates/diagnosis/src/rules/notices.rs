@@ -127,11 +127,11 @@ fn versions(observation: &Observation<'_>) -> Option<Finding> {
             hosts.entry(&report.status.version).or_default().push(&host.name);
         }
     }
-    // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
     if hosts.len() == 1 && inventory.is_of_kubeadm() {
         // kubeadm has finished an upgrade, and only the inventory is behind.
         return None;
     }
+    // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
     let newest = hosts.keys().filter_map(|version| version.parse::<Version>().ok()).max();
     let lead = |version: &Version| format!("complete the upgrade to {version}:");
     let next = match newest.filter(|newest| *newest > inventory.version) {

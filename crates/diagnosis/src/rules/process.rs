@@ -26,7 +26,9 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     if host.is_read_only() && facts.unit.is_down() {
         return Some(not_managed(observation, node));
     }
-    if let Some(pod) = facts.managed_pod().filter(|_| facts.unit.is_down()) {
+    if facts.unit.is_down()
+        && let Some(pod) = facts.managed_pod()
+    {
         if pod.manifest == Manifest::Missing {
             return Some(Finding::of(host, Cause::NotManaged).because([unit_state(facts)]));
         }

@@ -82,7 +82,8 @@ pub fn member_script(host: &Host, steps: MemberSection) -> String {
 /// Returns the shell functions that stop and start a member in a static pod.
 fn build_pod_functions(layout: &HostLayout, peer_port: u16) -> MemberSection {
     const RETURN_UNIT: &str = "etcd-ha-return-manifests";
-    let (data, wal_folder) = (&layout.paths.data, &layout.wal);
+    let data = &layout.paths.data;
+    let wal_folder = &layout.wal;
     let return_script = ReturnManifestsScript { data, wal_folder, peer_port: &peer_port, return_unit: &RETURN_UNIT };
     let functions = PodMemberScript {
         data,

@@ -27,7 +27,7 @@ disable_member() {
   systemctl reset-failed "$UNIT" 2>/dev/null || :
 }
 
-# The same, but not for a package's unit.
+# Disables and stops the member, unless its unit comes from a package.
 disable_own_member() {
   if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; stop_member; fi
 }

@@ -41,7 +41,7 @@ pub fn plan_declared_users(inventory: &Inventory, survey: &UserSurvey) -> UserPl
         plan_administrators(&mut plan, inventory);
     }
     for client in inventory.users.present_clients() {
-        // First, so that whoever has the old password never gets the new rights.
+        // First, so that a client with the old password never gets the new rights.
         if survey.password_checks.get(&client.user) == Some(&PasswordCheck::Wrong) {
             plan.set_password(&client.user);
         }

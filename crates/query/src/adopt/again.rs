@@ -119,7 +119,8 @@ impl Hosts {
         let visit = Visit::of(connection.clone(), host.ssh.ssh_address.as_deref().unwrap_or(&host.address)).await?;
         let Some(member) = visit.member(is_it)? else { return Ok(format!("{name} has no unit of others to read")) };
         let member = Member { listed: Some(listed), ..member };
-        if let Some(why) = member.why_read_only().filter(|_| !adopted.read_only && !host.is_pod()) {
+        let manages_unit = !adopted.read_only && !host.is_pod();
+        if manages_unit && let Some(why) = member.why_read_only() {
             return Err(TaskError::refused(AdoptionObstacle::OnlyReadable {
                 name: name.to_string(),
                 why: why.to_string(),

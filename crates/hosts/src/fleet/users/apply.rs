@@ -46,7 +46,7 @@ pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Pass
 }
 
 /// Returns the password that goes with a request. A user without a declared password gets a random one that is stored nowhere, so
-/// nobody can log in with it. With etcd's `--no-password` instead, that user could never get a password later.
+/// no client can log in with it. With etcd's `--no-password` instead, that user could never get a password later.
 fn choose_password(request: &AuthRequest, passwords: &Passwords) -> Zeroizing<String> {
     match request {
         AuthRequest::AddUser(user) | AuthRequest::SetPassword(user) => {

@@ -80,14 +80,16 @@ impl Found {
         };
         let mut restores = facts.restores.last.iter().chain(&facts.restores.previous).map(|restore| &restore.record);
         let restored = restores.find(|record| wal.is_some_and(|wal| wal.cluster.0 == record.cluster_id));
+        let adopted = if facts.installation().is_foreign() {
+            host.adopted.map(|adopted| crate::cluster::pods::find_expected_cluster_id(adopted, facts))
+        } else {
+            None
+        };
         Self {
             host: host.name.clone(),
             data_dir: host.paths.data.clone(),
             client_url: advertised_url(host),
-            adopted: host
-                .adopted
-                .filter(|_| facts.installation().is_foreign())
-                .map(|adopted| crate::cluster::pods::find_expected_cluster_id(adopted, facts)),
+            adopted,
             wal_dir: HostLayout::of(host).wal,
             data: facts.data.is_some(),
             configured_peer_url: read_configured_peer_url(facts).map(str::to_owned),

@@ -40,7 +40,7 @@ all_backups() {
   done | sort -r
 }
 
-# is_copy_by_hand FILE: whether the manifest describes another file, from which somebody has made this one, as with `gunzip -k`.
+# is_copy_by_hand FILE: whether the manifest describes another file, from which a user has made this one, as with `gunzip -k`.
 is_copy_by_hand() { grep -q '"file":' "${1%.db*}.json" && ! grep -qF "\"$1\"" "${1%.db*}.json"; }
 
 # format_of FILE: the version of its manifest's format.

@@ -97,15 +97,14 @@ fn ask_for_room_before_recovery(cluster: &Cluster<'_>, finding: &mut Finding) {
     if inventory.hosts.iter().all(|host| has_room(largest_size, quota_in_settings(&host.settings))) {
         return;
     }
-    let setting = setting_for(largest_size);
-    let step = format!(
-        "the data nearly fills its quota, so before a recovery, write `{setting}` into the inventory's `etcd.settings`"
-    );
     let step = if cluster.inventory.has_pods() {
         "the data nearly fills its quota, so before a recovery, raise `--quota-backend-bytes` in each host's etcd.yaml"
             .to_owned()
     } else {
-        step
+        let setting = setting_for(largest_size);
+        format!(
+            "the data nearly fills its quota, so before a recovery, write `{setting}` into the inventory's `etcd.settings`"
+        )
     };
     finding.remedies.insert(position, Remedy::Manual(ManualStep::RaiseQuota, step));
 }

@@ -183,7 +183,10 @@ async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<
 
 /// Returns the shell code that tells a pod's backup job the ID of its cluster. Empty for a unit, whose files have the ID.
 fn build_note_of_cluster_id(node: &HostNode<'_>) -> String {
-    let Some(adopted) = node.host.adopted.filter(|_| node.host.is_pod()) else { return String::new() };
+    if !node.host.is_pod() {
+        return String::new();
+    }
+    let Some(adopted) = node.host.adopted else { return String::new() };
     let cluster_id = model::cluster::pods::find_expected_cluster_id(adopted, node.facts);
     format!("{}note_cluster_id {cluster_id}\n", model::host::build_pod_program_functions(&node.layout()))
 }

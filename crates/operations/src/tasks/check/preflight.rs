@@ -44,10 +44,10 @@ impl HostTask for Preflight {
     }
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        // A host that has our unit was tried before.
         if node.host.is_pod() {
             return None;
         }
+        // A host that has our unit was tried before.
         marked_removed::probe(node).or_else(|| node.facts.service.unit_text.is_none().then(Inabilities::script))
     }
 

@@ -98,8 +98,8 @@ impl HostTask for Restart {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        // systemd is about to start a member that was killed.
         let is_parked = node.host.is_pod() && node.facts.unit.is_stopping();
+        // systemd is about to start a member that was killed.
         if is_parked || (node.facts.unit.is_down() && !node.facts.unit.comes_up()) {
             fit(node)?;
             require_safe_start(node)?;
