@@ -33,6 +33,8 @@ pub struct Found {
     pub runs: bool,
     /// Whether its process has finished its start.
     pub is_ready: bool,
+    /// Whether its process is ready although its write-ahead log is gone.
+    pub serves_without_wal: bool,
     /// Whether its process fails again and again.
     pub crashes: bool,
     /// Whether there is a write-ahead log, readable or not.
@@ -95,6 +97,7 @@ impl Found {
             configured_peer_url: read_configured_peer_url(facts).map(str::to_owned),
             lost_address: find_lost_address(host, facts),
             is_ready: facts.unit.ready(),
+            serves_without_wal: facts.login.uid == Some(0) && facts.unit.ready() && !facts.has_wal(),
             runs: facts.unit.runs(),
             crashes: facts.unit.keeps_crashing(),
             has_wal: facts.has_wal(),

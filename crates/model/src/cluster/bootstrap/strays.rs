@@ -4,7 +4,7 @@
 //! matters. Hosts that a restore left out have no say.
 
 use super::found::Found;
-use super::split::{Signs, weigh_signs};
+use super::split::{Signs, Split, weigh_signs};
 use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
 use etcd::api::{CallError, Report};
 use etcd::identity::ClusterId;
@@ -29,7 +29,7 @@ pub(super) fn is_left_out(host: &Found, all: &[Found]) -> bool {
 pub fn live_cluster(found: &[Found]) -> Option<ClusterId> {
     match weigh_signs(found) {
         Signs::DecidedByRestore(cluster) => return Some(cluster),
-        Signs::Undecided(_) => return None,
+        Signs::Undecided(split) => return break_tie_by_running_member(&split, found),
         Signs::NoConflict => {}
     }
     let voters = || found.iter().filter(|host| !is_left_out(host, found));
@@ -41,6 +41,15 @@ pub fn live_cluster(found: &[Found]) -> Option<ClusterId> {
     let live = votes.iter().find(has_majority).or_else(|| votes.iter().find(is_recorded).filter(|_| is_ours))?;
     // Data that is left may be the only good copy.
     found.iter().any(|host| host.wal.is_some_and(|wal| wal.cluster == *live)).then_some(*live)
+}
+
+/// Returns the side with the expected cluster ID if it lacks the majority only because a running member's files were deleted.
+/// This alone changes no data: [`Split::of`] still lets the user choose unless that member answers for the same side.
+fn break_tie_by_running_member(split: &Split, found: &[Found]) -> Option<ClusterId> {
+    let expected_side = split.sides.iter().find(|side| side.has_expected_id)?;
+    let members_without_wal = found.iter().filter(|host| host.serves_without_wal).count();
+    let has_majority = expected_side.hosts.len() + members_without_wal >= quorum(found.len());
+    if has_majority { Some(expected_side.cluster) } else { None }
 }
 
 /// The hosts that were set up for this cluster, and have data of another one now, with its ID.
@@ -94,7 +103,6 @@ pub fn forced_by(found: &[Found], members: &ClusterHealth) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::bootstrap::split::Split;
     use crate::cluster::gate::FirstStep;
     use crate::cluster::health::{ClusterHealth, Verdict};
     use crate::cluster::testing::State::*;
@@ -166,6 +174,21 @@ mod tests {
                 assert_eq!(strays(&found).is_empty(), live.is_none(), "{what}");
                 found.rotate_left(1);
             }
+        }
+    }
+
+    #[test]
+    fn a_member_that_serves_from_deleted_files_breaks_a_tie() {
+        for (text, live) in [
+            ("-1a 21a 11a", Some(1)),
+            ("-1a 21a 31a", None),
+            ("-1a 11a 11a 21a 21a", Some(1)),
+            ("-1a 11a 21a 21a 21a", None),
+        ] {
+            let mut found = hosts(text);
+            found[0].serves_without_wal = true;
+            assert_eq!(live_cluster(&found), live.map(ClusterId), "{text}");
+            assert!(Split::among(&found).is_some(), "{text}: only the member's answer ends the split");
         }
     }
 
