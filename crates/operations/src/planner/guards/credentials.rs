@@ -19,7 +19,8 @@ use std::sync::Arc;
 /// Whether the host's member needs certificates that the PKI folder cannot issue.
 pub(crate) fn needs_unobtainable_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     let uses_certificates = host.tls.has_certificates();
-    if !uses_certificates {
+    // A pod has kubeadm's certificates.
+    if !uses_certificates || host.is_pod() {
         return false;
     }
     let is_pki_folder_lost_or_outdated = cluster.unfit_folder().is_some();

@@ -42,11 +42,12 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
     }
     let mut findings = Vec::new();
     for finding in diagnose(&Observation::new(cluster, &details)) {
-        let mut finding = if cluster.inventory.has_pods() {
+        let finding = if cluster.inventory.has_pods() {
             diagnosis::kubeadm::leave_files_to_kubeadm(cluster, finding)
         } else {
-            drop_fixes_needing_credentials(cluster, drop_fixes_needing_certificates(cluster, finding))
+            drop_fixes_needing_certificates(cluster, finding)
         };
+        let mut finding = drop_fixes_needing_credentials(cluster, finding);
         finding.remedies.retain(
             |remedy| !matches!(remedy, Remedy::Repair(fix) if has_tried(evidence, *fix, finding.subject.name())),
         );
