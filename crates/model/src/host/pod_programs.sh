@@ -40,10 +40,11 @@ copy_pod_programs() (
   exit 1
 ) </dev/null
 
-# note_cluster_id ID: tells the backup job to which cluster the member has to belong, and lets the job accept a lower revision.
+# note_cluster_id ID: tells the backup job to which cluster the member has to belong. A new cluster may have a lower revision.
 note_cluster_id() (
   enter "$POD_FOLDER" 755
   require_own
+  if grep -qsx "HA_CLUSTER_ID=$1" etcd.conf; then exit 0; fi
   rm -f revision
   echo "HA_CLUSTER_ID=$1" >.etcd.conf.new
   sync .etcd.conf.new

@@ -84,8 +84,11 @@ refuse_stray() {
 refuse_emptied_pod() {
   present_revision=$(echo "$own" | field Revision)
   former_revision=$(cat "$ACTIVE/revision" 2>/dev/null) || :
-  if [ "$cluster_id" != "$recorded" ] || [ "$present_revision" -lt "${former_revision:-0}" ]; then
-    fail "this member's data was lost, or restored by hand; if it is the right data, \`etcd-ha deploy\` accepts it" data
+  if [ "$cluster_id" != "$recorded" ]; then
+    fail "this member has data of another cluster; if it is the right data, run \`etcd-ha adopt\` again, and \`etcd-ha deploy\`" data
+  fi
+  if [ "$present_revision" -lt "${former_revision:-0}" ]; then
+    fail "this member's data was lost, or restored by hand; if it is the right data, delete $ACTIVE/revision on its host" data
   fi
   (enter "$ACTIVE"; require_own; echo "$present_revision" >revision)
 }
