@@ -19,8 +19,8 @@ pub use crate::slowness::{
 };
 // Three control planes need both cores.
 pub use crate::kubeadm::{
-    kubeadm_and_the_backup_job_keep_working, kubeadm_gets_keys_and_members_back,
-    kubeadm_has_no_stale_list_or_watch_after_a_killed_restore_or_undo,
+    kubeadm_and_the_backup_job_keep_working, kubeadm_follows_printed_steps_and_shrinks_to_one_node,
+    kubeadm_gets_keys_and_members_back, kubeadm_has_no_stale_list_or_watch_after_a_killed_restore_or_undo,
 };
 // A busy machine may miss that a host is far.
 pub use crate::far::{

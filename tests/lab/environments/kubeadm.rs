@@ -1,6 +1,9 @@
 //! etcd in the static pods of real kubeadm. `kubectl` judges, through each API server.
 
+mod by_hand;
 mod nodes;
+
+pub use by_hand::kubeadm_follows_printed_steps_and_shrinks_to_one_node;
 
 use crate::adoption::{edit, inventory, try_adopt};
 use crate::waiting::eventually;
