@@ -11,13 +11,16 @@ use common::boxed;
 use common::error::{Error, line};
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::api::Listed;
-use etcd::identity::MemberId;
+use etcd::identity::{ClusterId, MemberId};
 use futures::future::join_all;
-use hosts::fleet::{TaskError, blocking};
+use hosts::fleet::{Fleet, TaskError, blocking};
 use hosts::host::Connection;
+use model::cluster::bootstrap::wal_head;
 use model::cluster::health::ClusterHealth;
 use model::desired::config::peer_url;
 use model::inventory::{Host, Inventory, with_cluster_id, with_entry, with_version};
+use semver::Version;
+use std::collections::BTreeSet;
 
 /// What a second adoption has added.
 pub struct Completion {
@@ -31,19 +34,41 @@ fn is_unread(host: &Host) -> bool {
     host.adopted.is_some_and(|adopted| adopted.unread)
 }
 
-/// Writes the version and the cluster ID of kubeadm's pods into the inventory's text, if all members answer and agree on the ID.
-fn update_version_and_cluster_id(inventory: &Inventory, health: &ClusterHealth, done: &mut Completion) {
-    let statuses: Vec<_> = health.reports().map(|(_, report)| &report.status).collect();
-    let agree_on_id = statuses.iter().all(|status| status.cluster == statuses[0].cluster);
-    if statuses.len() < inventory.hosts.len() || !agree_on_id {
-        done.notes.push(
-            "the version and the cluster ID stay as they are, until all members answer as one cluster".to_owned(),
-        );
-        return;
+/// Returns the ID of the cluster to which all hosts belong, by their members' answers or else by their data. `None` if they
+/// disagree, or if a host cannot be read: that host may have the only good data.
+async fn find_cluster_of_all_hosts(fleet: &Fleet, health: &ClusterHealth) -> Option<ClusterId> {
+    let mut cluster_ids = BTreeSet::new();
+    for host in &fleet.inventory.hosts {
+        if let Some(cluster_id) = health.proven_cluster(&host.name) {
+            cluster_ids.insert(cluster_id);
+            continue;
+        }
+        let facts = fleet.facts(host).await.ok()?;
+        if facts.has_wal() {
+            cluster_ids.insert(wal_head(&facts)?.cluster);
+        }
     }
-    let cluster_id = statuses[0].cluster;
-    let oldest_version = statuses.iter().filter_map(|status| status.version.parse().ok()).min();
-    let version = oldest_version.unwrap_or_else(|| inventory.version.clone());
+    if cluster_ids.len() == 1 { cluster_ids.pop_first() } else { None }
+}
+
+/// Returns the oldest version among the members. `None` unless all of them answer.
+fn find_oldest_version(inventory: &Inventory, health: &ClusterHealth) -> Option<Version> {
+    if health.reports().count() < inventory.hosts.len() {
+        return None;
+    }
+    health.reports().filter_map(|(_, report)| report.status.version.parse().ok()).min()
+}
+
+/// Writes the version and the cluster ID of kubeadm's pods into the inventory's text, if all hosts belong to one cluster.
+async fn update_version_and_cluster_id(fleet: &Fleet, health: &ClusterHealth, done: &mut Completion) {
+    let inventory = &fleet.inventory;
+    let Some(cluster_id) = find_cluster_of_all_hosts(fleet, health).await else {
+        let note = "the version and the cluster ID stay as they are, until all hosts are known to have one cluster; \
+                    if a host is gone, write `adopted.cluster_id` by hand";
+        done.notes.push(note.to_owned());
+        return;
+    };
+    let version = find_oldest_version(inventory, health).unwrap_or_else(|| inventory.version.clone());
     let values = format!("`etcd.version: {version}` and `adopted.cluster_id: \"{cluster_id}\"`");
     let path = inventory.path.display();
     match with_version(&done.text, &version).and_then(|text| with_cluster_id(&text, cluster_id)) {
@@ -86,7 +111,7 @@ impl Hosts {
         }
         if inventory.is_of_kubeadm() {
             let health = fleet.get_health_not_older_than(None).await?;
-            update_version_and_cluster_id(inventory, &health, &mut done);
+            update_version_and_cluster_id(fleet, &health, &mut done).await;
         }
         if let Some(given) = search.ca_key.as_ref().filter(|_| inventory.pki.is_without_ca_key()) {
             let usual = inventory.hosts.iter().find_map(|host| Some(key_paths(&host.tls.files.as_ref()?.ca).to_vec()));
