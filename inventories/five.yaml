@@ -12,7 +12,7 @@ etcd:
     corrupt-check-time: 24h
     feature-gates: InitialCorruptCheck=true,CompactHashCheck=true
 
-# A mirror in the data centre; the digests make it as good as the original.
+# A mirror in the data centre; archives that do not match these digests are refused.
 release:
   url: https://mirror.example.net/etcd/v{version}/etcd-v{version}-linux-{arch}.tar.gz
   sha256:
@@ -37,7 +37,7 @@ hosts:
   - name: core-4
     address: core-4.example.net
     extra_names: [etcd.example.net, 198.51.100.4]
-  # A machine that runs something else on the usual ports, and has its own idea of where things lie.
+  # A machine that runs something else on the usual ports, and needs other folders.
   - name: core-5
     address: 198.51.100.5
     ssh: { port: 2222 }

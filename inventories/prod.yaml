@@ -1,7 +1,8 @@
-# Three members on machines of our own, with everything under one folder.
+# Three members with RSA certificates, a subject of their own, and all files under one folder.
+# docs/production.md has an inventory with backups, authentication and a firewall.
 # `etcd-ha deploy -i inventories/prod.yaml` brings the cluster up, and is safe to run again.
 
-# Names the cluster, its token, and its PKI folder (inventories/prod.pki).
+# Names the cluster and its token. The PKI folder is named after this file: inventories/prod.pki.
 cluster: prod
 
 etcd:
@@ -21,7 +22,7 @@ etcd:
 # The CA and all certificates are made on the controller; the CA's key never leaves it.
 pki:
   key: rsa-2048
-  # Ten years. Certificates are renewed by any run within the last 30 days.
+  # Ten years. Certificates are renewed by a deploy within the last 30 days.
   ca_lifetime: 87600h
   leaf_lifetime: 87600h
   renew_before: 30d

@@ -1,5 +1,5 @@
 # Hosts without root log-in: commands run through sudo. Where it asks for a password, run with `--ask-become-pass`.
-# What stands at the top holds for all hosts; a host overrides it key by key.
+# The top-level keys apply to all hosts; a host can override each key.
 
 cluster: staging
 
@@ -13,7 +13,7 @@ ssh:
   # Users other than root go through sudo anyway; `become: doas` where that is installed.
   become: sudo
   identity: ~/.ssh/id_ed25519
-  # Take a host's key at the first connection and hold it to that from then on.
+  # Trust a host's key at the first connection, and refuse a changed key afterwards.
   host_key_checking: accept-new
   connect_timeout: 15s
 
