@@ -1,7 +1,7 @@
 //! Runs the commands of the manual. `ETCD_HA_WRITE_DOCS=1` writes their output into the pages.
 //!
 //! A block of commands follows the line `<!-- recorded -->`, or `<!-- recorded after: SCRIPT -->` with a set-up that readers do not see.
-//! A command exits with 0, unless its line ends in `# exits with N`. Each page has a cluster of its own.
+//! A command exits with 0, unless its line ends in `# exits with N`. Each page starts from a fresh copy of the cluster `lab`.
 
 use crate::adoption::existing;
 use crate::fixture::{release_url, releases};
@@ -24,10 +24,17 @@ fn upgrade_versions() -> [String; 2] {
     upgrade_path().last_chunk().unwrap().clone()
 }
 
+/// Returns the version of etcd in `inventories/lab.yaml`. Readers of the tutorial deploy that file, so the recorded output needs its version.
+fn read_tutorial_version() -> String {
+    let inventory = fs::read_to_string(Path::new(ROOT).join("inventories/lab.yaml")).unwrap();
+    let version = inventory.lines().find_map(|line| line.strip_prefix("  version: "));
+    version.unwrap().to_owned()
+}
+
 fn site_for(page: &str) -> Site {
     match page {
         "tutorial.md" => {
-            let site = Site::up(3);
+            let site = Site::up_with(3, &read_tutorial_version());
             site.write(&Inventory { settings: "quota-backend-bytes: 512MiB".to_owned(), ..site.inventory(1..=3) });
             site
         }
