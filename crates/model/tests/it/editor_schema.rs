@@ -140,3 +140,22 @@ fn the_json_of_the_terraform_page_loads() {
     assert_eq!(inventory.hosts[2].address, "10.0.0.3");
     assert!(inventory.pki.dir.ends_with("prod.pki"));
 }
+
+#[test]
+fn the_inventory_of_the_production_page_loads() {
+    // The page has a placeholder, so that no reader encrypts backups for a key that they lack.
+    const RECIPIENT: &str = "age1pyqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq8r66x";
+    let documents = find_documents(&locate("docs/production.md"));
+    let text = documents[0].replace("age1…", RECIPIENT);
+    let inventory = Inventory::parse(Path::new("prod.yaml"), &text, Some(Path::new("/home/user"))).unwrap();
+    assert!(inventory.warnings.is_empty(), "{:?}", inventory.warnings);
+    assert_eq!(inventory.version, etcd::version::for_starter());
+}
+
+#[test]
+fn the_inventory_of_the_readme_names_a_user_and_a_current_version() {
+    let documents = find_documents(&locate("README.md"));
+    let inventory = Inventory::parse(Path::new("prod.yaml"), &documents[0], None).unwrap();
+    assert_eq!(inventory.hosts[0].ssh.user.as_deref(), Some("ubuntu"));
+    assert_eq!(inventory.version, etcd::version::for_starter());
+}
