@@ -2,8 +2,10 @@
 
 #![allow(clippy::panic, clippy::unwrap_used)]
 
+mod alerts;
 mod commands;
 mod help_text;
+pub mod inventory;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -85,7 +87,7 @@ fn help(words: &str) -> String {
 fn reference_pages_are_current() {
     let topic = |title: &str, topic: &str| format!("# {title}\n\n```text\n{}```\n", help(&format!("help {topic}")));
     for (name, text) in [
-        ("inventory", topic("Inventory", "inventory") + &crate::edits::reference()),
+        ("inventory", inventory::render_page()),
         ("playbook", topic("Playbook", "playbook")),
         ("exit-codes", topic("Exit codes", "exit-codes")),
         ("environment", topic("Environment variables", "environment")),

@@ -5,6 +5,7 @@
 #[path = "../edits/table.rs"]
 mod table;
 
+use crate::docs::inventory::link_to_key;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use table::{Outcome, Treatment, is_below, keys_in, rows, shared_key};
@@ -46,18 +47,19 @@ fn every_key_has_one_treatment_and_an_edit_or_a_reason() {
 /// The last section of the inventory's reference.
 pub fn reference() -> String {
     let mut text = "\n## What a change does\n\nA key under a host acts like the same key for all hosts. \
-                    [Changing a cluster](../changes.md) explains losses and openings.\n\n\
+                    [Changing a cluster](../changes.md) explains the flags for changes that cut off clients or weaken security.\n\n\
                     | key | a deploy | effect |\n|---|---|---|\n"
         .to_owned();
     for row in rows() {
         let treatment = match row.treatment {
             Treatment::Applied => "applies it",
-            Treatment::Passes => "applies it in several passes",
+            Treatment::Passes => "applies it in several stages",
             Treatment::Later => "says when it takes effect",
             Treatment::Refused => "refuses it",
             Treatment::None => "has nothing to do",
         };
-        text += &format!("| `{}` | {treatment} | {} |\n", row.keys.join("`, `"), row.does);
+        let key_links: Vec<String> = row.keys.iter().map(|key| link_to_key(key)).collect();
+        text += &format!("| {} | {treatment} | {} |\n", key_links.join(", "), row.does);
     }
     text
 }

@@ -1,0 +1,33 @@
+//! Compares the Prometheus alert rules with their runbook, `docs/alerts.md`.
+
+use etcd_ha::clients::prometheus::RULES;
+use serde_json::Value;
+
+/// Returns the alert rules of all groups, in the order in which `connect prometheus --rules` prints them.
+fn parse_alert_rules() -> Vec<Value> {
+    let rule_file: Value = serde_saphyr::from_str(RULES).unwrap();
+    let mut rules = Vec::new();
+    for group in rule_file["groups"].as_array().unwrap() {
+        rules.extend_from_slice(group["rules"].as_array().unwrap());
+    }
+    rules
+}
+
+/// The person who gets an alert must find the steps for that alert from the notification alone.
+#[test]
+fn each_alert_names_its_section_of_the_runbook() {
+    for rule in parse_alert_rules() {
+        let anchor = rule["alert"].as_str().unwrap().to_lowercase();
+        assert_eq!(rule["annotations"]["runbook"], format!("etcd-ha manual, docs/alerts.md#{anchor}"));
+    }
+}
+
+/// A new alert needs a section, and the section of a removed alert has to go.
+#[test]
+fn the_runbook_has_one_section_per_alert() {
+    let runbook = std::fs::read_to_string(super::root().join("docs/alerts.md")).unwrap();
+    let headings: Vec<&str> = runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect();
+    let rules = parse_alert_rules();
+    let alert_names: Vec<&str> = rules.iter().map(|rule| rule["alert"].as_str().unwrap()).collect();
+    assert_eq!(headings, alert_names);
+}
