@@ -14,9 +14,9 @@ pub(super) const NAMES: [&str; 6] = ["all", "recovery", "inventory", "playbook",
 
 /// The environment variables that the program reads.
 const ENVIRONMENT: [(&str, &str); 21] = [
-    ("ETCD_HA_INVENTORY", "The inventory where no `-i` is given."),
-    ("ETCD_HA_RELEASE", "Where the etcd binaries come from, as `--release` says it."),
-    ("ETCD_HA_RELEASE_LIST", "Where `upgrade` looks for new releases, as `--release-list` says it."),
+    ("ETCD_HA_INVENTORY", "The default of `--inventory`."),
+    ("ETCD_HA_RELEASE", "Where the etcd binaries come from, like `--release`."),
+    ("ETCD_HA_RELEASE_LIST", "Where `upgrade` looks for new releases, like `--release-list`."),
     ("ETCD_HA_BECOME_PASS_COMMAND", "The default of `--become-pass-command`."),
     ("AWS_ACCESS_KEY_ID", "With AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN: for S3 targets without `credentials`."),
     ("AWS_PROFILE", "The profile in AWS_SHARED_CREDENTIALS_FILE and AWS_CONFIG_FILE, by default in ~/.aws."),
@@ -25,14 +25,14 @@ const ENVIRONMENT: [(&str, &str); 21] = [
     ("AWS_EC2_METADATA_SERVICE_ENDPOINT", "The metadata service for `instance_role`."),
     ("NO_COLOR", "Set and not empty: no colours, and plain lines instead of bars (https://no-color.org)."),
     ("TERM", "`dumb` or unset: the same."),
-    ("LC_ALL, LC_CTYPE, LANG", "The first that is set decides whether signs beyond ASCII are shown."),
+    ("LC_ALL, LC_CTYPE, LANG", "The first that is set decides whether non-ASCII symbols are shown."),
     ("HOME", "`~` in the inventory, OpenSSH's files in ~/.ssh, and the default of the two below."),
     ("XDG_STATE_HOME", "Run logs and snapshots go below etcd-ha/ in it. Default: ~/.local/state."),
     ("XDG_CACHE_HOME", "Release archives are kept below etcd-ha/ in it. Default: ~/.cache."),
     ("XDG_RUNTIME_DIR, TMPDIR", "Where the private etcd's programs go if the state folder has `noexec`."),
     ("SSH_AUTH_SOCK", "The agent's socket; ssh_config's IdentityAgent may name another variable."),
-    ("USER, LOGNAME", "Whom SSH logs in as where neither inventory nor ssh_config says."),
-    ("PATH", "Where `ssh` is found, which is asked what ssh_config says."),
+    ("USER, LOGNAME", "The SSH user, unless the inventory or ssh_config names one."),
+    ("PATH", "Used to find `ssh`, which evaluates ssh_config."),
     (
         "ALL_PROXY, HTTPS_PROXY, HTTP_PROXY",
         "The proxy for releases and S3; the first one that is set counts. Plain http ignores HTTPS_PROXY.",
@@ -72,8 +72,8 @@ fn playbook(columns: usize) -> String {
     let parts = [
         (
             "A playbook is a YAML file with a `name` and a list of `plays`. `etcd-ha playbook show deploy` prints the one that \
-             `etcd-ha deploy` runs, to be copied; `etcd-ha deploy --playbook FILE` takes it in that one's place, \
-             `etcd-ha playbook run FILE` runs one beside it, and `--dry-run` says what either would do.",
+             `etcd-ha deploy` runs, to be copied; `etcd-ha deploy --playbook FILE` runs your copy instead, \
+             `etcd-ha playbook run FILE` runs any other playbook, and `--dry-run` says what either would do.",
             Vec::new(),
         ),
         (
@@ -82,9 +82,9 @@ fn playbook(columns: usize) -> String {
                 ("name", "What it is for, a sentence."),
                 (
                     "hosts",
-                    "Names of the inventory's hosts; without it all; `leader` for the one whose member leads; `controller` for this machine.",
+                    "Names of the inventory's hosts, `leader` for the leader's host, or `controller` for this machine. Default: all.",
                 ),
-                ("mode", "How it goes over its hosts; `parallel` without it."),
+                ("mode", "One of the modes below. Default: `parallel`."),
                 ("tasks", "What is done, in order: a task's key, or `key: { parameters }` with a `title` beside it."),
                 ("before", "Tasks before a member's turn in a rolling play, if it is touched at all."),
                 ("after", "Tasks after it, when the member is healthy again."),
