@@ -54,8 +54,7 @@ pub fn the_same_command_finishes_a_killed_run_without_data_loss() {
     }
     let report = sweep(rounds, &operations, labs, command);
     if let Some(file) = std::env::var_os("ETCD_HA_SOAK_REPORT") {
-        let head =
-            "# Results of the last soak test\n\nWritten by `make soak`; `tests/lab/soak` describes the test.\n\n";
+        let head = "# Soak test\n\nWritten by `make soak`; `tests/lab/soak` describes the test.\n\n";
         std::fs::write(file, format!("{head}{}", report.markdown())).unwrap();
     }
     assert!(count != report.outcomes.len() || report.outcomes.iter().any(|outcome| outcome.killed), "no kill hit");
