@@ -4,6 +4,7 @@ mod access;
 mod again;
 mod assessment;
 mod census;
+mod differences;
 mod guess;
 mod initial;
 mod inventory_text;
@@ -14,6 +15,7 @@ mod search;
 mod survey_tests;
 #[cfg(test)]
 mod tests;
+mod unit;
 mod users;
 
 use crate::handle::Hosts;
@@ -238,7 +240,7 @@ impl Hosts {
             text = text.replacen("\nhosts:\n", &format!("\n{comments}hosts:\n"), 1);
         }
         let inventory = search.parse(&text)?;
-        let has_auth = has_login || is_denied;
+        let has_auth = has_login || is_denied || users::is_auth_enabled_in_data(&fleet).await;
         let mut risks = assessment::risks(&members, &runs, v2_keys.as_ref(), has_auth, OffsetDateTime::now_utc());
         if list.source == ListSource::Options {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());

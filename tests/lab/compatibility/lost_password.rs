@@ -71,6 +71,9 @@ pub fn one_member_without_tls_keeps_its_keys_and_users() {
     let site = existing(Site::up(1), "debian", None);
     add_users(&site);
     site.lab.read("node01", "/root/ctl user add root:forgotten && /root/ctl auth enable");
+    site.lab.read("node01", "systemctl stop etcd");
+    try_adopt(&site, "--file stopped.yaml").exits(0).says(&["passwords and data"]).never_says(&["write all keys"]);
+    site.lab.read("node01", "systemctl start etcd");
     adopt_without_root_password(&site);
     set_new_root_password(&site);
 }

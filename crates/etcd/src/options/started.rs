@@ -13,7 +13,8 @@ const SECURITY_KEYS: &str = "cert-file key-file client-cert-file client-key-file
                              allowed-cn allowed-hostname skip-client-san-verification";
 /// The other flags that have no key at the top of such a file.
 const ONLY_FLAGS: &str = "client-crl-file peer-crl-file client-cert-allowed-hostname peer-cert-allowed-cn peer-cert-allowed-hostname \
-                          socket-reuse-port socket-reuse-address raft-read-timeout raft-write-timeout";
+                          socket-reuse-port socket-reuse-address raft-read-timeout raft-write-timeout \
+                          experimental-snapshot-catchup-entries";
 
 /// Values by the names of their flags. Those that are empty are left out, since they mean the default.
 pub type Options = BTreeMap<String, String>;
@@ -26,6 +27,17 @@ pub struct Started {
     pub overridden: Vec<String>,
     /// The keys of the configuration file that etcd does not read at their place.
     pub ignored: Vec<String>,
+    /// The names of the further options that were set but are not in `options`, each with the reason.
+    pub left_out: BTreeMap<String, &'static str>,
+}
+
+impl Started {
+    /// Removes an option if it is set, and records the reason so that a report can name it.
+    pub fn leave_out(&mut self, option: &str, reason: &'static str) {
+        if self.options.remove(option).is_some() {
+            self.left_out.insert(option.to_owned(), reason);
+        }
+    }
 }
 
 /// Reads the arguments after the program's name, the variables as `NAME=value`, and the configuration file, if there is one.
@@ -51,7 +63,7 @@ pub fn started(arguments: &[String], variables: &[String], file: Option<&str>) -
             file.and_then(in_file).ok_or_else(|| format!("its configuration file `{path}` cannot be read"))?;
     }
     options.retain(|_, value| !value.is_empty());
-    Ok(Started { options, overridden, ignored })
+    Ok(Started { options, overridden, ignored, left_out: BTreeMap::new() })
 }
 
 /// Go takes `-name value`, `--name value` and `--name=value`. etcd has no other arguments, so a flag without a value is a boolean.
@@ -80,6 +92,15 @@ fn in_file(text: &str) -> Option<(Options, Vec<String>)> {
         let (side, section) = match (key.as_str(), &value) {
             ("client-transport-security", Value::Object(section)) => ("client", section),
             ("peer-transport-security", Value::Object(section)) => ("peer", section),
+            ("socket-options", Value::Object(section)) => {
+                options.extend(section.iter().map(|(name, value)| (format!("socket-{name}"), text_of(value))));
+                continue;
+            }
+            // The flag has no hyphen in "catch-up".
+            ("experimental-snapshot-catch-up-entries", _) => {
+                options.insert("experimental-snapshot-catchup-entries".to_owned(), text_of(&value));
+                continue;
+            }
             _ if has(ONLY_FLAGS, &key) || has(SECURITY_KEYS, key.trim_start_matches("peer-")) => {
                 ignored.push(key);
                 continue;

@@ -311,6 +311,18 @@ pub(super) fn find(name: &str) -> Option<&'static EtcdOption> {
     options().find(|option| option.name == name)
 }
 
+/// Lists the options of all versions of etcd: those that users can set, and those that etcd-ha manages.
+pub fn list_option_names() -> impl Iterator<Item = &'static str> {
+    let managed_names = MANAGED.iter().flat_map(|(_reason, names)| names.split_whitespace());
+    options().map(|option| option.name).chain(managed_names)
+}
+
+/// Whether this version of etcd has an option of exactly this name that users can set.
+#[must_use]
+pub fn is_known(name: &str, version: &Version) -> bool {
+    find(name).is_some_and(|option| option.known.includes(version))
+}
+
 /// Whether only earlier minor versions have this option. Nothing is known to end after the last version of the table.
 #[must_use]
 pub fn is_removed(name: &str, version: &Version) -> bool {

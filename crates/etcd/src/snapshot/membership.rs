@@ -14,6 +14,7 @@ pub struct StoredCluster {
     pub version: Option<Version>,
     /// The last raft entry that was applied to the database.
     pub index: u64,
+    pub is_auth_enabled: bool,
 }
 
 /// `Member` in `server/etcdserver/api/membership`.
@@ -37,7 +38,7 @@ impl StoredCluster {
     /// [`io::ErrorKind::InvalidData`] if the database is damaged, and all errors of `source`.
     pub fn read(source: impl Read + Seek, size: u64) -> io::Result<Self> {
         let (mut stored, mut bucket) = (Self::default(), Vec::new());
-        let is_wanted = |name: &[u8]| matches!(name, b"cluster" | b"members" | b"meta");
+        let is_wanted = |name: &[u8]| matches!(name, b"auth" | b"cluster" | b"members" | b"meta");
         walk_some(source, size, is_wanted, |item| {
             match item {
                 Item::Bucket(name) => bucket = name.to_vec(),
@@ -50,6 +51,7 @@ impl StoredCluster {
 
     fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) {
         match (bucket, key) {
+            (b"auth", b"authEnabled") => self.is_auth_enabled = value == [1],
             (b"cluster", b"clusterVersion") => self.version = String::from_utf8_lossy(value).parse().ok(),
             (b"meta", b"consistent_index") => self.index = value.try_into().map_or(0, u64::from_be_bytes),
             (b"members", _) => {

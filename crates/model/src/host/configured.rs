@@ -68,6 +68,29 @@ fn expanded(word: &str, variables: &Variables) -> String {
 /// Reads the word for etcd's program, the unit's command or the text of its script, its `Environment=`, and its environment files,
 /// each ended by a zero. Returns etcd's arguments, and its variables as `NAME=value`.
 pub fn read(text: &str) -> (Vec<String>, Vec<String>) {
+    let Invocation { arguments, mut variables } = parse_invocation(text);
+    let is_of_go = |name: &str| name.starts_with("GO") && name.chars().all(|c| c.is_ascii_uppercase());
+    variables.retain(|name, _| (name.starts_with("ETCD_") || is_of_go(name)) && !name.contains("PASSWORD"));
+    (arguments, variables.into_iter().map(|(name, value)| format!("{name}={value}")).collect())
+}
+
+/// Lists the names of all environment variables with which a unit would start etcd. `text` describes the unit, as the function
+/// `configured` of `started.sh` prints it.
+#[must_use]
+pub fn list_unit_variables(text: &str) -> Vec<String> {
+    parse_invocation(text).variables.into_keys().collect()
+}
+
+/// The arguments and the whole environment with which a unit would start etcd.
+#[derive(Default)]
+struct Invocation {
+    arguments: Vec<String>,
+    variables: Variables,
+}
+
+/// Works out how a unit would start etcd. `text` has four parts, each ended by a zero: the word for etcd's program, the unit's command
+/// or script, its `Environment=`, and the text of its environment files.
+fn parse_invocation(text: &str) -> Invocation {
     let [program, command, environment, files, ..] = text.split('\0').collect::<Vec<_>>()[..] else {
         return Default::default();
     };
@@ -90,9 +113,7 @@ pub fn read(text: &str) -> (Vec<String>, Vec<String>) {
             arguments.push(value);
         }
     }
-    let is_of_go = |name: &str| name.starts_with("GO") && name.chars().all(|c| c.is_ascii_uppercase());
-    variables.retain(|name, _| (name.starts_with("ETCD_") || is_of_go(name)) && !name.contains("PASSWORD"));
-    (arguments, variables.into_iter().map(|(name, value)| format!("{name}={value}")).collect())
+    Invocation { arguments, variables }
 }
 
 #[cfg(test)]

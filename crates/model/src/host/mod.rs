@@ -29,6 +29,7 @@ pub use abilities::Inabilities;
 pub use access::{BECOME_ROOT, HostAccess, HostFailure};
 pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine};
+pub use configured::list_unit_variables;
 pub use drop_ins::{DropIns, OverriddenOption};
 pub use facts::{
     DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,

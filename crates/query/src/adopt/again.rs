@@ -3,6 +3,7 @@
 use super::Search;
 use super::access::{ca_key, key_paths};
 use super::census::is_listed_as;
+use super::differences::{Takeover, describe_differences};
 use super::inventory_text::{Given, entry};
 use super::member::Member;
 use super::search::Visit;
@@ -165,15 +166,13 @@ impl Hosts {
         let by_hand =
             || TaskError::refused(AdoptionObstacle::EntryNotEditable { name: name.to_string(), lines: lines.clone() });
         *text = with_entry(text, name, &lines).ok_or_else(by_hand)?;
-        let (edited, own) = (inventory.edited(text)?, member.settings(&inventory.version).kept);
-        let others = edited
-            .host(name)
-            .into_iter()
-            .flat_map(|host| host.settings.keys())
-            .filter(|option| !own.contains_key(*option));
-        Ok(others
-            .fold(format!("read {name}, and replaced its entry in {}", inventory.path.display()), |note, option| {
-                format!("{note}; it lacks `{option}` now, which a takeover would set")
-            }))
+        let edited = inventory.edited(text)?;
+        let mut note = format!("read {name}, and replaced its entry in {}", inventory.path.display());
+        if manages_unit && let Some(edited_host) = edited.host(name) {
+            let facts = self.fleet.facts(host).await?;
+            let takeover = Takeover { member: &member, host: edited_host, facts: &facts, version: &inventory.version };
+            note += &format!("; a takeover would {}", describe_differences(&[takeover]).join("; "));
+        }
+        Ok(note)
     }
 }

@@ -1,12 +1,10 @@
 //! What is unsafe about a cluster that was found, and what a takeover would change.
 
-use super::member::{FILE_OPTIONS, Member};
+use super::differences::{Takeover, describe_differences};
+use super::member::Member;
 use common::words::quoted;
-use etcd::identity::ClusterId;
-use etcd::options::environment_name;
 use etcd::version;
 use hosts::fleet::V2Keys;
-use model::desired::config::{environment, found_environment, option_changes};
 use model::desired::served::is_on;
 use model::host::HostFacts;
 use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
@@ -18,11 +16,8 @@ use time::OffsetDateTime;
 /// The number of days before its end from which a certificate counts as unsafe.
 const EXPIRES_WITHIN: i64 = 90;
 
-/// The options that a takeover only writes in another way.
-const RESPELLED: [&str; 6] = ["name", "data-dir", "wal-dir", "client-cert-auth", "peer-client-cert-auth", "logger"];
-
 /// Groups values under their keys, in the order of their first appearance and without repetitions.
-fn grouped(pairs: impl Iterator<Item = (String, String)>) -> Vec<(String, Vec<String>)> {
+pub(super) fn grouped(pairs: impl Iterator<Item = (String, String)>) -> Vec<(String, Vec<String>)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for (key, value) in pairs {
         match groups.iter_mut().find(|(other, _)| *other == key) {
@@ -165,58 +160,17 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
             .take(1)
             .map(|package| format!("hold the package `{}`, so that apt leaves the member alone", package.name)),
     );
-    let mut differences = Vec::new();
     let closed: BTreeSet<&String> = facts().flat_map(|facts| &facts.path_problems.closed_parents).collect();
     changes.extend(
         closed.into_iter().map(|folder| {
             format!("let others pass {}, but not list it, so that `etcd` reaches its data", quoted(folder))
         }),
     );
-    for (member, host, facts) in read {
-        let variables = member.options.iter().map(|(name, value)| format!("{}={value}", environment_name(name)));
-        let old = found_environment(host, &variables.collect(), "");
-        let new = environment(host, facts, &inventory.version.clone().max(version::oldest()), "", ClusterId(0));
-        let settings = member.settings(&inventory.version);
-        for change in option_changes(&old, &new) {
-            let name = change.name.as_str();
-            let is_told =
-                settings.kept.contains_key(name) || settings.dropped.iter().any(|(dropped, _)| dropped == name);
-            let urls = |value: &Option<String>| {
-                let value = value.as_deref().unwrap_or("its default").replace("//localhost:", "//127.0.0.1:");
-                value.split(',').map(str::to_owned).collect::<BTreeSet<_>>()
-            };
-            if !is_told
-                && !RESPELLED.contains(&name)
-                && !FILE_OPTIONS.contains(&name)
-                && urls(&change.old) != urls(&change.new)
-            {
-                let [old, new] =
-                    [change.old, change.new].map(|value| value.unwrap_or_else(|| "its default".to_owned()));
-                differences.push((change.name, format!("{new} instead of {old} on {}", host.name)));
-            }
-        }
-    }
-    for (name, values) in grouped(differences.into_iter()) {
-        let others = if values.len() > 1 { format!(", and {} more", values.len() - 1) } else { String::new() };
-        changes.extend(values.first().map(|first| format!("set `{name}`: {first}{others}")));
-    }
-    let dropped = members().flat_map(|member| {
-        let overridden =
-            member.overridden.iter().map(|name| (name.clone(), "another value takes precedence".to_owned()));
-        let ignored = member
-            .ignored
-            .iter()
-            .map(|name| (name.clone(), "etcd does not read that at its place in the file".to_owned()));
-        member
-            .settings(&inventory.version)
-            .dropped
-            .into_iter()
-            .chain(member.unit_lines().dropped)
-            .chain(overridden)
-            .chain(ignored)
-    });
-    let by_reason = grouped(dropped.map(|(name, reason)| (reason, format!("`{name}`"))));
-    changes.extend(by_reason.into_iter().map(|(reason, names)| format!("drop {}: {reason}", names.join(", "))));
+    let takeovers: Vec<Takeover<'_>> = read
+        .iter()
+        .map(|(member, host, facts)| Takeover { member, host, facts, version: &inventory.version })
+        .collect();
+    changes.extend(describe_differences(&takeovers));
     let is_etcds = |path: &&String| ["/member", "/lost+found", "/fixtures"].iter().any(|end| path.ends_with(end));
     let other = members().flat_map(|member| &member.process.in_data).find(|path| !is_etcds(path));
     changes.extend(other.map(|path| format!("let only `etcd` enter the data folder, which also has {}", quoted(path))));

@@ -1,13 +1,13 @@
 //! A member that was found, in the terms of an inventory.
 
 use super::process::Process;
+use super::unit::UnitLines;
 use etcd::api::{Listed, MemberAddress, MemberUrl};
 use etcd::options::{Options, Started, managed, resolve};
 use model::cluster::adopted::options_of;
 use model::desired::config::LOOPBACK;
 use model::desired::served::{is_local, is_on, served, urls};
-use model::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name, is_unit_line};
-use report::one_line;
+use model::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,16 +20,6 @@ pub const FILE_OPTIONS: [&str; 6] =
 const DESCRIBED: &str = "name data-dir wal-dir listen-client-urls advertise-client-urls listen-peer-urls initial-advertise-peer-urls \
                          client-cert-auth peer-client-cert-auth";
 
-/// The beginnings of the settings of a unit that tune a process, and so apply to ours, too.
-const TUNING: &str = "Nice CPU IOScheduling IOWeight IOAccounting Memory OOMScoreAdjust Slice TasksMax NUMA Limit";
-
-/// The beginnings of the settings for which our unit has its own.
-const REPLACED: &str = "Type User Group Restart Timeout ExecStart= Environment WorkingDirectory NotifyAccess Kill PermissionsStartOnly \
-                        Protect Private NoNew Restrict SystemCall Capability MemoryDeny ReadWrite UMask StartLimit";
-
-/// The beginnings of the settings of the other sections that have no effect on when and whether the member starts.
-const DESCRIPTIVE: &str = "Description Documentation StartLimit WantedBy=multi-user.target";
-
 #[derive(Debug, Clone)]
 pub struct Member {
     /// The destination of SSH.
@@ -40,6 +30,8 @@ pub struct Member {
     pub overridden: Vec<String>,
     /// The keys of its configuration file that etcd does not read.
     pub ignored: Vec<String>,
+    /// The further options that are not in `options`, each with the reason.
+    pub left_out: BTreeMap<String, &'static str>,
     /// Its entry in the member list, once that is known.
     pub listed: Option<Listed>,
     pub hostname: String,
@@ -65,7 +57,7 @@ impl Source {
     }
 }
 
-/// Options or lines that the inventory has, and those that it lacks with the reason.
+/// Options that the inventory has, and those that it lacks with the reason.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Sorted<T> {
     pub kept: T,
@@ -85,7 +77,7 @@ impl Member {
     /// # Errors
     /// The options of the process cannot be read.
     pub fn new(ssh: &str, process: Process) -> Result<Self, String> {
-        let Started { options, overridden, ignored } = options_of(&process.started)?;
+        let Started { options, overridden, ignored, left_out } = options_of(&process.started)?;
         let source = if process.runs() { Source::Process } else { Source::Files };
         Ok(Self {
             ssh: ssh.to_owned(),
@@ -93,6 +85,7 @@ impl Member {
             options,
             overridden,
             ignored,
+            left_out,
             listed: None,
             hostname: String::new(),
             source,
@@ -341,37 +334,8 @@ impl Member {
         sorted
     }
 
-    /// The lines of its unit that ours does not have.
-    pub fn unit_lines(&self) -> Sorted<Vec<String>> {
-        const LACKS: &str = "etcd-ha's unit lacks that";
-        let mut sorted = Sorted::<Vec<String>>::default();
-        let (text, mut is_service) = (self.process.unit_text.replace("\\\n", " "), false);
-        for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])) {
-            if line.starts_with('[') {
-                is_service = line == "[Service]";
-            }
-            let begins = |list: &str| list.split_whitespace().any(|start| line.starts_with(start));
-            let is_lower = line
-                .strip_prefix("LimitNOFILE=")
-                .and_then(|limit| limit.parse().ok())
-                .is_some_and(|limit: u64| limit <= 65_536);
-            if !is_service && let Some((_, units)) = line.split_once('=').filter(|_| !begins(DESCRIPTIVE)) {
-                // Our unit waits for the network, too.
-                if !units.split_whitespace().all(|unit| unit.starts_with("network")) {
-                    sorted.dropped.push((one_line(line), LACKS.to_owned()));
-                }
-                continue;
-            }
-            match line.split_once('=').filter(|_| is_service && !begins(REPLACED) && !is_lower) {
-                Some(_) if begins(TUNING) && is_unit_line(line) => sorted.kept.push(line.to_owned()),
-                // A value may have a secret.
-                Some((key, _)) => sorted.dropped.push((format!("{key}="), LACKS.to_owned())),
-                None => {}
-            }
-        }
-        let of_go = self.process.started.variables.iter().filter(|variable| !variable.starts_with("ETCD_"));
-        let is_plain = |variable: &&String| variable.chars().all(|c| c.is_ascii_alphanumeric() || "=,._-".contains(c));
-        sorted.kept.extend(of_go.filter(is_plain).map(|variable| format!("Environment={variable}")));
-        sorted
+    /// The lines of its unit, by what a takeover does with them.
+    pub fn unit_lines(&self) -> UnitLines {
+        UnitLines::of(&self.process)
     }
 }

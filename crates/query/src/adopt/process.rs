@@ -1,7 +1,7 @@
 //! The processes of etcd on a host, and the units without one, as `survey.sh` describes them, and who manages each.
 
 use etcd::identity::{WalHead, read_wal_head};
-use model::host::{Started, decode};
+use model::host::{Started, decode, list_unit_variables};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The products that manage an etcd of their own: a part of their paths or programs, their name, and what to use instead.
@@ -41,6 +41,10 @@ pub struct Process {
     pub beside_log: Option<String>,
     /// The unit file with its drop-ins.
     pub unit_text: String,
+    /// The names of all its environment variables.
+    pub variable_names: BTreeSet<String>,
+    /// The names of the variables that systemd gives to every service.
+    pub inherited_variable_names: BTreeSet<String>,
     /// Its certificates and keys, by the names of their options.
     pub files: BTreeMap<String, File>,
     /// All files in their folders.
@@ -123,6 +127,14 @@ impl Process {
             ("log", _) => self.identity = identity(value),
             ("beside-log", _) => self.beside_log = Some(text),
             ("unit-text", _) => self.unit_text = decode(value),
+            ("variable-names", _) => self.variable_names.extend(decode(value).lines().map(str::to_owned)),
+            ("inherited-variable-names", _) => {
+                self.inherited_variable_names.extend(decode(value).lines().map(str::to_owned))
+            }
+            ("started-unit", _) => {
+                self.variable_names.extend(list_unit_variables(&decode(value)));
+                self.started.read("unit", value);
+            }
             ("beside", _) => _ = self.beside.insert(text),
             ("file", _) => {
                 if let [option, certificates, path] = value.splitn(3, ' ').collect::<Vec<_>>()[..] {

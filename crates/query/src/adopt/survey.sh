@@ -27,6 +27,7 @@ folders() {
 unit() {
   systemctl show "$1" -p MainPID,FragmentPath,UnitFileState | while IFS= read -r line; do v unit "$line"; done
   v unit-text "$(systemctl cat "$1" 2>/dev/null | base64 -w 0)"
+  v inherited-variable-names "$(systemctl show-environment 2>/dev/null | cut -s -d = -f 1 | base64 -w 0)"
 }
 # member PID DATABASE WAL GROUP UNIT
 member() {
@@ -34,6 +35,8 @@ member() {
   v started-folder "$(readlink "/proc/$1/cwd")"
   data=$(on_host "$1" "$2") wal=$(on_host "$1" "$3")
   folders "${data%/member/snap/db}" "${wal%/*}"
+  # Only the names, since a value may be a secret. Its line breaks become spaces first.
+  v variable-names "$(tr '\n\0' ' \n' <"/proc/$1/environ" | cut -s -d = -f 1 | base64 -w 0)"
   v program "$(readlink "/proc/$1/exe")"
   v user "$(stat -c %U "/proc/$1")"
   if grep -qa HA_GENERATION= "/proc/$1/environ"; then v ours yes; fi

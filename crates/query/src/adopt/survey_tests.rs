@@ -38,6 +38,7 @@ impl Etcd {
         });
         symlink("/bin/sleep", at("etcd")).unwrap();
         let mut sleep = Command::new(at("etcd"));
+        sleep.env_clear().env("TOKEN", "first\nsecond=line");
         let process = sleep.arg0("sleep").arg("300").current_dir(at("")).stdin(database).stdout(log).spawn().unwrap();
         // `spawn` may return before the kernel has given the process its name and its arguments.
         while fs::read(format!("/proc/{}/cmdline", process.id())).unwrap() != b"sleep\x00300\0" {
@@ -77,6 +78,7 @@ fn a_running_member_is_described() {
         let survey = Survey::read(&etcd.ask(shell, "", "survey"));
         let [process] = &survey.processes[..] else { panic!("{shell}: {survey:?}") };
         assert_eq!(process.started.arguments, ["300"]);
+        assert_eq!(Vec::from_iter(&process.variable_names), ["TOKEN"]);
         assert_eq!([&process.data, &process.started.folder], [&etcd.path(); 2]);
         assert_eq!(process.wal, format!("{}/member/wal", etcd.path()));
     }

@@ -1,6 +1,7 @@
 //! Layouts that others use, from their processes to the inventory.
 
 use super::assessment::risks;
+use super::differences::{Takeover, describe_differences};
 use super::inventory_text::{Given, inventory_text, key};
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
@@ -257,4 +258,75 @@ fn an_entry_without_a_name_is_matched_by_its_peer_url() {
             Listed { name: name.to_owned(), peer_urls: vec![url.to_owned()], ..member.listed.clone().unwrap() };
         assert_eq!(super::census::is_listed_as(&member, &listed), want, "{name} {url}");
     }
+}
+
+/// Returns the report's lines on the takeover of this member into a version of etcd.
+fn report_takeover(member: &Member, host: &Host, version: &Version) -> String {
+    describe_differences(&[Takeover { member, host, facts: &HostFacts::default(), version }]).join("\n")
+}
+
+/// Returns a line of the survey with the text in Base64.
+fn encode_line(key: &str, text: &str) -> String {
+    format!("{key} {}\n", data_encoding::BASE64.encode(text.as_bytes()))
+}
+
+#[test]
+fn each_option_of_each_series_is_carried_over_or_named() {
+    let plain_host = host(&member("", ""));
+    // The folders are read from the files that the process has open, and a configuration file is replaced by its keys.
+    let read_elsewhere = ["data-dir", "wal-dir", "config-file"];
+    for option in etcd::options::list_option_names().filter(|option| !read_elsewhere.contains(option)) {
+        for minor in 4..=7 {
+            let version = Version::new(3, minor, 14);
+            let member = member(&format!("--{option}=1"), &format!("started-version {version}"));
+            let is_kept = member.settings(&version).kept.contains_key(option);
+            let keeps_effect = is_kept && etcd::options::is_known(option, &version);
+            let report = report_takeover(&member, &plain_host, &version);
+            assert!(keeps_effect || report.contains(&format!("`{option}`")), "{option} of {version}: {report}");
+        }
+    }
+}
+
+#[test]
+fn defaults_directives_and_variables_are_named_without_secrets() {
+    let service = |lines: &str| encode_line("unit-text", &format!("[Service]\n{lines}\n"));
+    let variables = |lines: &str| encode_line("started-variables", lines);
+    let file_on_3_4 =
+        variables("ETCD_CONFIG_FILE=/f") + &encode_line("started-file", "name: a") + "started-version 3.4.23";
+    let inherited = encode_line("inherited-variable-names", "A");
+    for (survey, expected) in [
+        (file_on_3_4, "keep the HTTP gateway off"),
+        ("started-version 3.3.15".to_owned(), "turn the v2 API off"),
+        (String::new(), "set `logger`: zap instead of its default"),
+        (String::new(), "`OOMScoreAdjust=-999`"),
+        (service("Restart=no\nRestart = on-failure"), "`Restart=always` (was `on-failure`)"),
+        (service("LimitNOFILE=40000"), "`LimitNOFILE=65536` (was `40000`)"),
+        (service("WorkingDirectory=/srv"), "no `WorkingDirectory=` (was `/srv`)"),
+        (service("# a comment \\\nExecStop=/hook hunter2"), "drop `ExecStop=`"),
+        (
+            service("ExecStart=-/bin/ionice -c2 /bin/etcd") + "started-program /usr/bin/etcd",
+            "not through `/bin/ionice`",
+        ),
+        (variables("GOMAXPROCS=2\nGOOGLEKEY=hunter2"), "`unit`: `Environment=GOMAXPROCS=2`"),
+        (variables("GOGC=a b"), "drop `GOGC`"),
+        (variables("ETCD_CORS=a\tb"), "drop `cors`"),
+        (
+            encode_line("variable-names", "A\nETCD_NAME\nETCD_PASSWORD\nPATH\nTZ") + &inherited,
+            "variables `ETCD_PASSWORD`, `TZ`",
+        ),
+        (encode_line("started-unit", "etcd\0etcd\0TZ=UTC\0TOKEN=hunter2\0"), "variables `TOKEN`, `TZ`"),
+    ] {
+        let member = member("", &survey);
+        let report = report_takeover(&member, &host(&member), &Version::new(3, 4, 23));
+        assert!(report.contains(expected) && !report.contains("hunter2"), "{expected}: {report}");
+    }
+}
+
+#[test]
+fn the_processor_count_of_one_host_is_not_pinned_for_all() {
+    let unit = encode_line("unit-text", "[Service]\nExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /usr/bin/etcd\"\n");
+    let member = member("", &(unit + &encode_line("started-variables", "GOMAXPROCS=2")));
+    let host = host(&member);
+    assert!(host.unit.is_empty(), "{:?}", host.unit);
+    assert!(report_takeover(&member, &host, &Version::new(3, 5, 16)).contains("drop `GOMAXPROCS=$(nproc)`"));
 }

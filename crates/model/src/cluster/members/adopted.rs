@@ -5,7 +5,7 @@ use crate::desired::config::{CLUSTER, found_environment, has_place_of, peer_url,
 use crate::host::facts::UnitOwner;
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
 use crate::inventory::{Adopted, Host, Supervisor};
-use etcd::options::{environment_name, started};
+use etcd::options::{environment_name, match_effect_of_file, started};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the inventory only guesses the options and the files of the host's member.
@@ -19,6 +19,11 @@ pub fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
 /// Its configuration file cannot be read.
 pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
     let mut read = started(&process.arguments, &process.variables, process.file.as_deref())?;
+    if process.file.is_some()
+        && let Some(version) = &process.version
+    {
+        match_effect_of_file(&mut read, version);
+    }
     // Before 3.4, one option did the work of two.
     for side in ["", "peer-"] {
         if let Some(ca) = read.options.remove(&format!("{side}ca-file")) {
@@ -34,7 +39,13 @@ pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
     for (name, value) in defaults {
         read.options.entry(name.to_owned()).or_insert_with(|| value.to_owned());
     }
-    read.options.retain(|name, value| !name.contains("password") && !(name.clone() + value).contains(char::is_control));
+    for (name, value) in read.options.clone() {
+        if name.contains("password") {
+            read.leave_out(&name, "an inventory has no passwords");
+        } else if name.contains(char::is_control) || value.contains(char::is_control) {
+            read.leave_out(&name, "it has a line break or another control character");
+        }
+    }
     Ok(read)
 }
 
