@@ -208,3 +208,14 @@ fn the_priority_of_a_group_counts_before_its_name() {
     assert_eq!(desk.run("init --from-ansible .").status, 0);
     assert_eq!(hosts(&desk, "etcd.yaml"), ["a a db@:22 "]);
 }
+
+#[test]
+fn unread_variables_of_ssh_and_etcd_are_named() {
+    let desk = Desk::new();
+    let variables = "ansible_ssh_user=ops ansible_become_user=hunter2 ETCD_MAX_WALS=9 kube_etcd_port=1 ntp=on";
+    desk.write("hosts", &format!("[etcd]\na {variables} etcd_quota_backend_bytes=4294967296\n"));
+    let said = desk.run("init --from-ansible hosts");
+    let unread = "does not read them): `ETCD_MAX_WALS`, `ansible_become_user`, `kube_etcd_port`\n";
+    assert!(said.stderr.contains(unread) && said.stderr.contains("defaults of Ansible's roles"), "{said:?}");
+    assert!(desk.read("etcd.yaml").contains("quota-backend-bytes: 4294967296"));
+}

@@ -5,6 +5,7 @@ mod groups;
 mod hosts;
 mod ini;
 mod sources;
+mod unread;
 mod yaml;
 
 use common::words::{ValueProblem, quoted};
@@ -70,6 +71,10 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     }
     let member_variables: Vec<_> = members.iter().map(|name| (*name, groups.variables_of(name))).collect();
     let etcd_variables = EtcdVariables::collect(&names, &member_variables);
+    notes.extend(unread::describe_unread_variables(&names));
+    if names.iter().any(|name| name.starts_with("etcd_")) {
+        notes.push("the defaults of Ansible's roles were not read: other options get etcd's defaults".to_owned());
+    }
     let mut seen = std::collections::HashSet::new();
     notes.retain(|note| seen.insert(note.clone()));
     Ok(Imported { group, hosts, etcd_variables, notes })

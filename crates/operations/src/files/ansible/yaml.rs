@@ -96,14 +96,14 @@ fn add(groups: &mut Groups, (name, group): &Entry) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Returns the variables with a single value, and all `etcd_*` variables. A value that has no form as a text becomes `{}`.
+/// Returns the variables with a single value, and all with `etcd` in their names. A value that has no form as a text becomes `{}`.
 fn variables(node: &At<Node>) -> Variables {
     let mut found = Variables::new();
     for (name, value) in entries(node) {
         let name = name.value.text().to_owned();
         if let Some(text) = read_text(value) {
             found.insert(name, text);
-        } else if name.starts_with("etcd_") {
+        } else if name.to_ascii_lowercase().contains("etcd") {
             found.insert(name, join_items(&value.value).unwrap_or_else(|| "{}".to_owned()));
         }
     }
