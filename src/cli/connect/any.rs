@@ -70,6 +70,9 @@ impl AnyClient {
                 declared::subcommand_of(client),
                 self.change,
             )?;
+            if client.uses_gateway {
+                connecting.warn_if_gateway_is_off();
+            }
             return declared::connect(connecting, name, client, &self.passphrase);
         }
         check_user(&inventory, &name.to_string())?;
@@ -80,6 +83,7 @@ impl AnyClient {
             None => connecting.certificate(self.gateway.then_some(""), &self.passphrase)?,
         };
         if self.gateway {
+            connecting.warn_if_gateway_is_off();
             connecting.require_no_common_name(&common_name)?;
         }
         let configuration = configuration(&inventory, name);

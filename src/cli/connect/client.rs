@@ -9,6 +9,7 @@ use crate::cli::pki_folder::{briefly, changed, record_clients, require_unfrozen}
 use crate::cli::query::Query;
 use common::error::{Error, ExitStatus, line};
 use diagnosis::refusal::CertificateObstacle;
+use etcd::options::GATEWAY_OPTION;
 use etcd_ha::clients::prometheus::scrape_url;
 use etcd_ha::desired::config::client_url;
 use etcd_ha::fleet::TaskError;
@@ -110,6 +111,22 @@ impl<'a> Connecting<'a> {
                 .warn("unless authentication is enabled in etcd, every client certificate can read and write all keys");
         }
         Ok(common_name)
+    }
+
+    /// Warns if the inventory turns etcd's HTTP gateway off on any member. A client of the gateway gets only status 404 there.
+    pub fn warn_if_gateway_is_off(&self) {
+        let mut host_names = Vec::new();
+        for host in &self.inventory.hosts {
+            if host.settings.get(GATEWAY_OPTION).is_some_and(|value| value == "false") {
+                host_names.push(host.name.as_str());
+            }
+        }
+        if !host_names.is_empty() {
+            self.context.output.warn(&format!(
+                "this client needs the HTTP gateway, which is off on {}; delete `{GATEWAY_OPTION}` from the inventory, and deploy",
+                host_names.join(", ")
+            ));
+        }
     }
 
     /// Refuses a certificate with a common name, for a client of etcd's HTTP gateway.

@@ -51,6 +51,7 @@ impl Patroni {
             check_user(&inventory, &self.name.to_string())?;
         }
         let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "patroni", self.change)?;
+        connecting.warn_if_gateway_is_off();
         if let Some(client) = declared::find_of_kind(&connecting, &self.name, ClientKind::Patroni)? {
             let has_prefix_flags = self.scope.is_some() || self.namespace != "/service/";
             if has_prefix_flags {

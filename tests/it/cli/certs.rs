@@ -302,3 +302,15 @@ fn connect_names_files_that_exist() {
         assert!(files.iter().all(|file| desk.path(file).exists()), "{files:?}");
     }
 }
+
+#[test]
+fn connect_warns_a_client_of_the_gateway_that_it_is_off() {
+    let desk = Desk::new();
+    for is_on in [true, false] {
+        let settings = format!("etcd: {{ settings: {{ enable-grpc-gateway: {is_on} }} }}");
+        let rest = "release: { url: 'file:///none/etcd.tar.gz' }\ntls: { clients: http, peers: http }\nhosts: [{ name: a, address: 127.0.0.1 }]";
+        desk.write("prod.yaml", &format!("cluster: prod\n{settings}\n{rest}\n"));
+        let said = desk.run("connect patroni -i prod.yaml --dry-run");
+        assert_eq!(said.stderr.contains("gateway, which is off on a;"), !is_on, "{said:?}");
+    }
+}
