@@ -19,7 +19,7 @@ pub(crate) fn changes(outcome: &Outcome) -> Vec<Event> {
     keys.chain(pending(&outcome.run.plan)).collect()
 }
 
-pub(crate) fn client_effect(ClientEffect { effect, hosts, connected, recorded, cuts_off }: &ClientEffect) -> Event {
+pub(crate) fn client_effect(ClientEffect { effect, hosts, connected, recorded, cuts_off, .. }: &ClientEffect) -> Event {
     Event::ClientEffect {
         kind: if matches!(effect, Effect::Loss(_)) { "loss" } else { "opening" }.to_owned(),
         hosts: hosts.clone(),

@@ -65,6 +65,8 @@ pub struct ClientEffect {
     pub recorded: BTreeSet<String>,
     /// Whether one of them is known to use it, and no member keeps it.
     pub cuts_off: bool,
+    /// Whether no member has told if etcd's authentication is on.
+    pub is_auth_unknown: bool,
 }
 
 impl Effect {
@@ -93,6 +95,10 @@ impl fmt::Display for Effect {
 impl fmt::Display for ClientEffect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.effect.fmt(f)?;
+        let opens_keys = matches!(self.effect, Effect::Opening(listener) if !listener.is_for_metrics);
+        if opens_keys && self.is_auth_unknown {
+            f.write_str(", unless etcd's authentication is on")?;
+        }
         let connected: Vec<String> = self.connected.iter().map(ToString::to_string).collect();
         for (label, names) in [("connected", connected), ("recorded", Vec::from_iter(self.recorded.clone()))] {
             if !names.is_empty() {
@@ -121,7 +127,14 @@ pub fn compare(members: &[MemberChange], clients: &Clients) -> Vec<ClientEffect>
             let index = all.iter().position(|known| known.effect == effect).unwrap_or(all.len());
             if index == all.len() {
                 let (hosts, connected, recorded) = Default::default();
-                all.push(ClientEffect { effect: effect.clone(), hosts, connected, recorded, cuts_off: false });
+                all.push(ClientEffect {
+                    effect: effect.clone(),
+                    hosts,
+                    connected,
+                    recorded,
+                    cuts_off: false,
+                    is_auth_unknown: has_auth.is_none(),
+                });
             }
             all[index].hosts.push(member.host.clone());
             if let Effect::Loss(feature) = &effect {

@@ -183,3 +183,13 @@ fn only_a_version_with_the_v2_api_can_lose_it() {
         assert_eq!(losses.contains(&feature::Feature::V2Api), is_lost, "{version}");
     }
 }
+
+#[test]
+fn open_access_is_certain_only_if_authentication_is_known_to_be_off() {
+    let changes = members("", "tls: { client_certificates: ignore }", 2);
+    let has_caveat = |clients: &Clients| {
+        compare(&changes, clients).iter().any(|effect| effect.to_string().contains(", unless etcd's"))
+    };
+    assert!(has_caveat(&Clients::default()));
+    assert!(!has_caveat(&with_auth(false)));
+}

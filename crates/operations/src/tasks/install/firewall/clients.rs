@@ -158,9 +158,12 @@ impl Inspections {
             }
         }
         if !unprotected.is_empty() {
+            // Existing data may have authentication on, although the inventory has no password.
+            let has_data = cluster.observed().any(|(_, facts)| facts.has_wal());
+            let caveat = if has_data { ", unless etcd's authentication is on" } else { "" };
             warnings.push(format!(
                 "the client port is open for all on {}, and clients need no credentials: anyone who reaches it can read and write \
-                 all keys; see `client_networks`, `tls` and `auth`",
+                 all keys{caveat}; see `client_networks`, `tls` and `auth`",
                 unprotected.join(", ")
             ));
         }
