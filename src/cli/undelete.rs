@@ -248,6 +248,7 @@ impl Run<'_> {
             values: Values::Deleted(Arc::clone(values)),
             selection: self.selection.clone(),
             overwrite,
+            until_revision: None,
             other_cluster: false,
             other_encryption,
         };

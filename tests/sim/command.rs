@@ -107,6 +107,7 @@ impl Command {
                 values: etcd_ha::backup::Values::Backup("latest".to_owned()),
                 selection: Selection { prefix: b"key".to_vec(), namespace: None, registry: Registry::default() },
                 overwrite: false,
+                until_revision: None,
                 other_cluster: false,
                 other_encryption: false,
             }),

@@ -23,6 +23,9 @@ pub(super) struct PutBack {
     /// Also write the keys that have another value now.
     #[arg(long)]
     overwrite: bool,
+    /// Overwrite only keys that were last written up to this revision. Later writes stay, and deleted keys stay deleted.
+    #[arg(long, value_name = "REVISION", requires = "overwrite", value_parser = clap::value_parser!(i64).range(1..), hide_short_help = true)]
+    until_revision: Option<i64>,
     /// Accept a backup of another cluster.
     #[arg(long, hide_short_help = true)]
     other_cluster: bool,
@@ -58,8 +61,15 @@ impl PutBack {
                 "without a terminal, use `--yes`",
             )?;
         }
-        let Self { file: backup, overwrite, other_cluster, other_encryption, dry_run, .. } = self;
-        let wanted = Wanted { values: Values::Backup(backup), selection, overwrite, other_cluster, other_encryption };
+        let Self { file: backup, overwrite, until_revision, other_cluster, other_encryption, dry_run, .. } = self;
+        let wanted = Wanted {
+            values: Values::Backup(backup),
+            selection,
+            overwrite,
+            until_revision,
+            other_cluster,
+            other_encryption,
+        };
         with_writer("put-back", self.query, context, inventory, async |writer| {
             Ok(match writer.put_back(wanted, dry_run, asks).await? {
                 Ok(written) => {

@@ -86,7 +86,13 @@ impl Commands<'_> {
 
     fn revert(&self, burst: &Overwrite) -> [String; 2] {
         let keys = flags_for(&Selection { prefix: Vec::new(), ..self.selection.clone() }) + &prefix_flag(&burst.prefix);
-        [self.rewind(burst.first), format!("etcd-ha backup put-back rewound{keys} --overwrite{}", self.put_back)]
+        [
+            self.rewind(burst.first),
+            format!(
+                "etcd-ha backup put-back rewound{keys} --overwrite --until-revision {}{}",
+                burst.last, self.put_back
+            ),
+        ]
     }
 }
 
@@ -159,7 +165,7 @@ fn text(timeline: &Timeline, commands: &Commands<'_>, symbols: Symbols) -> Strin
         );
         events.push((
             *first,
-            format!("{what}\n  {rewind}\n  then, to return all keys with that prefix to that moment:\n  {put_back}\n"),
+            format!("{what}\n  {rewind}\n  then, to undo these writes, but no later ones:\n  {put_back}\n"),
         ));
     }
     events.sort();

@@ -105,8 +105,9 @@ pub fn overwritten_keys_come_back_by_the_printed_commands() {
     write("stale");
     site.run("backup").exits(0);
     write("right");
-    let right = below(&members, "/o/");
+    let right = below(&members, "/o/").replace("/o/7 right", "/o/7 later");
     write("wrong");
+    client(&members, "put /o/7 later");
     let timeline = site.run("backup timeline").exits(0).says(&["12 keys with the prefix `/o/` overwritten"]);
     run_printed(&site, &timeline, "backup rewind");
     run_printed(&site, &timeline, "backup put-back");

@@ -41,6 +41,8 @@ pub struct Wanted {
     pub values: Values,
     pub selection: Selection,
     pub overwrite: bool,
+    /// If set, only existing keys that were last written up to this revision are overwritten. Later writes and deletions stay.
+    pub until_revision: Option<i64>,
     pub other_cluster: bool,
     /// Whether the user vouches that the API server can decrypt the values.
     pub other_encryption: bool,

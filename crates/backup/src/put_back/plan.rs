@@ -105,6 +105,8 @@ pub(super) struct Scene<'a> {
     pub now: &'a Present,
     pub registry: &'a Registry,
     pub overwrite: bool,
+    /// If set, only existing keys that were last written up to this revision are overwritten. Later writes and deletions stay.
+    pub until_revision: Option<i64>,
     pub limits: Limits,
 }
 
@@ -169,12 +171,21 @@ impl Scene<'_> {
     fn fate(&self, place: usize) -> Fate {
         match self.now.at(place) {
             Some(_) if self.now.is_same(place) => Fate::Same,
+            _ if self.is_changed_after_limit(place) => Fate::Changed,
             None if self.backup.has_living_lease(place) => Fate::PutBack,
             now if self.backup.at(place).has_lease || now.is_some_and(|now| now.has_lease) => Fate::Leased,
             None => Fate::PutBack,
             Some(_) if self.overwrite => Fate::Overwrite,
             Some(_) => Fate::Changed,
         }
+    }
+
+    /// Whether the backup's key at this position was written or deleted in the cluster after `until_revision`.
+    fn is_changed_after_limit(&self, position: usize) -> bool {
+        let Some(limit) = self.until_revision else { return false };
+        // etcd does not tell when an absent key was deleted, so every deletion counts as later.
+        let is_deleted = self.now.at(position).is_none();
+        is_deleted || self.now.revision(&self.backup.keys[position]) > limit
     }
 
     /// Whether a controller has made the object. An encrypted one is taken for such.

@@ -177,7 +177,14 @@ fn plan_transactions(
 ) -> Result<Plan, TaskError> {
     let registry = &wanted.selection.registry;
     let limits = transaction_limits(inventory, backup, registry);
-    let scene = Scene { backup, now: present, registry, overwrite: wanted.overwrite, limits };
+    let scene = Scene {
+        backup,
+        now: present,
+        registry,
+        overwrite: wanted.overwrite,
+        until_revision: wanted.until_revision,
+        limits,
+    };
     let mut plan = scene.plan().map_err(refusal)?;
     let encryption_warning = require_readable(&scene, &plan, wanted)?;
     plan.warnings.extend(encryption_warning);

@@ -85,7 +85,7 @@ pub enum Need {
     Auth,
     Users,
     PutBack {
-        wanted: Wanted,
+        wanted: Box<Wanted>,
         dry: bool,
     },
     V2Keys,
@@ -331,7 +331,7 @@ impl Evidence {
     /// Returns the keys to write, or `None` if the backup has none of the `wanted` ones.
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_keys_to_put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
-        or_ask(self.put_back.clone(), || Need::PutBack { wanted: wanted.clone(), dry })
+        or_ask(self.put_back.clone(), || Need::PutBack { wanted: Box::new(wanted.clone()), dry })
     }
 
     /// Returns the keys in etcd's v2 store, or `None` if there are none.

@@ -29,6 +29,17 @@ fn plan(
     overwrite: bool,
     keys: usize,
 ) -> Result<Plan, Terminating> {
+    plan_until(backup, now, overwrite, keys, None)
+}
+
+/// Plans a put-back with up to `keys` keys in a transaction, which spares the changes after `until_revision`.
+fn plan_until(
+    backup: &[(Vec<u8>, Entry)],
+    now: &[(Vec<u8>, Entry)],
+    overwrite: bool,
+    keys: usize,
+    until_revision: Option<i64>,
+) -> Result<Plan, Terminating> {
     let (registry, limits) = (&Registry::default(), Limits { keys, bytes: 10_000 });
     let selected = Selected::collect(0, |add| {
         backup.iter().rev().for_each(|(key, entry)| add(key, entry.clone()));
@@ -40,7 +51,7 @@ fn plan(
         }
         Ok::<_, Terminating>(())
     })?;
-    Scene { backup: &selected, now: &present, registry, overwrite, limits }.plan()
+    Scene { backup: &selected, now: &present, registry, overwrite, until_revision, limits }.plan()
 }
 
 /// The kinds and names that are written, with `|` between two transactions.
@@ -316,4 +327,13 @@ fn no_key_sets_off_a_deletion() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:?}");
+}
+
+#[test]
+fn writes_and_deletions_after_the_limit_stay() {
+    let written_at = |key: &str, revision| (key.as_bytes().to_vec(), Entry { revision, ..Entry::default() });
+    let backup = ["bad", "deleted", "later", "same"].map(|key| written_at(key, 1));
+    let now = [written_at("bad", 5), written_at("later", 6), written_at("same", 1)];
+    let plan = plan_until(&backup, &now, true, 128, Some(5)).unwrap();
+    assert_eq!(plan.fates, [Fate::Overwrite, Fate::Changed, Fate::Changed, Fate::Same]);
 }
