@@ -129,6 +129,11 @@ pub fn a_backup_is_restored_onto_other_hosts() {
     members.assert_healthy();
     site.run("deploy").exits(0).is_unchanged(3);
     site.run("destroy --data --yes-destroy lab").exits(0).never_says(&["therefore kept"]);
+
+    let preview = "restore latest --other-cluster --dry-run";
+    site.run(preview).exits(0).never_says(&["creates a new CA"]);
+    std::fs::remove_dir_all(site.path("lab.pki")).unwrap();
+    site.run(preview).exits(0).says(&["every client needs new certificates"]);
 }
 
 pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {

@@ -4,6 +4,7 @@ use super::inventory::fits_into_quota;
 use super::left_out::find_answering_member;
 use super::side_effects;
 use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
+use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::planner::next_pass::Remark;
 use backup::check_version;
 use diagnosis::refusal::{ChangeObstacle, RestoreObstacle};
@@ -114,7 +115,7 @@ fn warn_of_upgrade_by_restore(snapshot: &Snapshot, version: &Version, remarks: &
     }
 }
 
-/// Passes on the snapshot's own warning, and warns of what its restore changes besides the keys: settings, users and roles.
+/// Passes on the snapshot's own warning, and warns of what its restore changes besides the keys: settings, users, roles and the CA.
 fn warn_of_side_effects(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
@@ -136,8 +137,25 @@ fn warn_of_side_effects(
             auth_may_be_on,
         ));
     }
+    // The preview of an advised command shows no warnings, and so need not read the PKI folder.
+    if !evidence.is_for_advice && creates_ca(cluster, evidence, inventory)? {
+        warnings.push(NEW_CA_WARNING.to_owned());
+    }
     remarks.extend(warnings.into_iter().map(Remark::Warning));
     Ok(())
+}
+
+const NEW_CA_WARNING: &str = "this creates a new CA, so every client needs new certificates (`etcd-ha connect`); to keep the old \
+                              ones, restore with the cluster's PKI folder instead";
+
+/// Whether a restore creates a new CA for the clients' certificates. That happens on empty hosts, if the PKI folder is lost, too.
+fn creates_ca(cluster: &Cluster<'_>, evidence: &Evidence, inventory: &Inventory) -> Result<bool, Halt> {
+    let hosts_have_ca = cluster.observed().any(|(_, facts)| facts.tls.certificates.contains_key("ca"));
+    let issues_certificates = inventory.hosts.iter().any(|host| host.tls.is_issued());
+    if hosts_have_ca || !issues_certificates || !inventory.serves_https() {
+        return Ok(false);
+    }
+    Ok(ask_for_pki_folder(cluster, evidence)?.new_ca)
 }
 
 /// Chooses the revision at which the restored cluster begins. It lies above all that clients may have seen, so that their watches
