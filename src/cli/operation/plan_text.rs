@@ -1,8 +1,9 @@
 //! Prints the plan of a dry run.
 
+use crate::cli::operation::plan_summary::describe_voters;
 use common::units::boolean;
 use etcd_ha::adopt::FILE_OPTIONS;
-use etcd_ha::cluster::health::quorum;
+use etcd_ha::cluster::Change;
 use etcd_ha::cluster::offer::ClientEffect;
 use etcd_ha::desired::config::{OptionChange, option_changes};
 use etcd_ha::engine::Plan;
@@ -29,10 +30,18 @@ pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String 
         let inventory = &*pass.scope.inventory;
         let is_next_version = before.replace(&inventory.version).is_some_and(|before| *before != inventory.version);
         let is_later = is_next_version && outcome.run.versions.len() > 1;
-        let lead = if is_later { format!("Then, to {}:\n\n", inventory.version) } else { String::new() };
+        let heading = if is_later {
+            format!("then, to etcd {}:\n", inventory.version)
+        } else if parts.is_empty() {
+            format!("{}: changes\n", style.bold(&inventory.cluster))
+        } else {
+            "then:\n".to_owned()
+        };
         if !own.is_empty() || !own.rolling.is_empty() {
             let new: Vec<&ClientEffect> = pass.client_effects.iter().filter(|one| !shown.contains(one)).collect();
-            parts.push(lead + &plan(own, &pass.key_changes, inventory, style, full) + &clients(&new, inventory, style));
+            parts.push(
+                heading + &plan(own, &pass.key_changes, inventory, style, full) + &clients(&new, own, inventory, style),
+            );
             shown.extend(new);
         }
     }
@@ -59,11 +68,20 @@ fn table(rows: &[Row<'_>], inventory: &Inventory) -> String {
 }
 
 /// What clients lose, and what is opened to them.
-fn clients(effects: &[&ClientEffect], inventory: &Inventory, style: Style) -> String {
+fn clients(effects: &[&ClientEffect], plan: &Plan, inventory: &Inventory, style: Style) -> String {
     let rows =
         effects.iter().map(|one| Row { text: one.to_string(), hosts: one.hosts.iter().map(String::as_str).collect() });
-    let table = table(&rows.collect::<Vec<_>>(), inventory);
+    let table = table(&rows.chain(describe_restart_of_only_member(plan, inventory)).collect::<Vec<_>>(), inventory);
     if table.is_empty() { table } else { format!("{}\n{table}", style.bold("warning: this affects clients")) }
+}
+
+/// Returns a line on the outage if the plan restarts the member of a one-member cluster, whose clients have no other to turn to.
+fn describe_restart_of_only_member<'a>(plan: &Plan, inventory: &'a Inventory) -> Option<Row<'a>> {
+    let [only_host] = &inventory.hosts[..] else { return None };
+    if !plan.pending.iter().any(|pending| pending.change == Change::Restart) {
+        return None;
+    }
+    Some(Row { text: "reads and writes fail while the only member restarts".to_owned(), hosts: vec![&only_host.name] })
 }
 
 /// The changed keys and all steps with their hosts, then the order in which members are changed. `full` adds the differences in
@@ -106,7 +124,7 @@ fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style:
             _ => add(pending.summary.text.clone(), &pending.host),
         }
     }
-    let mut text = format!("{}: changes\n{}", style.bold(&inventory.cluster), table(&rows, inventory));
+    let mut text = table(&rows, inventory);
     if full {
         text += &diffs(plan, style);
     }
@@ -117,18 +135,7 @@ fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style:
             let _ = writeln!(text, "  {} {}", member.host, member.gate);
         }
     }
-    if !plan.votes.is_empty() {
-        let list = |number: fn(&usize) -> usize| -> String {
-            plan.votes.iter().map(|voters| number(voters).to_string()).collect::<Vec<_>>().join(" → ")
-        };
-        let _ = writeln!(text, "voters: {}", list(|voters| *voters));
-        let _ = writeln!(
-            text,
-            "failures that the cluster tolerates: {}",
-            list(|voters| voters - quorum(*voters).min(*voters))
-        );
-    }
-    text
+    text + &describe_voters(&plan.votes)
 }
 
 /// The settings that a change of an environment file changes. Empty for other files and for new ones.
@@ -153,7 +160,6 @@ fn diffs(plan: &Plan, style: Style) -> String {
 mod tests {
     use super::*;
     use crate::cli::operation::plan_events::{passes, pending};
-    use etcd_ha::cluster;
     use etcd_ha::engine::{Pending, Rolling};
     use etcd_ha::report::{Event, json_line};
     use etcd_ha::tasks::Summary;
@@ -164,7 +170,7 @@ mod tests {
         Inventory::parse(std::path::Path::new("prod.yaml"), text, None).unwrap()
     }
 
-    fn change(host: &str, task: &str, change: cluster::Change, text: &str) -> Pending {
+    fn change(host: &str, task: &str, change: Change, text: &str) -> Pending {
         let summary = Summary { text: text.into(), diff: None };
         Pending { host: host.into(), task: task.into(), change, summary }
     }
@@ -182,18 +188,13 @@ mod tests {
         let margin = "3 voters, 3 healthy, 2 needed: 1 to spare";
         Plan {
             pending: vec![
-                change(
-                    "controller",
-                    "certificates",
-                    cluster::Change::Harmless,
-                    "issue admin certificate: there is none yet",
-                ),
-                with_diff(change("node01", "activate", cluster::Change::Activate, written), old, new),
-                change("node01", "restart", cluster::Change::Restart, restart),
-                with_diff(change("node02", "activate", cluster::Change::Activate, written), old, new),
-                change("node02", "move_leadership", cluster::Change::MoveLeadership, "move leadership to `node01`"),
-                change("node02", "restart", cluster::Change::Restart, restart),
-                with_diff(change("node03", "activate", cluster::Change::Activate, written), "", "A=1\n"),
+                change("controller", "certificates", Change::Harmless, "issue admin certificate: there is none yet"),
+                with_diff(change("node01", "activate", Change::Activate, written), old, new),
+                change("node01", "restart", Change::Restart, restart),
+                with_diff(change("node02", "activate", Change::Activate, written), old, new),
+                change("node02", "move_leadership", Change::MoveLeadership, "move leadership to `node01`"),
+                change("node02", "restart", Change::Restart, restart),
+                with_diff(change("node03", "activate", Change::Activate, written), "", "A=1\n"),
             ],
             rolling: vec![
                 turn("node01", margin),
@@ -206,8 +207,7 @@ mod tests {
 
     #[test]
     fn groups_changes_by_hosts() {
-        let expected = "prod: changes
-  this machine    issue admin certificate: there is none yet
+        let expected = "  this machine    issue admin certificate: there is none yet
   node01, node02  snapshot-count: 2 → 3
   node01, node02  restart etcd: it runs with an older configuration
   node02          move leadership to `node01`
@@ -265,5 +265,15 @@ one member at a time: ";
             "{\"v\":1,\"time\":\"2026-11-22T10:14:30.000Z\",\"event\":\"turn_pending\",\"host\":\"node03\",\
              \"gate\":\"would be refused: node01 is down\"}\n"
         );
+    }
+
+    #[test]
+    fn a_restart_affects_clients_if_there_is_no_other_member() {
+        let mut inventory = inventory();
+        assert_eq!(clients(&[], &a_plan(), &inventory, Style::new(false)), "");
+        inventory.hosts.truncate(1);
+        let expected =
+            "warning: this affects clients\n  node01  reads and writes fail while the only member restarts\n";
+        assert_eq!(clients(&[], &a_plan(), &inventory, Style::new(false)), expected);
     }
 }

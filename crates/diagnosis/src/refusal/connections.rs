@@ -13,7 +13,7 @@ pub enum ConnectionObstacle {
     )]
     LosesLogin,
     #[error("no member would keep what these clients use:{lines}")]
-    CutsOffClients { lines: String },
+    CutsOffClients { lines: String, has_one_member: bool },
     #[error("`{name}` would have no endpoint left: it was given {}", .endpoints.join(", "))]
     NoEndpointLeft { name: String, endpoints: Vec<String>, remedy: String, file: String },
     #[error("the new certificate of `{host}` would lose the names {}", .names.join(", "))]
@@ -79,6 +79,11 @@ impl From<ConnectionObstacle> for Refusal {
                 Also,
                 "give a user with the role `root` a password (`etcd-ha etcdctl user add`), and name both \
                  in `auth`",
+            ),
+            ConnectionObstacle::CutsOffClients { has_one_member: true, .. } => refusal.text(
+                Also,
+                "no other member can serve the clients meanwhile: go on with `--cut-off-clients`, and then give \
+                 them their new configuration (`etcd-ha connect` prints it)",
             ),
             ConnectionObstacle::CutsOffClients { .. } => refusal.text(
                 Also,

@@ -140,7 +140,8 @@ fn connections() {
         ConnectionObstacle::AuthLocksOut,
         ConnectionObstacle::UserTakesNoPassword { name: "app".into() },
         ConnectionObstacle::ClientsUnchecked,
-        ConnectionObstacle::CutsOffClients { lines: "LINES".into() },
+        ConnectionObstacle::CutsOffClients { lines: "LINES".into(), has_one_member: false },
+        ConnectionObstacle::CutsOffClients { lines: "LINES".into(), has_one_member: true },
         ConnectionObstacle::NoEndpointLeft {
             name: "node02".into(),
             endpoints: vec!["ENDPOINTS".into()],

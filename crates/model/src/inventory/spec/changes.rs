@@ -79,7 +79,9 @@ impl KeyChange {
         }
         let old = self.old.as_ref()?;
         match (self.key.as_str(), self.new.as_deref()) {
-            ("paths.install", _) => Some(format!("the releases in {old} stay there")),
+            ("paths.install", _) => {
+                Some(format!("the releases in {old} stay there, and etcd runs from there until its next start"))
+            }
             ("version", Some(new)) if new.split('.').nth(1) > old.split('.').nth(1) => {
                 Some("no rollback crosses a minor version".to_owned())
             }

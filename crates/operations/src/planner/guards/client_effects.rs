@@ -76,7 +76,7 @@ pub(crate) fn check_client_effects(
     refuse_loss_of_own_login(&request.inventory, &effects, &clients)?;
     let user_accepts_cut_off = request.cuts_off_clients;
     if !user_accepts_cut_off {
-        refuse_cutting_off_clients(&effects)?;
+        refuse_cutting_off_clients(&request.inventory, &effects)?;
     }
     Ok(effects)
 }
@@ -120,7 +120,7 @@ fn refuse_loss_of_own_login(inventory: &Inventory, effects: &[ClientEffect], cli
 }
 
 /// Refuses if any effect leaves a known client without a way to connect. The refusal has a line for each such effect.
-fn refuse_cutting_off_clients(effects: &[ClientEffect]) -> Result<(), Halt> {
+fn refuse_cutting_off_clients(inventory: &Inventory, effects: &[ClientEffect]) -> Result<(), Halt> {
     let mut lines = String::new();
     for effect in effects.iter().filter(|effect| effect.cuts_off) {
         lines += &format!("\n    {}: {effect}", effect.hosts.join(", "));
@@ -128,5 +128,5 @@ fn refuse_cutting_off_clients(effects: &[ClientEffect]) -> Result<(), Halt> {
     if lines.is_empty() {
         return Ok(());
     }
-    Err(refused(ConnectionObstacle::CutsOffClients { lines }))
+    Err(refused(ConnectionObstacle::CutsOffClients { lines, has_one_member: inventory.hosts.len() == 1 }))
 }
