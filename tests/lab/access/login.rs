@@ -63,6 +63,12 @@ pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
             ["commands cannot be run as `ops`", "This account is currently not available"],
         ),
         (
+            r#"echo 'Please login as the user "ubuntu" rather than the user "ops".' >/etc/refusal
+               sed -i.before 's|^|command="cat /etc/refusal; exit 142" |' /home/ops/.ssh/authorized_keys"#,
+            "mv /home/ops/.ssh/authorized_keys.before /home/ops/.ssh/authorized_keys",
+            ["commands cannot be run as `ops`", "set `ssh.user` to `ubuntu`"],
+        ),
+        (
             "mv /home/ops/.ssh/authorized_keys /root/",
             "mv /root/authorized_keys /home/ops/.ssh/",
             ["cannot log in as `ops`", "id_ed25519"],

@@ -118,6 +118,33 @@ fn next_step(command: &str, user: &str, refusal: ElevationFailure) -> String {
     }
 }
 
+/// The hint for a login that succeeded, but printed `output` instead of running a script.
+fn advise_on_login_without_shell(user: &str, output: &str) -> String {
+    if let Some(image_user) = find_user_named_by_cloud_init(output) {
+        return format!(
+            "this image does not let `{user}` run commands: set `ssh.user` to `{image_user}` in the inventory"
+        );
+    }
+    format!(
+        "`{user}` needs a login shell that runs `sh`; check /etc/passwd, sshd's ForceCommand and `command=` in \
+         authorized_keys, or set another `ssh.user`"
+    )
+}
+
+/// Returns `ubuntu` for `Please login as the user "ubuntu" ...`, which cloud-init's forced command for root prints.
+/// The text comes from the host, so only a plain user name is accepted.
+fn find_user_named_by_cloud_init(output: &str) -> Option<&str> {
+    /// What cloud-init prints for an image without a default user.
+    const NO_USER: &str = "NONE";
+    let (_, from_name) = output.split_once("Please login as the user \"")?;
+    let (name, _) = from_name.split_once('"')?;
+    let is_plain = name.chars().all(|character| character.is_ascii_alphanumeric() || "._-".contains(character));
+    if name.is_empty() || name == NO_USER || !is_plain {
+        return None;
+    }
+    Some(name)
+}
+
 impl Explain for HostError {
     fn hint(&self) -> Option<String> {
         match self {
@@ -133,9 +160,7 @@ impl Explain for HostError {
                 "exempt that user: write `NOLOG_OUTPUT:` before the commands in its last rule, as in \
                  `{user} ALL=(ALL) NOPASSWD: NOLOG_OUTPUT: ALL` (`visudo`)"
             )),
-            Self::NoShell { user, .. } => Some(format!(
-                "`{user}` needs a login shell that runs `sh`; check /etc/passwd and sshd's ForceCommand"
-            )),
+            Self::NoShell { user, output, .. } => Some(advise_on_login_without_shell(user, output)),
             Self::Privilege { user, command, refusal, .. } => Some(next_step(command, user, *refusal)),
             Self::Script { stderr, .. } if stderr.contains("No space left on device") => {
                 Some("free space or inodes on that host (`df -h`, `df -i`), and run the command again".to_owned())
@@ -205,5 +230,25 @@ pub fn access_after(error: &HostError) -> HostAccess {
         | ErrorKind::ChannelRefused(_)
         | ErrorKind::ExecRefused => HostAccess::NoSsh,
         _ => HostAccess::Silent,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::advise_on_login_without_shell;
+
+    #[test]
+    fn a_forced_command_points_to_the_user_of_the_image() {
+        for (name, expected) in [
+            ("ubuntu", "set `ssh.user` to `ubuntu`"),
+            ("ec2-user", "set `ssh.user` to `ec2-user`"),
+            ("NONE", "set another `ssh.user`"),
+            ("", "set another `ssh.user`"),
+            ("a`, then run `b", "set another `ssh.user`"),
+        ] {
+            let output = format!("Welcome\nPlease login as the user \"{name}\" rather than the user \"root\".");
+            let hint = advise_on_login_without_shell("root", &output);
+            assert!(hint.contains(expected), "{name}: {hint}");
+        }
     }
 }

@@ -106,7 +106,15 @@ pub(crate) async fn log_in(
     };
     let Authentication { tried, untried, accepted, .. } = authentication;
     let accepted = accepted.iter().flat_map(|methods| methods.iter()).map(String::from).collect();
-    let failure = AuthFailure { user: user.to_owned(), tried, untried, accepted, remark, jump: access.is_jump_host };
+    let failure = AuthFailure {
+        user: user.to_owned(),
+        is_default_user: login.is_default_user,
+        tried,
+        untried,
+        accepted,
+        remark,
+        jump: access.is_jump_host,
+    };
     Err(LoginError { failure, disconnected })
 }
 

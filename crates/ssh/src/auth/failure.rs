@@ -121,6 +121,8 @@ impl fmt::Display for Attempt {
 pub struct AuthFailure {
     /// The user to log in as.
     pub user: String,
+    /// Whether no setting names the user, so that it is the local user's name.
+    pub is_default_user: bool,
     /// All attempts in order.
     pub tried: Vec<Attempt>,
     /// The number of keys that were not tried, because servers disconnect after six refusals.
@@ -157,6 +159,31 @@ impl fmt::Display for AuthFailure {
 impl AuthFailure {
     /// The next step that helps most likely.
     pub(crate) fn hint(&self) -> String {
+        let credential_hint = self.advise_on_credentials();
+        if !self.is_default_user {
+            return credential_hint;
+        }
+        let user_hint = self.advise_on_default_user();
+        // A server refuses an unknown user in the same way as a wrong key.
+        let was_refused = self.tried.iter().any(|attempt| attempt.outcome == Outcome::Refused);
+        if was_refused {
+            return format!("{user_hint}. If the user is right, {credential_hint}");
+        }
+        format!("{credential_hint}. Also, {user_hint}")
+    }
+
+    /// Says where to name the user, for a login that has fallen back to the local user's name.
+    fn advise_on_default_user(&self) -> String {
+        let step = if self.jump {
+            "write the jump host as `USER@HOST` in `ssh.jump`"
+        } else {
+            "set `ssh.user` in the inventory (for `adopt`: `USER@HOST`), on cloud images to `ubuntu`, `ec2-user` or the like"
+        };
+        format!("`{}` is only your local user name: {step}", self.user)
+    }
+
+    /// Says which key or password to add or correct, assuming that the user name is right.
+    fn advise_on_credentials(&self) -> String {
         let accepts = |method: &str| self.accepted.iter().any(|accepted| accepted == method);
         let accepts_password = accepts("password") || accepts("keyboard-interactive");
         let passwords = || self.tried.iter().filter(|attempt| attempt.credential.is_password());
@@ -179,7 +206,8 @@ impl AuthFailure {
             return hint.to_owned();
         }
         let or = if accepts_password && !self.jump { ", or use `--ask-pass` or `--pass-command`" } else { "" };
-        if self.tried.is_empty() {
+        let has_no_usable_key = self.tried.iter().all(|attempt| matches!(attempt.outcome, Outcome::Unusable(_)));
+        if has_no_usable_key {
             return format!(
                 "set a key file as `identity` in the inventory, or add a key to your agent with `ssh-add`{or}"
             );
@@ -202,6 +230,13 @@ impl Attempt {
             }
             (Credential::File(path), Unusable::SecurityKey) => {
                 format!("plug in the security key and add it to your agent with `ssh-add {}`", path.display())
+            }
+            (Credential::File(path), Unusable::PublicOnly) if path.extension() == Some("pub".as_ref()) => {
+                let private_key = path.with_extension("");
+                format!(
+                    "set the private key `{}` as `identity`, or add it to your agent with `ssh-add`",
+                    private_key.display()
+                )
             }
             (Credential::File(path), Unusable::Permissions(_)) => format!("run `chmod 600 {}`", path.display()),
             (Credential::Certificate(path), _) if has_passphrase => {
@@ -229,6 +264,7 @@ mod tests {
     fn hint_depends_on_the_methods_that_the_server_accepts() {
         let file = || Credential::File(PathBuf::from("/k/id"));
         let certificate = || Credential::Certificate(PathBuf::from("/k/id-cert.pub"));
+        let public_file = Credential::File(PathBuf::from("/k/id.old.pub"));
         let unusable = Outcome::Unusable;
         for (tried, accepted, jump, expected) in [
             (vec![], "publickey", false, "set a key file as `identity`"),
@@ -239,6 +275,10 @@ mod tests {
             (vec![], "password", true, "run the command on a terminal"),
             (vec![(file(), Outcome::Refused)], "publickey", false, "check `~ops/.ssh/authorized_keys`"),
             (vec![(file(), Outcome::Refused)], "password", false, "use `--ask-pass`"),
+            (vec![(public_file, unusable(Unusable::PublicOnly))], "publickey", false, "the private key `/k/id.old` as"),
+            (vec![(file(), unusable(Unusable::PublicOnly))], "publickey", false, "set a key file"),
+            (vec![(file(), unusable(Unusable::Malformed("x".into())))], "publickey", false, "set a key file"),
+            (vec![(file(), unusable(Unusable::Unreadable("x".into())))], "publickey", false, "set a key file"),
             (vec![(file(), Outcome::Partial)], "password", false, "use `--ask-pass`"),
             (vec![(file(), unusable(Unusable::Encrypted))], "publickey password", false, "`ssh-add /k/id`"),
             (vec![(file(), unusable(Unusable::NoPassphrase))], "publickey", false, "`ssh-add /k/id`"),
@@ -253,9 +293,40 @@ mod tests {
             let attempt = |(credential, outcome)| Attempt { credential, key: None, outcome };
             let tried: Vec<Attempt> = tried.into_iter().map(attempt).collect();
             let accepted = accepted.split_whitespace().map(str::to_owned).collect();
-            let failure = AuthFailure { user: "ops".to_owned(), tried, untried: 0, accepted, remark: None, jump };
+            let failure = AuthFailure {
+                user: "ops".to_owned(),
+                is_default_user: false,
+                tried,
+                untried: 0,
+                accepted,
+                remark: None,
+                jump,
+            };
             let hint = failure.hint();
             assert!(hint.contains(expected), "{failure:?}: {hint}");
+        }
+    }
+
+    #[test]
+    fn hint_says_where_to_name_a_user_that_is_only_the_default() {
+        for (is_default_user, jump, outcome, beginning) in [
+            (true, false, Outcome::Refused, "`ops` is only your local user name: set `ssh.user`"),
+            (true, true, Outcome::Refused, "`ops` is only your local user name: write the jump host"),
+            (true, false, Unusable::Permissions(0o644).into(), "run `chmod 600 /k/id`. Also, `ops` is only"),
+            (false, false, Outcome::Refused, "check `~ops/.ssh/authorized_keys`"),
+        ] {
+            let tried = vec![Attempt { credential: Credential::File("/k/id".into()), key: None, outcome }];
+            let accepted = vec!["publickey".to_owned()];
+            let failure = AuthFailure {
+                user: "ops".to_owned(),
+                is_default_user,
+                tried,
+                untried: 0,
+                accepted,
+                remark: None,
+                jump,
+            };
+            assert!(failure.hint().starts_with(beginning), "{}", failure.hint());
         }
     }
 }
