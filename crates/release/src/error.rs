@@ -47,6 +47,8 @@ pub enum ReleaseError {
         url: String,
         /// Host and port.
         proxy: Option<String>,
+        /// The server that was asked first, if it has redirected to another one.
+        redirected_from: Option<String>,
         source: Box<dyn Error + Send + Sync>,
     },
 
@@ -136,10 +138,13 @@ impl Fault {
 impl Explain for ReleaseError {
     fn hint(&self) -> Option<String> {
         let hint = match self {
-            Self::Network { .. } | Self::Status { status: 500.., .. } => {
-                "without internet access, set a mirror, an archive or a folder with `--release URL-or-path`; for a \
-                 proxy, set HTTPS_PROXY, HTTP_PROXY and NO_PROXY, and for another CA bundle SSL_CERT_FILE"
+            Self::Network { redirected_from: Some(first_server), .. } => {
+                let general_advice = advise_on_network();
+                return Some(format!(
+                    "`{first_server}` redirects there, so a firewall or proxy has to allow both hosts; {general_advice}"
+                ));
             }
+            Self::Network { .. } | Self::Status { status: 500.., .. } => return Some(advise_on_network()),
             Self::Status { status: 407, .. } => {
                 "give the proxy's user and password in HTTPS_PROXY, as `http://user:password@proxy:3128`"
             }
@@ -167,6 +172,17 @@ impl Explain for ReleaseError {
             _ => ExitStatus::Usage,
         }
     }
+}
+
+/// The hint for a server that cannot be reached, or whose certificate is not trusted.
+fn advise_on_network() -> String {
+    // On macOS, the verifier of certificates reads only the keychain.
+    let ca_advice =
+        if cfg!(target_os = "macos") { "add its CA to the keychain" } else { "for another CA bundle SSL_CERT_FILE" };
+    format!(
+        "without internet access, set a mirror, an archive or a folder with `--release URL-or-path`; for a proxy, set \
+         HTTPS_PROXY, HTTP_PROXY and NO_PROXY, and {ca_advice}"
+    )
 }
 
 fn through(proxy: Option<&String>) -> String {

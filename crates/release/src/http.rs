@@ -15,8 +15,11 @@ use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, DefaultConnector, NextTimeout, TcpConnector, Transport,
 };
-use ureq::{Agent, Proxy, ProxyProtocol, ResponseExt as _, Timeout};
+use ureq::{Agent, Proxy, ProxyProtocol, Timeout};
 use url::Url;
+
+/// The most redirects that one request follows.
+const MAX_REDIRECTS: usize = 10;
 
 /// Network settings.
 #[derive(Debug, Clone)]
@@ -60,20 +63,20 @@ impl Network {
         if is_https { self.https_proxy.as_ref().or(self.proxy.as_ref()) } else { self.proxy.as_ref() }
     }
 
-    /// An agent for one request. It follows redirects, but never from https to http.
-    fn agent(&self, https_only: bool) -> Agent {
-        let (direct, no_proxy) = (self.config(https_only, None), self.no_proxy.clone());
-        let plain = self.config(https_only, self.proxy.clone());
+    /// An agent for one request. It follows no redirects.
+    fn agent(&self) -> Agent {
+        let (direct, no_proxy) = (self.config(None), self.no_proxy.clone());
+        let plain = self.config(self.proxy.clone());
         let connector = ForwardConnector { inner: DefaultConnector::default(), direct, plain, no_proxy };
-        Agent::with_parts(self.config(https_only, self.proxy_for(true).cloned()), connector, DefaultResolver::default())
+        Agent::with_parts(self.config(self.proxy_for(true).cloned()), connector, DefaultResolver::default())
     }
 
-    fn config(&self, https_only: bool, proxy: Option<Proxy>) -> Config {
+    fn config(&self, proxy: Option<Proxy>) -> Config {
         // The platform's verifier reads the system's CA bundle, or the one that SSL_CERT_FILE names.
         let tls = TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build();
         Agent::config_builder()
             .http_status_as_error(false)
-            .https_only(https_only)
+            .max_redirects(0)
             // `ForwardTransport` changes only the first request of a connection.
             .max_idle_connections(0)
             .proxy(proxy)
@@ -148,21 +151,47 @@ impl Response {
     }
 }
 
-/// Requests a URL, starting at byte `from`.
-pub(crate) fn get(network: &Network, url: &Url, from: u64) -> Result<Response, Failure> {
-    let uri: Uri = url.as_str().parse().map_err(|error| ReleaseError::BadUrl(format!("{error}")))?;
-    let is_direct = no_proxy::covers(&network.no_proxy, uri.host().unwrap_or_default());
-    let proxy = network.proxy_for(url.scheme() == "https").filter(|proxy| !is_direct && !proxy.is_no_proxy(&uri));
-    let proxy = proxy.map(|proxy| format!("{}:{}", proxy.host(), proxy.port()));
-    let mut route = Route { url: redacted(url), proxy };
-    let mut request = network.agent(url.scheme() == "https").get(&uri).header("accept-encoding", "identity");
-    if from > 0 {
-        request = request.header("range", format!("bytes={from}-"));
+/// Requests a URL, starting at byte `from`. A request that begins with https is never redirected to http.
+///
+/// This function follows the redirects itself, because ureq's errors do not tell which server has failed.
+pub(crate) fn get(network: &Network, first_url: &Url, from: u64) -> Result<Response, Failure> {
+    let agent = network.agent();
+    let mut url = first_url.clone();
+    let mut redirect_count = 0;
+    loop {
+        let uri: Uri = url.as_str().parse().map_err(|error| ReleaseError::BadUrl(format!("{error}")))?;
+        let route = Route::new(network, first_url, &url, &uri);
+        let mut request = agent.get(&uri).header("accept-encoding", "identity");
+        if from > 0 {
+            request = request.header("range", format!("bytes={from}-"));
+        }
+        let response = request.call().map_err(|error| route.failure(error))?;
+        if !response.status().is_redirection() {
+            return accept_response(response, route, from);
+        }
+        if redirect_count == MAX_REDIRECTS {
+            return Err(route.describe_error("too many redirects").into());
+        }
+        redirect_count += 1;
+        let location = response.headers().get("location").and_then(|value| value.to_str().ok());
+        url = resolve_redirect(first_url, &url, location).map_err(|reason| route.describe_error(reason))?;
     }
-    let response = request.call().map_err(|error| route.failure(error))?;
-    if let Ok(url) = Url::parse(&response.get_uri().to_string()) {
-        route.url = redacted(&url);
+}
+
+/// Returns the URL to which `current_url` redirects with this `Location` header. `first_url` began the chain of redirects.
+/// The error says why the redirect is refused. It omits the location, which may contain secrets.
+fn resolve_redirect(first_url: &Url, current_url: &Url, location: Option<&str>) -> Result<Url, &'static str> {
+    let location = location.ok_or("it redirects, but names no URL")?;
+    let next_url = current_url.join(location).map_err(|_| "it redirects to an invalid URL")?;
+    match next_url.scheme() {
+        "http" if first_url.scheme() == "https" => Err("it redirects to an unencrypted URL"),
+        "http" | "https" => Ok(next_url),
+        _ => Err("it redirects to another protocol than HTTP"),
     }
+}
+
+/// Checks the status of the final response to a request that starts at byte `from`, and opens its body.
+fn accept_response(response: ureq::http::Response<ureq::Body>, route: Route, from: u64) -> Result<Response, Failure> {
     let status = response.status().as_u16();
     if !(status == 200 || from > 0 && matches!(status, 206 | 416)) {
         let temporary = matches!(status, 408 | 429 | 500 | 502..=504);
@@ -213,9 +242,36 @@ fn range_start(value: &str) -> Option<u64> {
 struct Route {
     url: String,
     proxy: Option<String>,
+    /// The server that was asked first, if it has redirected to another one.
+    redirected_from: Option<String>,
 }
 
 impl Route {
+    /// Describes a request for `uri`. `url` is the same address, which redirects may have made out of `first_url`.
+    fn new(network: &Network, first_url: &Url, url: &Url, uri: &Uri) -> Self {
+        let mut route = Self { url: redacted(url), proxy: None, redirected_from: None };
+        if let Some(proxy) = network.proxy_for(url.scheme() == "https")
+            && !proxy.is_no_proxy(uri)
+            && !no_proxy::covers(&network.no_proxy, uri.host().unwrap_or_default())
+        {
+            route.proxy = Some(format!("{}:{}", proxy.host(), proxy.port()));
+        }
+        if url.origin() != first_url.origin() {
+            route.redirected_from = Some(first_url.origin().ascii_serialization());
+        }
+        route
+    }
+
+    /// Adds the request's URL and proxy to the reason for its failure.
+    fn describe_error(&self, reason: impl Into<Box<dyn Error + Send + Sync>>) -> ReleaseError {
+        ReleaseError::Network {
+            url: self.url.clone(),
+            proxy: self.proxy.clone(),
+            redirected_from: self.redirected_from.clone(),
+            source: reason.into(),
+        }
+    }
+
     fn failure(&self, error: ureq::Error) -> Failure {
         let temporary = match &error {
             ureq::Error::Timeout(_) => true,
@@ -227,12 +283,10 @@ impl Route {
             ureq::Error::Timeout(Timeout::Resolve) => "resolving the name timed out".into(),
             ureq::Error::Timeout(_) => "connecting timed out".into(),
             ureq::Error::HostNotFound => "the host is not known".into(),
-            // ureq's message contains the URL, which may contain secrets.
-            ureq::Error::RequireHttpsOnly(_) => "it redirects to an unencrypted URL".into(),
             ureq::Error::Io(error) => error.into(),
             other => other.into(),
         };
-        Failure { error: ReleaseError::Network { url: self.url.clone(), proxy: self.proxy.clone(), source }, temporary }
+        Failure { error: self.describe_error(source), temporary }
     }
 }
 
@@ -263,7 +317,7 @@ struct ForwardConnector {
     inner: DefaultConnector,
     /// The settings without a proxy.
     direct: Config,
-    /// The settings for plain http. A redirect can change the scheme.
+    /// The settings for plain http.
     plain: Config,
     no_proxy: String,
 }
@@ -397,5 +451,21 @@ mod tests {
         let length = absolute_form(&mut buffer, request.len(), "http://h:1", "a: b\r\n").unwrap();
         assert_eq!(&buffer[..length], b"GET http://h:1/p HTTP/1.1\r\na: b\r\nhost: h\r\n\r\n");
         assert_eq!(absolute_form(&mut buffer, length, "http://h:1/and/much/more", ""), None);
+    }
+
+    #[test]
+    fn a_redirect_keeps_the_encryption_and_gives_no_password_to_another_host() {
+        let url = Url::parse("https://me:s3cret@h/a/b").unwrap();
+        for (location, expected) in [
+            (Some("c"), Ok("https://me:s3cret@h/a/c")),
+            (Some("//other/c"), Ok("https://other/c")),
+            (Some("https://other/c?sig=a%2Bb+c%3D"), Ok("https://other/c?sig=a%2Bb+c%3D")),
+            (Some("http://h/c"), Err("it redirects to an unencrypted URL")),
+            (Some("ftp://h/c"), Err("it redirects to another protocol than HTTP")),
+            (Some("https://["), Err("it redirects to an invalid URL")),
+            (None, Err("it redirects, but names no URL")),
+        ] {
+            assert_eq!(resolve_redirect(&url, &url, location).map(String::from), expected.map(String::from));
+        }
     }
 }

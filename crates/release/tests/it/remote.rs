@@ -300,6 +300,19 @@ fn follows_a_limited_number_of_redirects() {
 }
 
 #[test]
+fn names_the_server_that_fails_after_a_redirect() {
+    let proxy = Server::start(|_| Answer::status(403));
+    let front = Server::start(|_| Answer::redirect("https://assets.invalid/file?signature=s3cret".to_owned()));
+    let mut controller = Controller::without_retries();
+    controller.network.https_proxy = self::proxy(&proxy.url(""));
+    let error = controller.obtain(&url(front.url(TEMPLATE))).unwrap_err();
+    assert!(error.hint().unwrap().starts_with(&format!("`{}` redirects there", front.url(""))));
+    let message = message(error);
+    let expected = format!("failed to fetch `https://assets.invalid/file` through proxy `{}`", proxy.address());
+    assert!(message.contains(&expected) && !message.contains("s3cret"), "{message}");
+}
+
+#[test]
 fn concurrent_runs_download_an_archive_once() {
     let content = release();
     let controller = Controller::new();
