@@ -1,4 +1,4 @@
-# Runs what `.ci/run` leaves out, on the two minor versions that etcd maintains.
+# Runs what `.ci/run` leaves out, on the minor versions that etcd maintains. These include `default` and `starter` of releases.yaml.
 name: nightly
 on:
   schedule:
@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        etcd: ["3.6", "3.7"]
+        etcd: ["3.5", "3.6", "3.7"]
         target: [test-full PART=1/2, test-full PART=2/2, compat, bench-limits]
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -36,6 +36,7 @@ pub struct Series {
     #[serde(default)]
     pub chosen_before: Vec<Version>,
     pub end_of_life: Option<String>,
+    supported_until: Option<String>,
     first: Option<Version>,
     #[serde(default)]
     why_first: String,
@@ -128,6 +129,20 @@ pub fn recommended() -> Version {
     RELEASES.default.clone()
 }
 
+/// The warning for a new cluster that gets `version` because its inventory names none. `None` if etcd has announced no end of
+/// support for that series.
+#[must_use]
+pub fn describe_end_of_default_support(version: &Version) -> Option<String> {
+    let series = series(version)?;
+    let last_month = series.end_of_life.as_ref().or(series.supported_until.as_ref())?;
+    Some(format!(
+        "without `etcd.version`, a new cluster gets etcd {}.{}, which gets no fixes after {last_month}; for longer support, set it to {}",
+        version.major,
+        version.minor,
+        for_starter()
+    ))
+}
+
 /// The version for new inventories.
 #[must_use]
 pub fn for_starter() -> Version {
@@ -154,6 +169,25 @@ pub fn patroni_warning(version: &Version) -> Option<String> {
             "with authentication, etcd {version} needs Patroni 4.1.1 or later; an older Patroni can lose its primary when a member restarts"
         )
     })
+}
+
+/// What users of Patroni have to know before a member goes from the `running` version to `target`.
+#[must_use]
+pub fn list_patroni_upgrade_warnings(running: &Version, target: &Version) -> Vec<String> {
+    /// From this version on, the HTTP gateway's errors lack the field in which Patroni looks for "authentication is not enabled".
+    const NEW_GATEWAY_ERRORS: Version = Version::new(3, 6, 0);
+    let mut warnings = Vec::new();
+    if !wants_login_for_leases(running) {
+        warnings.extend(patroni_warning(target));
+    }
+    if *running < NEW_GATEWAY_ERRORS && *target >= NEW_GATEWAY_ERRORS {
+        warnings.push(
+            "if etcd's authentication is off, first remove `username` and `password` from Patroni's `etcd3` section: with them, \
+             Patroni 4.1.0 and earlier can hang on etcd 3.6 and later"
+                .to_owned(),
+        );
+    }
+    warnings
 }
 
 /// Checks that etcd-ha supports a version.
@@ -289,5 +323,35 @@ mod tests {
         let is_unsafe = |version: &str| defragments_unsafely(&version.parse().unwrap());
         assert_eq!(["3.3.27", "3.4.3", "3.4.21", "3.5.0", "3.5.5"].map(is_unsafe), [true; 5]);
         assert_eq!(["3.4.22", "3.5.6", "3.6.0"].map(is_unsafe), [false; 3]);
+    }
+
+    #[test]
+    fn the_default_series_has_an_end_of_support_and_the_advised_one_has_none() {
+        let warning = describe_end_of_default_support(&recommended()).unwrap();
+        assert!(warning.contains("etcd 3.5, which gets no fixes after July 2027"), "{warning}");
+        assert_eq!(describe_end_of_default_support(&for_starter()), None);
+    }
+
+    #[test]
+    fn the_nightly_jobs_cover_each_series_that_is_deployed_by_default() {
+        let workflow = include_str!("../../../.github/workflows/nightly.yml");
+        for version in [recommended(), for_starter()] {
+            assert!(workflow.contains(&format!("\"{}.{}\"", version.major, version.minor)), "{version}");
+        }
+    }
+
+    #[test]
+    fn patroni_gets_a_warning_for_each_change_that_an_upgrade_brings() {
+        for (running, target, warns_of_leases, warns_of_password) in [
+            ("3.5.33", "3.6.14", false, true),
+            ("3.4.23", "3.7.1", true, true),
+            ("3.5.16", "3.5.33", true, false),
+            ("3.6.14", "3.7.1", false, false),
+            ("3.6.14", "3.5.33", false, false),
+        ] {
+            let text = list_patroni_upgrade_warnings(&running.parse().unwrap(), &target.parse().unwrap()).concat();
+            assert_eq!(text.contains("needs Patroni 4.1.1"), warns_of_leases, "{running} to {target}");
+            assert_eq!(text.contains("remove `username`"), warns_of_password, "{running} to {target}");
+        }
     }
 }

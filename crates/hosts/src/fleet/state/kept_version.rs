@@ -18,7 +18,7 @@ const INSTALLING_COMMANDS: [&str; 5] = ["deploy", "upgrade", "restore", "recover
 /// The etcd version for an inventory that names none.
 struct ImpliedVersion {
     version: Version,
-    warning: Option<String>,
+    warnings: Vec<String>,
 }
 
 impl Fleet {
@@ -33,11 +33,11 @@ impl Fleet {
         }
         let cluster = observe_or_use_cache(self).await?;
         let evidence = collect_version_evidence(&self.connections, &cluster, self.options.restore.as_ref()).await;
-        let ImpliedVersion { version, warning } =
+        let ImpliedVersion { version, warnings } =
             choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
         require_supported_or_newer(&version)?;
         let inventory = self.inventory.keeping(&version).map_err(|error| explain_invalid_settings(&version, &error))?;
-        if let Some(message) = warning {
+        for message in warnings {
             self.reporter.emit(Event::Warning { host: None, message });
         }
         if inventory == *self.inventory {
@@ -81,10 +81,11 @@ async fn choose_version(
     }
     let default_version = version::recommended();
     let (version, warning) = kept_version(evidence, &default_version);
-    Ok(ImpliedVersion { version, warning })
+    Ok(ImpliedVersion { version, warnings: Vec::from_iter(warning) })
 }
 
 /// Chooses the recommended etcd version or, with a warning, a fallback if the source of releases lacks the recommended one.
+/// Also warns if the support of that version has an announced end.
 async fn choose_version_for_new_cluster(
     controller: &Controller,
     facts_cache: &FactsCache,
@@ -92,7 +93,9 @@ async fn choose_version_for_new_cluster(
     let candidates = Candidates::new(version::recommended(), &[]);
     let architectures = facts_cache.observe_architectures().await;
     let version = controller.choose_release(&candidates, architectures).await?;
-    Ok(ImpliedVersion { warning: candidates.warning(&version), version })
+    let mut warnings = Vec::from_iter(candidates.warning(&version));
+    warnings.extend(version::describe_end_of_default_support(&version));
+    Ok(ImpliedVersion { version, warnings })
 }
 
 /// Collects all signs of the etcd version that the cluster runs. Reads the hosts' logs of past runs only as a last resort.

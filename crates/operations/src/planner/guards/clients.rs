@@ -186,8 +186,7 @@ fn list_clients_of_staying_hosts(
     clients
 }
 
-/// Warns if a deploy upgrades a cluster with a Patroni client to an etcd that wants a login for leases. Older releases of Patroni
-/// do not survive that.
+/// Warns if a deploy upgrades a cluster with a Patroni client to an etcd with which older releases of Patroni can fail.
 pub(crate) fn warn_of_patroni_before_upgrade(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -197,14 +196,15 @@ pub(crate) fn warn_of_patroni_before_upgrade(
     if !matches!(request.intent, Intent::Deploy { .. }) {
         return Ok(());
     }
-    let Some(warning) = version::patroni_warning(&request.inventory.version) else { return Ok(()) };
-    let mut running_versions = cluster.answering();
-    let is_upgraded_already = running_versions.all(|running| version::wants_login_for_leases(&running));
-    if is_upgraded_already {
+    let mut warnings = BTreeSet::new();
+    for running_version in cluster.answering() {
+        warnings.extend(version::list_patroni_upgrade_warnings(&running_version, &request.inventory.version));
+    }
+    if warnings.is_empty() {
         return Ok(());
     }
     if evidence.ask_for_recorded_clients()?.iter().any(|client| client.kind == "patroni") {
-        remarks.push(Remark::Warning(warning));
+        remarks.extend(warnings.into_iter().map(Remark::Warning));
     }
     Ok(())
 }
