@@ -71,6 +71,11 @@ impl SlownessCause {
         matches!(self, Self::Requests(_) | Self::Writes)
     }
 
+    /// Whether an operator has asked for it, unlike a fault.
+    pub fn is_planned(&self) -> bool {
+        matches!(self, Self::Run(_) | Self::Stop(_))
+    }
+
     pub fn concerns(&self, host: usize) -> bool {
         self.host() == Some(host) || matches!(self, Self::Link(_, others) if others.contains(&host))
     }

@@ -119,6 +119,10 @@ impl Span {
         self.0 <= other.1 && other.0 <= self.1
     }
 
+    pub fn includes(self, other: Self) -> bool {
+        self.has(other.0) && self.has(other.1)
+    }
+
     pub fn has(self, time: f64) -> bool {
         (self.0..=self.1).contains(&time)
     }

@@ -4,6 +4,7 @@ use super::cause::SlownessCause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
 use super::membership::absences;
+use super::order::{choose_cause, may_have_begun_before};
 use super::outages::outages;
 use super::strains::{Strain, past, present};
 use super::suspects::{FREEZE, Suspect, suspects};
@@ -23,7 +24,17 @@ pub(super) struct Incident<'a> {
     pub symptoms: Vec<Logged<'a>>,
 }
 
-impl Incident<'_> {
+impl<'a> Incident<'a> {
+    /// Adds a symptom. If the cause's beginning is only an estimate, an earlier symptom corrects that estimate.
+    fn add_effect(&mut self, symptom: Logged<'a>) {
+        if self.suspect.is_beginning_estimated {
+            let (_, burst) = symptom;
+            let Span(beginning, end) = self.suspect.span;
+            self.suspect.span = Span(beginning.min(burst.last), end);
+        }
+        self.symptoms.push(symptom);
+    }
+
     /// In seconds.
     pub fn harm(&self) -> f64 {
         let elections = self.symptoms.iter().filter(|(_, burst)| burst.symptom == Symptom::Elected).count();
@@ -39,11 +50,13 @@ fn slow_seconds(symptoms: &[Logged<'_>]) -> f64 {
 
 pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
     let outages = outages(evidence);
-    let suspects = quorum::suspects(evidence, &outages)
+    let suspects: Vec<Suspect> = quorum::suspects(evidence, &outages)
         .into_iter()
         .chain(suspects(evidence, &outages))
-        .chain(clocks::suspects(evidence));
-    let mut incidents: Vec<Incident<'_>> = suspects.map(|suspect| Incident { suspect, symptoms: Vec::new() }).collect();
+        .chain(clocks::suspects(evidence))
+        .collect();
+    let mut incidents: Vec<Incident<'_>> =
+        suspects.iter().cloned().map(|suspect| Incident { suspect, symptoms: Vec::new() }).collect();
     let mut rest = Vec::new();
     let absent: Vec<Vec<Span>> = (0..evidence.hosts.len()).map(|host| absences(evidence, host)).collect();
     for symptom in evidence.bursts().filter(|(host, burst)| burst.is_slow() || evidence.hosts[*host].is_election(burst))
@@ -52,12 +65,15 @@ pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
         if absent[host].iter().any(|absence| absence.has(burst.first) && absence.has(burst.last)) {
             continue;
         }
-        let incident = incidents.iter_mut().find(|incident| incident.suspect.covers(symptom));
-        incident.map_or(&mut rest, |incident| &mut incident.symptoms).push(symptom);
+        match choose_cause(evidence, &suspects, symptom) {
+            Some(index) => incidents[index].add_effect(symptom),
+            None => rest.push(symptom),
+        }
     }
     for (span, symptoms) in chains(rest, GAP, |(_, burst)| burst.span()) {
-        let suspects = by_counters(evidence, span, &symptoms);
-        incidents.extend(suspects.into_iter().map(|suspect| Incident { suspect, symptoms: symptoms.clone() }));
+        for suspect in by_counters(evidence, span, &symptoms) {
+            incidents.extend(split_at_beginning(evidence, suspect, &symptoms));
+        }
     }
     // etcd logs only what takes very long.
     let now = Span(evidence.period.1, evidence.period.1);
@@ -66,6 +82,18 @@ pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
         incidents.push(Incident { suspect, symptoms: Vec::new() });
     }
     incidents.retain(|incident| incident.harm() > 0.0);
+    incidents
+}
+
+/// Gives the suspect those symptoms that follow its beginning. Earlier symptoms become incidents whose cause is undecided.
+fn split_at_beginning<'a>(evidence: &Evidence, suspect: Suspect, symptoms: &[Logged<'a>]) -> Vec<Incident<'a>> {
+    let (effects, earlier_symptoms): (Vec<_>, Vec<_>) =
+        symptoms.iter().copied().partition(|symptom| may_have_begun_before(evidence, &suspect, *symptom));
+    let mut incidents = vec![Incident { suspect, symptoms: effects }];
+    for (span, symptoms) in chains(earlier_symptoms, GAP, |(_, burst)| burst.span()) {
+        let cause = SlownessCause::Undecided(main_host(evidence, &symptoms));
+        incidents.push(Incident { suspect: Suspect::new(cause, span), symptoms });
+    }
     incidents
 }
 
@@ -115,9 +143,9 @@ fn by_counters(evidence: &Evidence, span: Span, symptoms: &[Logged<'_>]) -> Vec<
             })
             .collect();
     }
-    let is_during = |run: Span| run.has(span.0) && run.has(span.1);
-    if let Some(run) = evidence.runs.iter().rfind(|run| is_during(run.span.wider(5.0, 5.0))) {
-        return vec![Suspect::new(SlownessCause::Run(run.command.clone()), span)];
+    if let Some(run) = evidence.runs.iter().rfind(|run| run.span.wider(5.0, 5.0).includes(span)) {
+        let since_run_began = Span(span.0.max(run.span.0), span.1.max(run.span.0));
+        return vec![Suspect::new(SlownessCause::Run(run.command.clone()), since_run_began)];
     }
     let named = |Strain { cause, .. }: &Strain| {
         format!("{} ({})", cause.names(evidence).1, cause.host().map_or("", |host| evidence.name(host)))

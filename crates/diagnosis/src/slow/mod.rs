@@ -1,7 +1,8 @@
 //! Why members were slow, and why the leader changed.
 //!
 //! [`gather`] collects the [`Evidence`], and all else is pure. The logs name suspects, each with its time. Each slow request and each
-//! election goes to the first suspect that covers it. For the rest, only counters are left, which have no times: a cause is probable
+//! election goes to a suspect that covers it and began before it.
+//! For the rest, only counters are left, which have no times: a cause is probable
 //! if it alone stands out, and otherwise the finding says that the evidence does not decide.
 
 pub mod bursts;
@@ -13,6 +14,7 @@ pub mod evidence;
 mod findings;
 mod incidents;
 mod membership;
+mod order;
 mod outages;
 mod quorum;
 mod strains;

@@ -32,11 +32,24 @@ pub(super) struct Suspect {
     pub weight: f64,
     /// Whether it only matters at its beginning and its end.
     pub is_outage: bool,
+    /// The host whose member was down or starting during the span.
+    pub down_host: Option<usize>,
+    /// Whether only the peers' timeouts tell when it began.
+    pub is_beginning_estimated: bool,
 }
 
 impl Suspect {
     pub fn new(cause: SlownessCause, span: Span) -> Self {
-        Self { cause, span, is_certain: true, reason: None, weight: 0.0, is_outage: false }
+        Self {
+            cause,
+            span,
+            is_certain: true,
+            reason: None,
+            weight: 0.0,
+            is_outage: false,
+            down_host: None,
+            is_beginning_estimated: false,
+        }
     }
 
     pub fn covers(&self, (host, burst): Logged<'_>) -> bool {
@@ -48,13 +61,15 @@ impl Suspect {
             SlownessCause::Clock(_) => false,
             // Most messages of this burst are from another time.
             _ if burst.last - burst.first > 4.0 * (self.span.seconds() + 1.0) => false,
+            // A member that wins an election before it is ready has started without a leader, as in a new cluster.
+            _ if burst.symptom == Symptom::Elected && self.down_host == Some(host) && self.span.meets(own) => true,
             _ if self.is_outage => {
                 let early = if matches!(self.cause, SlownessCause::HostDown(_) | SlownessCause::OomKill(_)) {
                     4.0
                 } else {
                     0.0
                 };
-                let is_planned = matches!(self.cause, SlownessCause::Run(_) | SlownessCause::Stop(_));
+                let is_planned = self.cause.is_planned();
                 let (settling, is_stall) = (
                     if is_planned { 3.0 } else { SETTLING },
                     is_planned && burst.is_local() && burst.longest >= FREEZE,
@@ -103,7 +118,16 @@ fn of_outage(outage: &Outage) -> Suspect {
         _ => outage.span.seconds().clamp(10.0, 60.0),
     };
     let Outage { cause, span, is_certain, reason, .. } = outage.clone();
-    Suspect { cause, span, is_certain, reason: Some(reason.to_owned()), weight, is_outage: true }
+    Suspect {
+        cause,
+        span,
+        is_certain,
+        reason: Some(reason.to_owned()),
+        weight,
+        is_outage: true,
+        down_host: Some(outage.host),
+        is_beginning_estimated: false,
+    }
 }
 
 /// One suspect for each series of these symptoms on a host.
@@ -151,7 +175,7 @@ fn works(evidence: &Evidence) -> Vec<Suspect> {
         let reason =
             format!("{} took {} on {}", cause.names(evidence).1, human_seconds(burst.longest), evidence.name(host));
         let weight = if is_certain { burst.total } else { 0.0 };
-        let run = evidence.runs.iter().rfind(|run| run.span.wider(2.0, 2.0).has(burst.last));
+        let run = evidence.runs.iter().rfind(|run| run.span.wider(2.0, 2.0).includes(burst.span()));
         let cause = run.map_or(cause, |run| SlownessCause::Run(run.command.clone()));
         (burst.longest >= 0.1).then(|| Suspect {
             is_certain,
@@ -248,6 +272,7 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         let suspect = |cause: SlownessCause, reason: String| Suspect {
             reason: Some(reason),
             weight: span.seconds().min(60.0),
+            is_beginning_estimated: true,
             ..Suspect::new(cause, span)
         };
         if own.log_begins.is_none_or(|begins| begins > span.0) {
@@ -286,6 +311,7 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         found.extend(SlownessCause::of_links(links.into_iter().map(|(_, ends)| ends).collect()).into_iter().map(
             |cause| Suspect {
                 reason: Some("requests between these members timed out, although the members ran".to_owned()),
+                is_beginning_estimated: true,
                 weight: span.seconds().min(60.0),
                 ..Suspect::new(cause, span)
             },
