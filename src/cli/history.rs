@@ -19,7 +19,7 @@ use std::time::Duration;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
-/// The time limit for connecting to a host.
+/// The time limit for the TCP connect to a host.
 const CONNECT: Duration = Duration::from_secs(10);
 
 /// Show who changed the cluster, when, from which machine, and with which result.
@@ -68,7 +68,9 @@ impl History {
             return Ok(exit);
         }
         let answers =
-            self.query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, _| hosts.history().await)?;
+            self.query.ask(&context, inventory, Patience::allowing_slow_logins(CONNECT), async |hosts, _| {
+                hosts.history().await
+            })?;
         let (mut records, mut errors) = (Vec::new(), Vec::new());
         let mut exit = ExitStatus::Done;
         for (host, answer) in answers {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::sync::watch;
 
-/// The time limit for connecting to a host.
+/// The time limit for the TCP connect to a host.
 const CONNECT: Duration = Duration::from_secs(10);
 
 /// Show which run holds the cluster's lock, or release the lock of a run that hangs.
@@ -53,7 +53,7 @@ type Answers = PerHost<Option<LockHolder>>;
 
 impl Lock {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let patience = Patience::of(CONNECT);
+        let patience = Patience::allowing_slow_logins(CONNECT);
         match self.command {
             LockCommand::Status(query) => {
                 let inventory = query.target.load()?;

@@ -57,6 +57,12 @@ impl Patience {
         Self { call: limit, connect: Some(limit), silence: None, direct: false }
     }
 
+    /// One limit for calls and for a dead host. A host that accepts the TCP connection gets the whole `ssh.connect_timeout`
+    /// for the login, since it may only be busy.
+    pub const fn allowing_slow_logins(limit: Duration) -> Self {
+        Self { call: limit, connect: None, silence: Some(limit), direct: false }
+    }
+
     /// The user's `--timeout`. Without one, a dead host costs only `default`, and a busy host gets more time.
     pub fn of_flag(timeout: Option<Duration>, default: Duration) -> Self {
         match timeout {

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// The time limit for each connection to a host.
+/// The time limit for the TCP connect to a host.
 const CONNECT: Duration = Duration::from_secs(3);
 
 const PORT_HINT: &str = "`--port` chooses the first port; `--port 0` takes any that are free";
@@ -45,7 +45,7 @@ impl Tunnel {
         let inventory = self.query.target.load()?;
         crate::cli::pki_folder::issue_missing_admin(&context, &inventory)?;
         let ports = ports(self.port, inventory.hosts.len())?;
-        self.query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, stop| {
+        self.query.ask(&context, inventory, Patience::allowing_slow_logins(CONNECT), async |hosts, stop| {
             let inventory = hosts.inventory();
             let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
             for port in ports {
