@@ -19,6 +19,7 @@ mod progress;
 mod record;
 mod rollback;
 mod run;
+mod slow_observation;
 mod step;
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,7 @@
 //! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`]),
 //! against the model of a preview, and against a simulated cluster with injected faults.
 
+use super::slow_observation::warn_if_slow;
 use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
 use diagnosis::why::Why;
 use futures::future::OptionFuture;
@@ -14,6 +15,7 @@ use model::cluster::{Cluster, HostNode, Needs, Outdated};
 use model::host::HostFacts;
 use model::inventory::Host;
 use pki::Fingerprint;
+use report::Event;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -147,7 +149,8 @@ impl World for Fleet {
         needs: Needs,
         since: Option<Instant>,
     ) -> Result<Cluster<'_>, TaskError> {
-        Self::observe(self, host, needs, since).await
+        let warn = |message| self.reporter.emit(Event::Warning { host: None, message });
+        warn_if_slow(Self::observe(self, host, needs, since), warn).await
     }
 
     async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
