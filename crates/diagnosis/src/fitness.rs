@@ -6,6 +6,7 @@ pub mod objection;
 pub mod overrides;
 pub mod pods;
 pub mod setting_files;
+mod shared_host;
 pub mod surroundings;
 pub mod taken_ports;
 pub mod warnings;

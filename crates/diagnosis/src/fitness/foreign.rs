@@ -1,8 +1,9 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
 use super::objection::{Objection, Subject};
+use super::shared_host::advise_other_port;
 use super::taken_ports;
-use model::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
+use model::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, OtherEtcd, USER, is_ours};
 use model::inventory::Host;
 
 /// What uses the host already: another etcd, or a package that manages one. Everything else that is foreign there belongs to it.
@@ -27,10 +28,30 @@ fn other_etcd(host: &Host, facts: &HostFacts) -> Option<Objection> {
         Some(unit) => format!("another etcd runs there (`{unit}`)"),
         None => format!("another etcd runs there (process {})", other.process),
     };
-    let hint = "do not stop it or move its data if anything needs it: `etcd-ha adopt` writes an inventory for it. For a second cluster on the same hosts, set \
-                `service: etcd-NAME` and other ports in `etcd` in the inventory";
+    let hint = format!(
+        "do not stop it or move its data if anything needs it: `etcd-ha adopt` writes an inventory for it. For a second cluster on \
+         the same hosts, {}",
+        advise_on_second_cluster(host, facts, other)
+    );
     let message = format!("{whose}, and uses {}", used.join(", "));
-    Some(Objection::failed(Subject::Foreign, message).hint(hint.to_owned()))
+    Some(Objection::failed(Subject::Foreign, message).hint(hint))
+}
+
+/// Says what the inventory still lacks for its member to run beside `other_etcd` on the same host.
+fn advise_on_second_cluster(host: &Host, facts: &HostFacts, other_etcd: &OtherEtcd) -> String {
+    const DEFAULT_SERVICE: &str = "etcd";
+    if host.service == DEFAULT_SERVICE {
+        return "set `service: etcd-NAME` and other ports in `etcd` in the inventory".to_owned();
+    }
+    let mut steps = Vec::new();
+    // A member that runs has its ports itself.
+    if !facts.unit.runs() {
+        steps.extend(facts.network.listening.iter().map(|port| advise_other_port(host, facts, *port)));
+    }
+    if other_etcd.uses_data {
+        steps.push("set another `paths.data`".to_owned());
+    }
+    steps.join("; ")
 }
 
 fn has_our_unit(facts: &HostFacts) -> bool {

@@ -1,6 +1,7 @@
 //! Whether another program listens where a member is to listen. A port can have one program for each address.
 
 use super::objection::{Objection, Subject};
+use super::shared_host::{advise_other_port, describe_owner_of_port};
 use etcd::identity::ClusterId;
 use etcd::options::Options;
 use model::cluster::offer::{Listener, listeners};
@@ -72,6 +73,8 @@ pub(super) fn object_to_listeners(options: &Options, host: &Host, facts: &HostFa
         let hint = if can_avoid {
             message += &format!(" at {}", taken.ip());
             "name the member's own addresses under that host, as `listen: [ADDRESS]`"
+        } else if describe_owner_of_port(host, facts, taken.port()).is_some() {
+            &advise_other_port(host, facts, taken.port())
         } else if facts.unit.runs() {
             "choose another port, or stop that program"
         } else {
