@@ -59,7 +59,7 @@ pub fn build_starter(
 # Editors use this schema to complete and check the file; `etcd-ha schema > {SCHEMA_FILE}` writes it.
 # All keys except `cluster` and `hosts` are optional. Comments show defaults and examples.
 
-# Also the name of the cluster's token and of its PKI folder.
+# Also the name of the cluster's token.
 cluster: {}
 
 etcd:
