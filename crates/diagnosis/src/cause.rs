@@ -61,6 +61,8 @@ pub enum Cause {
     FirewallChanged,
     #[error("large values do not reach all members: only small packets pass between their hosts")]
     SmallMtu,
+    #[error("the network between the members' hosts is interrupted")]
+    BrokenLink,
 
     // The unit and the files.
     #[error("no member is deployed on this host")]
@@ -380,6 +382,7 @@ impl Cause {
             Self::PortTaken { .. } => "port-taken",
             Self::FirewallRuleMissing | Self::FirewallChanged => "firewall",
             Self::SmallMtu => "mtu",
+            Self::BrokenLink => "broken-link",
             Self::NotSetUp | Self::UnitMissing | Self::OnlyDataLeft | Self::NotJoinedYet => "not-set-up",
             Self::UnitMasked { .. } => "masked",
             Self::UnitInvalid => "bad-unit",

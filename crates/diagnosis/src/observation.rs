@@ -3,6 +3,7 @@
 use super::certificates::PortReport;
 use super::command::{Command, command_line};
 use super::remedy::Remedy;
+use crate::probes::BrokenLink;
 use crate::why::Journal;
 use etcd::api::{CallError, Report};
 use model::cluster::bootstrap::split::Split;
@@ -29,6 +30,8 @@ pub struct Details {
     pub ports: Vec<PortReport>,
     /// The hosts whose large packets do not reach another member's host, each with that host.
     pub narrow: Vec<(String, String)>,
+    /// The connections between the hosts of running members that cannot be opened.
+    pub broken_links: Vec<BrokenLink>,
     /// What fills the database, if it is full.
     pub key_census: Option<model::cluster::space::KeyCensus>,
     /// The run that holds the lock.

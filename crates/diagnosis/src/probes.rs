@@ -73,6 +73,17 @@ pub struct PortProbe {
     pub state: PortState,
 }
 
+/// A connection that one host cannot open to the peer port of another. Hosts are given by their names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokenLink {
+    pub from: String,
+    pub to: String,
+    pub reason: String,
+}
+
+/// The end of each hint for a closed peer port. A missing route looks the same as a firewall that drops packets.
+pub const ROUTES_HINT: &str = "also check the routes between the hosts (`ip route get ADDRESS`)";
+
 /// What to do about [`PortState::Narrow`].
 pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their interfaces: set \
                                that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
@@ -86,7 +97,7 @@ pub const LIMITED_HINT: &str =
 pub fn peer_port_hint(port: u16) -> String {
     format!(
         "with ufw or firewalld, add `firewall: manage` to the inventory; otherwise open the peer port between the members' hosts \
-             in the firewall ({port}/tcp), or correct `address`"
+             in the firewall ({port}/tcp), or correct `address`; {ROUTES_HINT}"
     )
 }
 

@@ -6,7 +6,7 @@ use diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;
 use futures::future::join_all;
 use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
-use hosts::probe::narrow_paths;
+use hosts::probe::find_link_faults;
 use model::cluster::Cluster;
 use model::cluster::space::{Database, KeyCensus};
 use model::host::{HostAccess, OtherHost};
@@ -60,7 +60,11 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     let ports =
         async { if fits { served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default() } else { Vec::new() } };
     let census = count_keys_of_full_database(fleet, &cluster);
-    (details.ports, details.narrow, details.key_census) = tokio::join!(ports, narrow_paths(fleet), census);
+    let (ports, link_faults, census) = tokio::join!(ports, find_link_faults(fleet), census);
+    details.ports = ports;
+    details.narrow = link_faults.narrow;
+    details.broken_links = link_faults.broken;
+    details.key_census = census;
     (cluster, details)
 }
 

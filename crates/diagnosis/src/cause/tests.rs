@@ -22,6 +22,7 @@ fn examples() -> Vec<Cause> {
         Cause::FirewallRuleMissing,
         Cause::FirewallChanged,
         Cause::SmallMtu,
+        Cause::BrokenLink,
         Cause::NotSetUp,
         Cause::UnitMissing,
         Cause::UnitMasked { unit: "etcd.service".into() },

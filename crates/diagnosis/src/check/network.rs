@@ -2,7 +2,8 @@
 
 use super::finding::{CheckResult, Source, Verdict};
 use crate::probes::{
-    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands, peer_port_hint,
+    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, firewall_commands,
+    peer_port_hint,
 };
 use model::inventory::Host;
 
@@ -101,7 +102,9 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe], firewall: 
         let closed = probes.iter().find(|probe| probe.state.problem().is_some());
         let number = closed.map(|probe| port.of(hosts[probe.to])).unwrap_or_default();
         if firewall.is_managed {
-            format!("look for a rule of your own in the firewall that blocks the {name} port, or correct `address`")
+            format!(
+                "look for a rule of your own in the firewall that blocks the {name} port, or correct `address`; {ROUTES_HINT}"
+            )
         } else if port == Port::Peer {
             peer_port_hint(number)
         } else {

@@ -2,8 +2,8 @@
 
 use super::adopted_units::replace_unsafe_starts;
 use super::{
-    access, addresses, adopted_certificates, alarms, clients, credentials, data, host, journals, logged, member_list,
-    misplaced, notices, pods, ports, process, quorum, root_causes, upkeep,
+    access, addresses, adopted_certificates, alarms, clients, credentials, data, host, journals, links, logged,
+    member_list, misplaced, notices, pods, ports, process, quorum, root_causes, upkeep,
 };
 use crate::cause::Cause;
 use crate::finding::{Finding, Severity};
@@ -76,6 +76,7 @@ fn with_faults_of_cluster(observation: &Observation<'_>, mut of_hosts: Vec<Findi
     findings.extend(member_list::findings(observation));
     findings.extend(alarms::findings(observation));
     findings.extend(ports::small_mtu(observation));
+    links::add_broken_links(observation, &mut findings);
     if let Some(health) = &observation.health
         && health.verdict != Verdict::Healthy
         && !findings.iter().any(Finding::is_fault)

@@ -12,6 +12,7 @@ mod diagnose;
 mod host;
 mod journals;
 mod limits;
+mod links;
 mod logged;
 mod member_list;
 mod misplaced;

@@ -9,6 +9,6 @@ mod writer;
 
 pub use names::misresolved;
 pub use peer_certificates::rejected_peers;
-pub use ports::{listen_address, narrow_paths, probe_and_measure, probe_ports, socket};
+pub use ports::{LinkFaults, find_link_faults, listen_address, probe_and_measure, probe_ports, socket};
 pub use reach::{Reach, probe_peers};
 pub use writer::{Tally, Writer};

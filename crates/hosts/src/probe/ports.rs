@@ -7,7 +7,7 @@ use super::latency;
 use crate::fleet::Fleet;
 use crate::host::scripts::ListenScript;
 use crate::host::{Connection, Held, HostError, Script};
-use diagnosis::probes::{Latency, Port, PortProbe, PortState};
+use diagnosis::probes::{BrokenLink, Latency, Port, PortProbe, PortState};
 use etcd::api::{CallError, MemberUrl};
 use futures::future::join_all;
 use model::desired::config::listening_for_peers;
@@ -41,13 +41,30 @@ const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The hosts whose large packets do not reach the running member of another, each with that other host.
-pub async fn narrow_paths(fleet: &Fleet) -> Vec<(String, String)> {
+/// What is wrong with the network between the members.
+#[derive(Debug, Default)]
+pub struct LinkFaults {
+    /// The hosts whose large packets do not reach the member of another, each with that other host.
+    pub narrow: Vec<(String, String)>,
+    pub broken: Vec<BrokenLink>,
+}
+
+/// Connects from each host with a running member to the peer ports of the others, and returns what fails.
+pub async fn find_link_faults(fleet: &Fleet) -> LinkFaults {
     let runs = async |host| fleet.facts(host).await.is_ok_and(|facts| facts.unit.runs()).then_some(host);
     let hosts: Vec<&Host> = join_all(fleet.inventory.hosts.iter().map(runs)).await.into_iter().flatten().collect();
     let probes = probe_ports(fleet, &hosts, &[Port::Peer]).await;
-    let narrow = probes.into_iter().filter(|probe| probe.state == PortState::Narrow);
-    narrow.map(|probe| (hosts[probe.from].name.clone(), hosts[probe.to].name.clone())).collect()
+    let mut faults = LinkFaults::default();
+    for probe in probes.into_iter().filter(|probe| probe.from != probe.to) {
+        let from = hosts[probe.from].name.clone();
+        let to = hosts[probe.to].name.clone();
+        match probe.state {
+            PortState::Narrow => faults.narrow.push((from, to)),
+            PortState::Closed(reason) => faults.broken.push(BrokenLink { from, to, reason }),
+            PortState::Open | PortState::Restarting | PortState::Unknown(_) => {}
+        }
+    }
+    faults
 }
 
 /// Probes whether members can listen on their ports, then whether every host reaches those of the others.

@@ -7,7 +7,8 @@ use crate::host::Script;
 use crate::host::scripts::IsNameKnownScript;
 use common::error::ExitStatus;
 use diagnosis::probes::{
-    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands, peer_port_hint,
+    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, firewall_commands,
+    peer_port_hint,
 };
 use model::desired::config::peer_url;
 use model::inventory::{Firewall, Host};
@@ -95,7 +96,7 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
         Some(_) if fleet.inventory.firewall == Firewall::Manage => {
             let hint = "look for a rule of your own or another firewall that blocks the peer port, or correct `address`; \
                         add an address from which a host connects to its `extra_names`";
-            reach.hint.get_or_insert(hint.to_owned());
+            reach.hint.get_or_insert(format!("{hint}; {ROUTES_HINT}"));
         }
         Some(probe) => {
             reach.hint.get_or_insert(peer_port_hint(hosts[probe.to].peer_port));

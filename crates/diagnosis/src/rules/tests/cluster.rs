@@ -4,6 +4,7 @@ use super::scenes::*;
 use crate::Details;
 use crate::command::Command;
 use crate::observation::Upkeep;
+use crate::probes::BrokenLink;
 use model::cluster::health::ClusterHealth;
 use model::cluster::testing::State::*;
 use model::cluster::testing::{cluster, listing, probes};
@@ -115,6 +116,24 @@ fn control_characters_are_removed() {
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));
     assert!(!text(&explanation).chars().any(|c| c.is_control() && c != '\n'));
     assert!(!explanation.json().contains("\\u001b"));
+}
+
+#[test]
+fn a_broken_link_is_the_cause_only_for_a_member_at_its_ends() {
+    for (second_member, from, to, expected) in [
+        (Stuck, "node02", "node01", ("node02", "broken-link")),
+        (Stuck, "node01", "node02", ("node02", "broken-link")),
+        (Stuck, "node03", "node01", ("node02", "unknown")),
+        (Down, "node01", "node02", ("node02", "unknown")),
+        (Follows, "node02", "node03", ("", "broken-link")),
+    ] {
+        let mut view = view(&[Leads, second_member, Follows], vec![Ok(runs()); 3]);
+        let was_healthy = explain(&view).is_healthy();
+        view.details.broken_links.push(BrokenLink { from: from.into(), to: to.into(), reason: "no answer".into() });
+        let found = explain(&view);
+        assert_eq!(kinds(&found), [expected], "{from} to {to}");
+        assert_eq!(found.is_healthy(), was_healthy, "{from} to {to}");
+    }
 }
 
 /// Heartbeats are small, so that the members may be healthy.

@@ -1,0 +1,56 @@
+//! Members that run, but whose hosts cannot connect to each other.
+
+use crate::cause::Cause;
+use crate::finding::Finding;
+use crate::observation::Observation;
+use crate::probes::BrokenLink;
+use etcd::signature::Message;
+
+const ADVICE: &str = "check the routes (`ip route get ADDRESS`), VPNs and firewalls between these hosts";
+
+/// Names a broken link as the cause for each member at its ends that fails without a more precise cause. If `findings` has no
+/// fault, adds a notice instead: a link between two followers is not missed until one of them leads.
+pub(super) fn add_broken_links(observation: &Observation<'_>, findings: &mut Vec<Finding>) {
+    // The port of a member that hangs can seem closed although the network works.
+    let links: Vec<&BrokenLink> =
+        observation.details.broken_links.iter().filter(|link| does_member_answer(observation, &link.to)).collect();
+    if links.is_empty() {
+        return;
+    }
+    if !findings.iter().any(Finding::is_fault) {
+        let evidence = links.into_iter().map(describe_link);
+        findings.push(Finding::notice(Cause::BrokenLink).because(evidence).outside(ADVICE));
+        return;
+    }
+    for finding in findings.iter_mut().filter(|finding| could_follow_from_broken_link(finding)) {
+        let host_name = finding.subject.name();
+        let own_links = links.iter().copied().filter(|link| link.from == host_name || link.to == host_name);
+        let mut evidence: Vec<String> = own_links.map(describe_link).collect();
+        if !evidence.is_empty() {
+            evidence.push(finding.cause.to_string());
+            *finding = finding.clone().refined_by(Finding::fault(Cause::BrokenLink).because(evidence).outside(ADVICE));
+        }
+    }
+}
+
+/// Whether the member on this host has told this machine its status.
+fn does_member_answer(observation: &Observation<'_>, host_name: &str) -> bool {
+    let Some(health) = &observation.health else { return false };
+    health.member(host_name).is_some_and(|member| member.probe.report.is_ok())
+}
+
+/// Whether the finding is a fault that says only that a member does not serve, or that its peers cannot connect to it.
+fn could_follow_from_broken_link(finding: &Finding) -> bool {
+    if !finding.is_fault() {
+        return false;
+    }
+    match finding.cause {
+        Cause::NotServing(_) => true,
+        Cause::Logged(signature) => signature.message == Message::PeerSilent,
+        _ => false,
+    }
+}
+
+fn describe_link(link: &BrokenLink) -> String {
+    format!("{} does not reach the peer port of {}: {}", link.from, link.to, link.reason)
+}
