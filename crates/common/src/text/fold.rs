@@ -4,7 +4,7 @@ use super::layout::{table, width, words};
 
 const PROGRAM: &str = "etcd-ha ";
 
-/// Wraps each line at words, and indents its rest. A command with arguments gets a line of its own, which is never broken.
+/// Wraps each line at words, and indents its rest. A command in backticks is never broken, nor is an endpoint.
 #[must_use]
 pub fn fold(text: &str, columns: usize) -> String {
     text.split('\n').map(|line| fold_line(line, columns)).collect::<Vec<_>>().join("\n")
@@ -23,6 +23,23 @@ fn hanging_indent(line: &str, columns: usize) -> usize {
     if last_cell > indent && last_cell <= columns / 3 { last_cell } else { indent + 2 }
 }
 
+/// Whether the last word of a line is its only command. Such a command can move to a line of its own,
+/// where it is easy to copy, without tearing a sentence apart.
+fn ends_with_only_command(words: &[&str]) -> bool {
+    let Some((last_word, earlier_words)) = words.split_last() else { return false };
+    command_in(last_word).is_some() && earlier_words.iter().all(|word| command_in(word).is_none())
+}
+
+/// Splits a comma-separated list of URLs after each comma if it is wider than `room` columns. The terminal would break it
+/// within an address. Any other word stays in one piece.
+fn split_long_url_list(word: &str, room: usize) -> Vec<&str> {
+    let is_url_list = word.starts_with("http://") || word.starts_with("https://");
+    if is_url_list && width(word) > room {
+        return word.split_inclusive(',').collect();
+    }
+    vec![word]
+}
+
 fn fold_line(line: &str, columns: usize) -> String {
     // A question ends with a space.
     let (body, end) = line.split_at(line.trim_end_matches(' ').len());
@@ -31,8 +48,12 @@ fn fold_line(line: &str, columns: usize) -> String {
     }
     let indent = " ".repeat(hanging_indent(body, columns));
     let (mut lines, mut current) = (Vec::new(), String::new());
-    for word in words(body, columns.saturating_sub(indent.len())) {
-        let (command, has_text) = (command_in(word), !current.trim().is_empty());
+    let room = columns.saturating_sub(indent.len());
+    let words: Vec<&str> = words(body).into_iter().flat_map(|word| split_long_url_list(word, room)).collect();
+    let has_closing_command = ends_with_only_command(&words);
+    for word in words {
+        let command = if has_closing_command || width(word) > room { command_in(word) } else { None };
+        let has_text = !current.trim().is_empty();
         if has_text && (command.is_some() || width(&current) + width(word) > columns) {
             lines.push(std::mem::replace(&mut current, indent.clone()).trim_end().to_owned());
         }
@@ -91,6 +112,15 @@ mod tests {
             ),
             ("one two three four `etcd-ha deploy` five", "one two three four\n  `etcd-ha deploy` five"),
             ("  etcd-ha restore -i prod.yaml latest --again", "  etcd-ha restore -i prod.yaml latest --again"),
+            ("to see why, run `etcd-ha logs a`", "to see why, run\n    etcd-ha logs a"),
+            ("`etcd-ha stop a` stops, `etcd-ha start a` starts", "`etcd-ha stop a` stops,\n  `etcd-ha start a` starts"),
+            ("use `etcd-ha stop a` or `etcd-ha start a`", "use `etcd-ha stop a` or\n  `etcd-ha start a`"),
+            (
+                "run `ssh-keygen -R a -f /home/me/known_hosts` now",
+                "run\n  `ssh-keygen -R a -f /home/me/known_hosts`\n  now",
+            ),
+            ("urls  https://a:2379,https://b:2379", "urls  https://a:2379,\n      https://b:2379"),
+            ("urls  http://a:1,http://b:1", "urls  http://a:1,http://b:1"),
             ("one ` two three four five six seven", "one ` two three four five six\n  seven"),
         ] {
             assert_eq!(fold(text, 30), expected);

@@ -29,25 +29,18 @@ pub fn pad(text: &str, columns: usize) -> String {
     format!("{text}{}", " ".repeat(missing))
 }
 
-/// Splits a line at each space. Text in backticks is one word if it fits into `columns`, or is a command of etcd-ha.
-pub(super) fn words(line: &str, columns: usize) -> Vec<&str> {
+/// Splits a line at each space. Text in backticks is one word, since it may be a command that the user copies.
+pub(super) fn words(line: &str) -> Vec<&str> {
     let (mut words, mut start, mut is_quoted) = (Vec::new(), 0, false);
-    let mut add = |word| {
-        if width(word) <= columns || word.contains("etcd-ha ") {
-            words.push(word)
-        } else {
-            words.extend(word.split(' '))
-        }
-    };
     for (at, c) in line.char_indices() {
         if c == '`' {
             is_quoted = !is_quoted && line[at + 1..].contains('`');
         } else if c == ' ' && !is_quoted {
-            add(&line[start..at]);
+            words.push(&line[start..at]);
             start = at + 1;
         }
     }
-    add(&line[start..]);
+    words.push(&line[start..]);
     words
 }
 
@@ -62,7 +55,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
         let mut line = indent.to_string();
         let mut used = indent.len();
         let mut spaces = 0;
-        for word in words(bare.trim_end(), columns.saturating_sub(indent.len())) {
+        for word in words(bare.trim_end()) {
             let begins = line.len() == indent.len();
             if !begins && word.is_empty() {
                 spaces += 1;
