@@ -274,10 +274,13 @@ impl Explain for SshError {
                 "see sshd's log on the host; MaxStartups, PerSourcePenalties, hosts.deny and fail2ban all do this"
             }
             ErrorKind::NotSsh(_) => "check the port",
-            ErrorKind::HostKeyUnknown { .. } => {
-                "compare the fingerprint with `ssh-keygen -lf` of the key on the host itself, then run \
-                 `etcd-ha ssh trust`, with the address if the inventory lacks the host; `adopt` and `replace` also \
-                 take `--accept-new`, and an inventory `host_key_checking: accept-new`"
+            ErrorKind::HostKeyUnknown { key, .. } => {
+                return Some(format!(
+                    "compare the fingerprint with `{}` on the host itself, then run \
+                     `etcd-ha ssh trust`, with the address if the inventory lacks the host; `adopt` and `replace` also \
+                     take `--accept-new`, and an inventory `host_key_checking: accept-new`",
+                    key.fingerprint_command()
+                ));
             }
             ErrorKind::RevokedKeys { .. } => "fix the file that RevokedHostKeys in ssh_config names",
             ErrorKind::HostKeyNotPinned { .. } => {

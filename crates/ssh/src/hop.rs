@@ -60,6 +60,8 @@ pub enum Proxy {
 /// What to log in with (ssh_config(5)).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
+    /// Whether neither the inventory nor ssh_config names a user, so that the local user's name applies.
+    pub is_default_user: bool,
     /// IdentityFile. Empty means the default files in `~/.ssh`.
     pub identity: Vec<PathBuf>,
     /// Whether the identity files are from the inventory, so that a missing one is an error.

@@ -213,7 +213,17 @@ impl Host<'_> {
             methods.iter().map(String::from).collect::<Vec<_>>().join(",")
         });
         let password_prompts = settings.value("NumberOfPasswordPrompts", None, 3);
-        Login { identity, identity_is_required, identities_only, certificates, agent, methods, password_prompts }
+        let is_default_user = self.query.user.is_none() && options.one("User").is_none();
+        Login {
+            is_default_user,
+            identity,
+            identity_is_required,
+            identities_only,
+            certificates,
+            agent,
+            methods,
+            password_prompts,
+        }
     }
 
     /// The path of the agent's socket, and the text for the user.
@@ -253,20 +263,21 @@ impl Host<'_> {
             _ => HostKeyChecking::Strict,
         });
         let (own, default) = (target.host_key_checking, HostKeyChecking::Strict);
-        let checking = settings.choose("StrictHostKeyChecking", own, checking, default, ToString::to_string);
-        let hashed = settings.flag("HashKnownHosts");
-        let revoked = options.some("RevokedHostKeys").map(|file| tokens.path(file));
-        settings.optional("RevokedHostKeys", revoked.as_ref().map(|path| path.display().to_string()).as_deref());
         let pinned = if self.is_target { target.host_key.clone() } else { Vec::new() };
-        if !pinned.is_empty() {
-            settings.record("host_key", pinned.join(" "), Source::Inventory);
-        }
         let is_on = |keyword| matches!(options.one(keyword), Some("yes" | "true"));
-        let asks = checking == HostKeyChecking::Strict
+        let asks = checking.unwrap_or(default) == HostKeyChecking::Strict
             && own.is_none()
             && pinned.is_empty()
             && !is_on("StrictHostKeyChecking")
             && !is_on("BatchMode");
+        let show_checking = |checking: &HostKeyChecking| if asks { "ask".to_owned() } else { checking.to_string() };
+        let checking = settings.choose("StrictHostKeyChecking", own, checking, default, show_checking);
+        let hashed = settings.flag("HashKnownHosts");
+        let revoked = options.some("RevokedHostKeys").map(|file| tokens.path(file));
+        settings.optional("RevokedHostKeys", revoked.as_ref().map(|path| path.display().to_string()).as_deref());
+        if !pinned.is_empty() {
+            settings.record("host_key", pinned.join(" "), Source::Inventory);
+        }
         HostKeys { names, files: user_files, global_files, revoked, checking, asks, pinned, hashed }
     }
 }

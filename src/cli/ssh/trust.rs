@@ -156,7 +156,9 @@ impl Trust {
         let asks = text && context.is_interactive();
         if self.dry_run {
             tally.not_asked += fresh;
-        } else if fresh > 0 && (self.yes || (asks && confirm(&context.output, &question(fresh), stop.clone()).await)) {
+        } else if fresh > 0
+            && (self.yes || (asks && confirm(&context.output, &build_question(seen), stop.clone()).await))
+        {
             for (machine, seen) in machines.iter().zip(seen.iter_mut()).filter(|(_, seen)| seen.is_new()) {
                 let Ok(found) = &mut seen.outcome else { continue };
                 match keys.trust(machine, found) {
@@ -188,11 +190,15 @@ fn hint(error: &SshError) -> Option<String> {
     if matches!(cause.kind, ErrorKind::HostKeyUnknown { .. }) { None } else { error.hint() }
 }
 
-fn question(fresh: usize) -> String {
+/// Builds the question whether to trust the new keys among `machines`, with a command to check each type of key.
+fn build_question(machines: &[Seen]) -> String {
+    let new_keys: Vec<_> = machines.iter().filter(|machine| machine.is_new()).filter_map(Seen::key).collect();
+    let command_lines: BTreeSet<String> =
+        new_keys.iter().map(|key| format!("  {}\n", key.fingerprint_command())).collect();
     format!(
-        "Compare the fingerprints with `ssh-keygen -lf` of the keys on the hosts themselves.\n\
-         Write {} down as known? [y/N] ",
-        count(fresh, "new host key")
+        "To compare the fingerprints, run this on the hosts:\n{}Write {} down as known? [y/N] ",
+        String::from_iter(command_lines),
+        count(new_keys.len(), "new host key")
     )
 }
 

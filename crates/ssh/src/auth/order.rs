@@ -98,6 +98,7 @@ mod tests {
 
     fn login(configured: bool, identities_only: bool) -> Login {
         Login {
+            is_default_user: false,
             identity: if configured { vec!["key".into()] } else { Vec::new() },
             identity_is_required: false,
             identities_only,

@@ -32,6 +32,13 @@ impl HostKeyFacts {
             certificate: None,
         }
     }
+
+    /// Returns the command that prints this key's fingerprint on the host, if sshd keeps its keys in the usual place.
+    #[must_use]
+    pub fn fingerprint_command(&self) -> String {
+        let key_type = ["ed25519", "ecdsa", "rsa"].into_iter().find(|key_type| self.algorithm.contains(key_type));
+        format!("ssh-keygen -lf /etc/ssh/ssh_host_{}_key.pub", key_type.unwrap_or("TYPE"))
+    }
 }
 
 impl fmt::Display for HostKeyFacts {

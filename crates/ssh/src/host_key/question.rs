@@ -34,8 +34,10 @@ pub(crate) fn needs_question(host_keys: &HostKeys, files: &KnownFiles) -> bool {
 /// As with `ssh`, the fingerprint counts as a yes.
 pub(crate) async fn user_trusts(prompt: &dyn Prompt, key: &HostKeyFacts) -> bool {
     let notice = [
-        format!("{} is a new host. Compare its key with `ssh-keygen -lf` on the host:", printable(&key.name)),
+        format!("{} is a new host. Its key is:", printable(&key.name)),
         format!("  {key}"),
+        "To compare the key, run this on the host:".to_owned(),
+        format!("  {}", key.fingerprint_command()),
     ];
     let Some(answer) = ask_one(prompt, &notice, "Trust it? [y/N] ".to_owned(), true).await else { return false };
     let answer = answer.trim();

@@ -25,7 +25,7 @@ impl Seen {
     }
 
     /// The key, if the machine has shown one.
-    fn key(&self) -> Option<&HostKeyFacts> {
+    pub fn key(&self) -> Option<&HostKeyFacts> {
         match self.outcome.as_ref().map_err(|error| &error.kind) {
             Ok(presented) => Some(&presented.key),
             Err(ErrorKind::HostKeyUnknown { key, .. }) => Some(key),
