@@ -6,9 +6,10 @@ use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::SnapshotArgs;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
-use crate::cli::terminal::confirm::require_name;
+use crate::cli::terminal::confirm::{name_question, require_name};
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::Intent;
 use etcd_ha::report::{cluster_folder, state_folder};
@@ -51,23 +52,33 @@ impl Destroy {
                 &inventory,
             )?;
         }
-        let data = if self.data { "including all data" } else { "but not the data" };
-        let question = format!(
-            "This will permanently delete everything listed above, {data}.\nType the cluster's name, `{cluster}`, to continue: "
-        );
+        let snapshots = self.snapshot.place(cluster);
+        let question = name_question(&describe_loss(&inventory, self.data, &snapshots), cluster);
         let kept = describe_kept(&inventory, self.data);
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
-            confirmation: Confirmation::Destroy {
-                snapshots: self.snapshot.place(cluster),
-                question: self.yes_destroy.is_none().then_some(question),
-            },
+            confirmation: Confirmation::Destroy { snapshots, question: self.yes_destroy.is_none().then_some(question) },
             ends: Some("destroyed"),
             on_success: Box::new(move |_| Ok(kept.clone())),
             ..RunOptions::of("destroy", Intent::Destroy { data: self.data })
         };
         self.operation.run_on(inventory, &context, options)
     }
+}
+
+/// Says which hosts `destroy` affects, and what becomes of the data. The question repeats this, since the list of files
+/// before it is longer than a screen.
+fn describe_loss(inventory: &Inventory, deletes_data: bool, snapshots: &SnapshotPlace) -> String {
+    let hosts: Vec<String> = inventory.hosts.iter().map(|host| format!("{} ({})", host.name, host.address)).collect();
+    let mut text = format!("This stops cluster {} on {}.\n", inventory.cluster, hosts.join(", "));
+    if !deletes_data {
+        return text + "It will permanently delete everything listed above, but not the data.";
+    }
+    text += "It will permanently delete everything listed above, including all data.";
+    if matches!(snapshots, SnapshotPlace::Unwanted) {
+        text += "\nNo snapshot is taken first.";
+    }
+    text
 }
 
 /// Lists what is not deleted, and where it is.

@@ -105,8 +105,9 @@ pub(super) fn print_deleted(context: &Context, backups: &[Stored], dry_run: bool
 
 /// Lists the backups, and asks whether to delete them, if there are any.
 pub(super) async fn may_delete(context: &Context, backups: impl IntoIterator<Item = &Stored>) -> bool {
-    let list: String = backups.into_iter().map(|backup| format!("  {}\n", backup.summary())).collect();
-    list.is_empty() || agrees_to(&context.output, &format!("This deletes:\n{list}")).await
+    let lines: Vec<String> = backups.into_iter().map(|backup| format!("  {}\n", backup.summary())).collect();
+    let plan = format!("This deletes:\n{}{} will be deleted.\n", lines.concat(), count(lines.len(), "backup"));
+    lines.is_empty() || agrees_to(&context.output, &plan).await
 }
 
 /// Warns before a backup that is not encrypted goes to these places.

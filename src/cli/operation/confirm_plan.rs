@@ -1,6 +1,7 @@
 //! Shows what a run would change, and asks whether to continue.
 
 use crate::cli::operation::execution::{Dialogue, Execution};
+use crate::cli::operation::plan_summary::summarize_long_plan;
 use crate::cli::operation::run_options::Confirmation;
 use crate::cli::operation::{plan_events, plan_text};
 use crate::cli::terminal::confirm::{CONTINUE, answer, is_yes, name_question};
@@ -64,6 +65,11 @@ impl Confirmation {
             let mut text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), false));
             for note in dialogue.execution.notes_on_endpoints(preview, &Finished::default()) {
                 text += &format!("{}\n", visible(&note));
+            }
+            let question_names_loss = matches!(self, Self::Name | Self::Destroy { .. });
+            if !question_names_loss {
+                let summary = summarize_long_plan(&request.inventory.cluster, &preview.passes, &text);
+                text += &summary;
             }
             // The user has to see the plan to agree to it, so it must not go to a file.
             if question.is_some() && (!context.around.stdout_tty || context.is_json()) {
