@@ -100,8 +100,9 @@ impl Backup {
         }
     }
 
-    fn take(self, context: &Context) -> Result<ExitStatus, Error> {
+    fn take(mut self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
+        self.from = self.from.map(|typed| inventory.resolve_host_name(&typed));
         select_hosts(&inventory, self.from.as_slice())?;
         let is_plain = inventory.backup.recipients.is_empty();
         let (asks, prunes) =

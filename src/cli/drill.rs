@@ -46,7 +46,7 @@ impl Drill {
         if let Some(member) = self.member.or(self.host) {
             for play in &mut playbook.plays {
                 if let Tasks::Hosts { hosts, .. } = &mut play.tasks {
-                    *hosts = Some(vec![member.clone()]);
+                    *hosts = Some(vec![inventory.resolve_host_name(&member)]);
                 }
             }
         }

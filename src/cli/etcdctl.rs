@@ -18,7 +18,7 @@ use rpc::Access;
 use std::time::Duration;
 use zeroize::Zeroizing;
 
-/// The time limit for connecting to a host.
+/// The time limit for the TCP connect to a host.
 const CONNECT: Duration = Duration::from_secs(3);
 
 /// Run the cluster's own etcdctl on a member, with endpoints and certificates set.
@@ -47,8 +47,9 @@ pub(crate) struct Etcdctl {
 }
 
 impl Etcdctl {
-    pub(crate) fn run(self, context: Context) -> Result<ExitStatus, Error> {
+    pub(crate) fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
+        self.on = self.on.map(|typed| inventory.resolve_host_name(&typed));
         select_hosts(&inventory, self.on.as_slice())?;
         if let Some(path) = replaced_device(&self.arguments) {
             return Err(usage(
@@ -78,7 +79,7 @@ impl Etcdctl {
             return would(&context, &format!("run etcdctl on {host}"));
         }
         let mut output = Passthrough::new(&context);
-        query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, stop| {
+        query.ask(&context, inventory, Patience::allowing_slow_logins(CONNECT), async |hosts, stop| {
             hosts.ask_about_new_keys().await;
             let write = async |said| output.write(said).await;
             let warn = |text: &str| context.output.warn(text);

@@ -39,7 +39,7 @@ pub(super) struct Exec {
     #[command(flatten)]
     query: Query,
     /// The hosts to run it on; by default all hosts of the inventory.
-    #[arg(value_name = "HOST")]
+    #[arg(value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
     /// The maximum number of hosts to run it on at once.
     #[arg(long, value_name = "N", default_value_t = FORKS, value_parser = clap::value_parser!(u16).range(1..))]

@@ -22,7 +22,7 @@ pub(super) struct Init {
     #[arg(long, value_name = "NAME", required_unless_present = "from_ansible")]
     cluster: Option<String>,
     /// The hosts, as ADDRESS or NAME=ADDRESS; USER@ADDRESS names the user for SSH. The default names are node01, node02, …
-    #[arg(long, value_name = "[NAME=]ADDRESS", required_unless_present = "from_ansible", num_args = 1..)]
+    #[arg(long, value_name = "[NAME=]ADDRESS", required_unless_present = "from_ansible", num_args = 1.., value_delimiter = ',')]
     host: Vec<String>,
     /// Take the hosts, SSH settings and `etcd_*` variables from this inventory of Ansible: a file or a folder.
     #[arg(long, value_name = "PATH", conflicts_with = "host")]

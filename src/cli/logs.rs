@@ -33,7 +33,7 @@ pub(super) struct Logs {
     #[command(flatten)]
     query: Query,
     /// The hosts to read; by default all hosts of the inventory.
-    #[arg(value_name = "HOST")]
+    #[arg(value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
     /// Continue with new lines until Ctrl-C. Lost connections are restored.
     #[arg(short, long)]

@@ -3,6 +3,7 @@
 mod confirm_plan;
 mod execution;
 mod plan_events;
+mod plan_summary;
 mod plan_text;
 mod result;
 pub(super) mod run_options;
@@ -10,7 +11,7 @@ pub(super) mod run_options;
 use crate::cli::context::Context;
 use crate::cli::failure::Aborted;
 use crate::cli::flags::become_password::BecomePassword;
-use crate::cli::flags::common::{FORKS, RollingArgs, select_hosts};
+use crate::cli::flags::common::{FORKS, RollingArgs, resolve_host_names, select_hosts};
 use crate::cli::flags::duration::up_to;
 use crate::cli::flags::login::{LoginPassword, credentials};
 use crate::cli::flags::target::Target;
@@ -83,7 +84,7 @@ impl Operation {
 
     /// Runs an operation on an inventory, and reports the progress and the result.
     pub fn run_on(
-        self,
+        mut self,
         mut inventory: Inventory,
         context: &Context,
         mut options: RunOptions<'_>,
@@ -92,6 +93,7 @@ impl Operation {
         options.confirmation = options.confirmation.settled(inventory.confirm, may_ask);
         options.offers_takeover &= may_ask;
         let started = Instant::now();
+        self.limit = resolve_host_names(&inventory, &self.limit);
         select_hosts(&inventory, &self.limit)?;
         require_known_version(&inventory.version)?;
         limits::allow_connections(inventory.hosts.len())?;

@@ -21,8 +21,9 @@ pub(super) struct Recover {
 }
 
 impl Recover {
-    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+    pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
         let (inventory, without) = self.restoring.inventory("recover", &context)?;
+        self.from = self.from.map(|typed| inventory.resolve_host_name(&typed));
         select_hosts(&inventory, self.from.as_slice())?;
         self.restoring.run("recover", &context, inventory, Data::Survivor { from: self.from }, without)
     }

@@ -1,7 +1,7 @@
 //! `etcd-ha remove`
 
 use crate::cli::context::Context;
-use crate::cli::flags::common::RollingArgs;
+use crate::cli::flags::common::{RollingArgs, resolve_leaving_member};
 use crate::cli::flags::take_over::TakeOverFlags;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
@@ -35,7 +35,12 @@ pub(super) struct Remove {
 }
 
 impl Remove {
-    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+    pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
+        let inventory = self.operation.target.load()?;
+        let means_former_host = self.forget || self.host.address.is_some();
+        if !means_former_host {
+            self.host.name = resolve_leaving_member(&inventory, &self.host.name);
+        }
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
             cuts_off_clients: self.cut_off_clients,
@@ -43,6 +48,6 @@ impl Remove {
             confirmation: Confirmation::Changes,
             ..RunOptions::of("remove", Intent::Remove { host: self.host, forget: self.forget })
         };
-        self.operation.run(&context, self.take_over.applied_to(options))
+        self.operation.run_on(inventory, &context, self.take_over.applied_to(options))
     }
 }

@@ -1,7 +1,7 @@
 //! `etcd-ha replace`
 
 use crate::cli::context::Context;
-use crate::cli::flags::common::RollingArgs;
+use crate::cli::flags::common::{RollingArgs, resolve_leaving_member};
 use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::flags::take_over::TakeOverFlags;
 use crate::cli::operation::Operation;
@@ -53,10 +53,11 @@ impl Replace {
     }
 
     pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
+        let inventory = self.operation.target.load()?;
+        self.host = resolve_leaving_member(&inventory, &self.host);
         if self.with.is_none() {
             self.operation.limit = vec![self.host.clone()];
         }
-        let inventory = self.operation.target.load()?;
         if self.accept_new
             && let Some(host) = self.new_host(&inventory)
         {

@@ -43,7 +43,7 @@ impl Restoring {
     pub fn inventory(&self, command: &'static str, context: &Context) -> Result<(Inventory, Vec<Host>), Error> {
         let mut inventory = self.operation.target.load()?;
         let gone = if self.without.is_empty() { Vec::new() } else { select_hosts(&inventory, &self.without)? };
-        inventory.hosts.retain(|host| !self.without.contains(&host.name));
+        inventory.hosts.retain(|host| gone.iter().all(|gone_host| gone_host.name != host.name));
         if !self.operation.limit.is_empty() || inventory.hosts.is_empty() {
             let problem = format!("`{command}` works on all hosts that are left, and needs at least one");
             return Err(usage(problem, "leave out `--limit`, or add hosts to the inventory"));

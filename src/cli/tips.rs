@@ -3,6 +3,8 @@
 use crate::cli::command_path::CommandPath;
 use clap::Arg;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
+use common::words::nearest;
+use etcd_ha::inventory::advise_inventory_flag;
 
 /// Guesses, separated by commas, and the tip for them.
 const COMMANDS: &[(&str, &str)] = &[
@@ -23,7 +25,22 @@ const COMMANDS: &[(&str, &str)] = &[
     ("version", "use `etcd-ha --version`"),
     ("backup restore", "`etcd-ha restore` replaces all data with a backup"),
     ("backup undelete", "use `etcd-ha undelete`"),
-    ("backups, backup ls", "use `etcd-ha backup list`"),
+    ("backup check, backup test, backup validate", "use `etcd-ha backup verify`"),
+    ("backup rm, backup remove", "use `etcd-ha backup delete`"),
+    (
+        "forget, expire, backup forget, backup expire",
+        "`etcd-ha backup prune` deletes old backups, and `etcd-ha remove` removes a member",
+    ),
+    (
+        "auth, user, users, role, roles, grant",
+        "add `clients` and `auth` to the inventory, and run `etcd-ha deploy`; see `etcd-ha help inventory`",
+    ),
+    (
+        "rotate, certs rotate",
+        "`etcd-ha certs renew` replaces the members' certificates, and `etcd-ha certs rotate-ca` the CA",
+    ),
+    ("certs check", "use `etcd-ha certs verify`"),
+    ("backups, snapshots, backup ls, backup snapshots", "use `etcd-ha backup list`"),
     ("certs list, certs ls", "use `etcd-ha certs show`"),
     ("connect kubernetes, connect k8s", "use `etcd-ha connect kubeadm`"),
 ];
@@ -34,6 +51,13 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("--format", "output", "use `-o FORMAT`"),
     ("--tail", "lines", "use `-n N`"),
     ("--force", "yes", "`--yes` skips the question; a refusal names its own flag"),
+    ("--auto-approve", "yes", "`--yes` skips the question"),
+    ("--assume-yes", "yes", "`--yes` skips the question"),
+    ("--diff", "health_timeout", "`-v` adds the differences in files to a plan or a dry run"),
+    ("-f", "inventory", "name the inventory with `-i FILE`"),
+    ("--file", "inventory", "name the inventory with `-i FILE`"),
+    ("-c", "inventory", "name the inventory with `-i FILE`"),
+    ("--config", "inventory", "name the inventory with `-i FILE`"),
     ("--check", "dry_run", "use `--dry-run`"),
     ("--limit", "hosts", "give the hosts as arguments"),
     ("--host", "hosts", "give the hosts as arguments"),
@@ -53,8 +77,40 @@ pub(super) fn for_command(path: &CommandPath<'_>) -> Option<String> {
 
 fn for_flag(error: &Error, path: &CommandPath<'_>) -> Option<String> {
     let ContextValue::String(typed) = error.get(ContextKind::InvalidArg)? else { return None };
-    let has = |id: &str| path.command.get_arguments().any(|arg| arg.get_id() == id);
-    FLAGS.iter().find(|(guess, instead, _)| guess == typed && has(instead)).map(|(.., tip)| (*tip).to_owned())
+    let known_guess = FLAGS.iter().find(|(guess, instead, _)| guess == typed && accepts_argument(path, instead));
+    known_guess.map(|(.., tip)| (*tip).to_owned())
+}
+
+/// Whether the typed subcommand has the argument with this ID. The inventory may also be named before a subcommand.
+fn accepts_argument(path: &CommandPath<'_>, argument_id: &str) -> bool {
+    if argument_id == "inventory" && path.command.has_subcommands() {
+        return true;
+    }
+    path.command.get_arguments().any(|argument| argument.get_id() == argument_id)
+}
+
+/// Returns a tip if the parser has refused the name of an inventory file that lacks its flag, as in `status prod.yaml`.
+fn advise_on_stray_inventory(error: &Error, path: &CommandPath<'_>) -> Option<String> {
+    if !accepts_argument(path, "inventory") {
+        return None;
+    }
+    match error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg)) {
+        Some(ContextValue::String(refused_word)) => advise_inventory_flag(refused_word),
+        _ => None,
+    }
+}
+
+/// Narrows clap's suggestions for an unknown subcommand to those that begin with the typed word, or else to the nearest
+/// one if the word is a typo. clap alone also offers names that only share some letters, such as `destroy` for `delpoy`.
+fn keep_likely_subcommands(error: &mut Error, path: &CommandPath<'_>) {
+    let Some(typed_word) = &path.next else { return };
+    let Some(ContextValue::Strings(suggested)) = error.remove(ContextKind::SuggestedSubcommand) else { return };
+    let mut likely: Vec<String> = suggested.iter().filter(|name| name.starts_with(typed_word)).cloned().collect();
+    if likely.is_empty() {
+        let Some(nearest_name) = nearest(typed_word, suggested.iter().map(String::as_str)) else { return };
+        likely.push(nearest_name.to_owned());
+    }
+    error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(likely));
 }
 
 /// Gives a usage error our tip, and removes the misleading parts of clap's text.
@@ -71,8 +127,9 @@ pub(super) fn with_tip(mut error: Error, path: &CommandPath<'_>) -> Error {
     if is_unknown_flag && !path.command.has_subcommands() && !arguments().any(Arg::is_last_set) {
         error.remove(ContextKind::Suggested);
     }
+    keep_likely_subcommands(&mut error, path);
     let flag_tip = if is_unknown_flag { for_flag(&error, path) } else { None };
-    if let Some(tip) = for_command(path).or(flag_tip) {
+    if let Some(tip) = for_command(path).or(flag_tip).or_else(|| advise_on_stray_inventory(&error, path)) {
         error.remove(ContextKind::SuggestedSubcommand);
         error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));

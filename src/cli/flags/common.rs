@@ -6,6 +6,7 @@ use etcd::version;
 use etcd_ha::inventory::{Host, Inventory, NoSuchHost};
 use etcd_ha::report::Detail;
 use semver::Version;
+use std::net::IpAddr;
 
 /// The default number of hosts that are worked on at once.
 pub(crate) const FORKS: u16 = 64;
@@ -83,8 +84,9 @@ pub(crate) struct RollingArgs {
     pub pause: bool,
 }
 
-/// The hosts with these names, in the inventory's order; without names, all hosts.
+/// The hosts with these names or addresses, in the inventory's order; without names, all hosts.
 pub(crate) fn select_hosts(inventory: &Inventory, names: &[String]) -> Result<Vec<Host>, NoSuchHost> {
+    let names = resolve_host_names(inventory, names);
     if let Some(name) = names.iter().find(|name| inventory.host(name).is_none()) {
         return Err(NoSuchHost::among(inventory, name));
     }
@@ -92,8 +94,25 @@ pub(crate) fn select_hosts(inventory: &Inventory, names: &[String]) -> Result<Ve
     Ok(inventory.hosts.iter().filter(selected).cloned().collect())
 }
 
-/// Parses a supported etcd version.
+/// Replaces each address among the hosts of a command line with the name that the inventory has for that host.
+pub(crate) fn resolve_host_names(inventory: &Inventory, typed_hosts: &[String]) -> Vec<String> {
+    typed_hosts.iter().map(|typed| inventory.resolve_host_name(typed)).collect()
+}
+
+/// Returns the name of the member that the user wants to remove or replace, given its name or its host's IP address.
+///
+/// A DNS name is not resolved. It could be the name of a member that has left the inventory already, and a repeated
+/// command must not remove that member's successor on the same machine.
+pub(crate) fn resolve_leaving_member(inventory: &Inventory, typed: &str) -> String {
+    if typed.parse::<IpAddr>().is_ok() {
+        return inventory.resolve_host_name(typed);
+    }
+    typed.to_owned()
+}
+
+/// Parses a supported etcd version, with or without the `v` of etcd's tags.
 pub(crate) fn release_version(text: &str) -> Result<Version, String> {
+    let text = text.strip_prefix(['v', 'V']).unwrap_or(text);
     let version = Version::parse(text).map_err(|_| {
         match Version::parse(&format!("{text}.0")).ok().as_ref().and_then(version::series) {
             Some(series) => format!("name a patch release: {} is the newest known", series.newest),

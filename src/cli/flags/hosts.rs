@@ -5,7 +5,7 @@ use clap::Args;
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct HostArguments {
-    /// Work only on these hosts, as with `--limit`.
+    /// Work only on these hosts, given by name or address, as with `--limit`.
     #[arg(value_name = "HOST", value_delimiter = ',')]
     pub hosts: Vec<String>,
 }

@@ -13,7 +13,7 @@ use semver::Version;
 pub(crate) struct UpgradeArgs {
     /// An intermediate version on the path to a later minor version, instead of the newest known patch release. Repeat the
     /// flag for each minor version in between.
-    #[arg(long, value_name = "VERSION", value_parser = release_version, help_heading = "Version changes", hide_short_help = true)]
+    #[arg(long, value_name = "VERSION", value_delimiter = ',', value_parser = release_version, help_heading = "Version changes", hide_short_help = true)]
     via: Vec<Version>,
     /// Refuse an upgrade that needs an intermediate version.
     #[arg(long, help_heading = "Version changes", hide_short_help = true)]

@@ -24,6 +24,25 @@ fn mistakes_get_a_tip() {
         ("backup restore latest", "`etcd-ha restore`"),
         ("certs list", "`etcd-ha certs show`"),
         ("connect kubernetes", "`etcd-ha connect kubeadm`"),
+        ("snapshots", "`etcd-ha backup list`"),
+        ("auth enable", "`clients` and `auth`"),
+        ("user add", "`clients` and `auth`"),
+        ("delpoy", "exists: 'deploy'"),
+        ("restor", "exists: 'restore'"),
+        ("stat", "exists: 'status'"),
+        ("backup lst", "exists: 'list'"),
+        ("sessions", "'sessions'\n\nUsage"),
+        ("certs rotate", "`etcd-ha certs renew`"),
+        ("backup check", "`etcd-ha backup verify`"),
+        ("forget", "`etcd-ha backup prune`"),
+        ("deploy --auto-approve", "`--yes`"),
+        ("plan --diff", "`-v`"),
+        ("deploy -f prod.yaml", "`-i FILE`"),
+        ("--config prod.yaml deploy", "`-i FILE`"),
+        ("deploy prod.yaml", "`-i FILE`"),
+        ("status prod.yaml", "`-i FILE`"),
+        ("backup prod.yaml", "`-i FILE`"),
+        ("upgrade v3.7", "is the newest known"),
         ("status --json", "`-o json`"),
         ("logs --tail 5", "`-n N`"),
         ("restart --nonsense", "'--nonsense'"),
@@ -43,6 +62,52 @@ fn mistakes_get_a_tip() {
     }
     let ended = desk.run_with("restore", &[("ETCD_HA_RELEASE", "/srv")]);
     assert!(ended.stderr.contains("Usage: etcd-ha restore") && !ended.stderr.contains("--release"), "{ended:?}");
+}
+
+#[test]
+fn every_command_takes_the_address_of_a_host_for_its_name() {
+    let desk = Desk::with_inventory();
+    desk.make_certificates();
+    for line in [
+        "restart HOST --dry-run",
+        "stop --limit HOST --dry-run",
+        "replace HOST --dry-run",
+        "remove HOST --dry-run",
+        "drill HOST --dry-run",
+        "recover --from HOST --dry-run",
+        "recover --without HOST --dry-run",
+        "backup --from HOST --dry-run",
+        "etcdctl --on HOST --dry-run del key",
+        "exec node01,HOST --dry-run -- true",
+        "logs node01,HOST",
+        "ssh show HOST",
+    ] {
+        let by_name = desk.run(&line.replace("HOST", "node02"));
+        let by_address = desk.run(&line.replace("HOST", "192.0.2.2"));
+        assert_ne!(by_address.status, 2, "{line}: {by_address:?}");
+        assert_eq!(by_address.status, by_name.status, "{line}: {by_address:?}");
+        assert_eq!(by_address.stdout, by_name.stdout, "{line}");
+        assert!(!by_address.stderr.contains("`192.0.2.2`"), "{line}: {by_address:?}");
+    }
+}
+
+#[test]
+fn init_takes_hosts_that_are_separated_by_commas() {
+    let desk = Desk::new();
+    assert_eq!(desk.run("init --cluster new --host 192.0.2.1,b=192.0.2.2 192.0.2.3").status, 0);
+    let inventory = load_inventory(&desk.path("new.yaml")).unwrap();
+    assert!(inventory.hosts.iter().map(|host| host.name.as_str()).eq(["node01", "b", "node03"]));
+}
+
+#[test]
+fn ssh_show_says_whether_a_new_host_key_is_asked_about() {
+    let desk = Desk::new();
+    for (settings, expected) in [("config: none", " ask"), ("config: none, host_key_checking: strict", " strict")] {
+        desk.write("prod.yaml", &format!("{UNREACHABLE}ssh: {{ {settings} }}\n"));
+        let ended = desk.run("ssh show node01");
+        let row = ended.stdout.lines().find(|line| line.contains("StrictHostKeyChecking"));
+        assert!(row.is_some_and(|row| row.ends_with(expected)), "{ended:?}");
+    }
 }
 
 #[test]

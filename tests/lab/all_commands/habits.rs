@@ -15,6 +15,18 @@ fn answering(site: &Site, line: &str, answer: &str) -> (Option<i32>, String) {
     (code, screen.split_whitespace().collect::<Vec<_>>().join(" ") + " ")
 }
 
+/// Declines the question of a command on a terminal of 80 columns. Asserts that each of `stakes` is within the last 20 lines
+/// up to the question, and that the plan has one heading.
+fn assert_question_follows(site: &Site, arguments: &str, stakes: &[&str]) {
+    let terminal = Terminal::open(site, &format!("stty cols 80 rows 24; etcd-ha {arguments} --plain"));
+    let (_, screen) = terminal.answer(&[(QUESTION, "\n"), (NAME, "\n")]);
+    let (before_question, _) = screen.split_once(QUESTION).or(screen.split_once(NAME)).expect(&screen);
+    let lines: Vec<&str> = before_question.lines().map(str::trim).collect();
+    let visible_text = lines[lines.len().saturating_sub(20)..].join(" ");
+    assert!(stakes.iter().all(|stake| visible_text.contains(stake)), "{screen}");
+    assert_eq!(screen.matches(": changes").count(), 1, "{screen}");
+}
+
 pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
@@ -67,6 +79,7 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
     for words in ["stop", "stop node02", "start", "drill", "backup", "lock release", "ssh trust"] {
         site.run(&format!("{words} --dry-run")).exits(0);
     }
+    assert_question_follows(&site, "destroy --data --no-snapshot", &["node03 (", "all data", "No snapshot"]);
     assert_eq!((site.pids(), files(), members.etcdctl(1, "member list")), before);
 
     let (code, screen) = answering(&site, "mkdir other; cd other; etcd-ha -i ../lab.yaml restore latest --dry-run", "");
@@ -79,6 +92,8 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
     assert_eq!(answering(&site, "etcd-ha rollback -y", "n\n").0, Some(0));
     members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("150"));
     site.lab.read("node03", "systemctl stop etcd; rm -r /var/lib/etcd/member");
+    let replace_by_address = format!("replace {}", site.lab.address(3));
+    assert_question_follows(&site, &replace_by_address, &["node03", "from the cluster", "voters: 3 → 2"]);
     assert_eq!(answering(&site, "etcd-ha replace node03", "\n").0, Some(130));
     assert_eq!(members.etcdctl(1, "member list"), before.2);
     assert_eq!(answering(&site, "etcd-ha replace node03", "y\n").0, Some(0));

@@ -30,7 +30,7 @@ pub use model::{
 };
 pub use rules::{is_extra_name, is_loopback, is_unit_line};
 pub use schema::build_usual_schema;
-pub use select::NoSuchHost;
+pub use select::{NoSuchHost, advise_inventory_flag};
 pub use spec::{KeyChange, MemberSpec, SharedSpec, Treatment};
 pub use spellings::json_schema;
 pub use starter::{NewHost, SCHEMA_FILE, scalar, starter, starter_for};
