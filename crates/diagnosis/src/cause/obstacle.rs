@@ -125,6 +125,8 @@ pub enum Obstacle {
     RotationWasFinished { host: String, since: String },
     #[error("the member on `{host}` trusts another CA than the one in the PKI folder{since}")]
     OtherCa { host: String, since: String, folder: RightFolder },
+    #[error("the PKI folder is missing or has no CA, but the member on `{host}` trusts one already{since}")]
+    MissingCa { host: String, since: String, folder: Box<RightFolder> },
     #[error("its last change was to the CA or the revoked certificates, which a rollback does not undo")]
     TrustChanged,
     #[error("another PKI folder has begun a rotation{since}")]

@@ -44,6 +44,14 @@ impl From<ChangeObstacle> for Refusal {
     fn from(obstacle: ChangeObstacle) -> Self {
         let refusal = Self::of(Cause::ChangeObstacle(obstacle.clone().into()));
         match obstacle {
+            // The usual cause is a copy of another cluster's inventory, and that cluster must not be destroyed.
+            ChangeObstacle::FixedKey { key, host, old, .. } if key == "cluster" => refusal.text(
+                Also,
+                format!(
+                    "check `hosts` in the inventory: `{host}` belongs to cluster `{old}`. If you mean that cluster, \
+                     set `cluster` back to `{old}`"
+                ),
+            ),
             ChangeObstacle::FixedKey { key, old, .. } => refusal.text(
                 Also,
                 format!(

@@ -205,6 +205,7 @@ impl From<Obstacle> for Refusal {
                      this one away, and run `etcd-ha certs rotate-ca`",
             ),
             Obstacle::OtherCa { folder, .. } => refusal.get_folder(folder),
+            Obstacle::MissingCa { folder, .. } => refusal.get_folder(*folder),
             Obstacle::OtherRotation { .. } => refusal.get_folder(RightFolder::Rotating),
             Obstacle::TrustChanged => refusal
                 .text(Also, "take other changes back in the inventory, and deploy")

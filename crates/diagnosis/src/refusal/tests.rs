@@ -111,6 +111,7 @@ fn obstacles() {
         Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Rotating },
         Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::Newer },
         Obstacle::OtherCa { host: host(), since: String::new(), folder: RightFolder::At("pki/prod".into()) },
+        Obstacle::MissingCa { host: host(), since: String::new(), folder: RightFolder::Original.into() },
         Obstacle::TrustChanged,
         Obstacle::OtherRotation { since: String::new() },
     ];
@@ -233,4 +234,16 @@ fn an_advised_restore_leaves_out_the_same_hosts() {
     let mut refusal = Refusal::from(Obstacle::NoSurvivor);
     refusal.restore_without(&[host()]);
     assert!(refusal.hint().unwrap().contains("`etcd-ha restore latest --without node02`"));
+}
+
+#[test]
+fn an_inventory_with_the_hosts_of_another_cluster_is_not_told_to_destroy_it() {
+    let hint = shown(super::ChangeObstacle::FixedKey {
+        host: host(),
+        key: "cluster".into(),
+        change: "prod → staging".into(),
+        why: "WHY".into(),
+        old: "prod".into(),
+    });
+    assert!(hint.contains("check `hosts`") && !hint.contains("destroy"), "{hint}");
 }

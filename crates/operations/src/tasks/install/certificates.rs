@@ -107,7 +107,13 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
 /// cluster its quorum, and no health check would notice.
 fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
     let since = pki.since();
-    let other_ca = |folder| Err(Obstacle::OtherCa { host: host.name.clone(), since: since.clone(), folder }.into());
+    let other_ca = |folder| {
+        if pki.new_ca {
+            let folder = Box::new(folder);
+            return Err(Obstacle::MissingCa { host: host.name.clone(), since: since.clone(), folder }.into());
+        }
+        Err(Obstacle::OtherCa { host: host.name.clone(), since: since.clone(), folder }.into())
+    };
     if pki.lacks_rotation_on(facts) && facts.data.is_some() {
         return other_ca(RightFolder::Rotating);
     }
