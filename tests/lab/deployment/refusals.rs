@@ -263,7 +263,7 @@ pub fn a_deploy_does_not_touch_data_of_another_cluster() {
 fn a_missing_ca_changes_nothing(site: &Site, members: &Members<'_>) {
     let pids = site.pids();
     fs::rename(site.path("lab.pki"), site.path("away.pki")).unwrap();
-    refused(site, 4, &["trusts another CA than the one in the PKI folder", "`away.pki` has that CA"]);
+    refused(site, 4, &["the PKI folder is missing or has no CA", "`away.pki` has that CA"]);
     // No new CA was created, which the next run could take for the right one.
     assert!(!site.path("lab.pki/ca.pem").exists(), "a CA was made beside a living cluster");
     let _ = fs::remove_dir_all(site.path("lab.pki"));

@@ -65,7 +65,7 @@ rows:
         set: [here: mv lab.pki away.pki]
         command: deploy
         exit: 4
-        says: ["trusts another CA than the one in the PKI folder", "`away.pki` has that CA"]
+        says: ["the PKI folder is missing or has no CA", "`away.pki` has that CA"]
         untouched: [files, pids, operator_files]
         heal: [here: rm -rf away.pki]
       - id: C11b

@@ -235,12 +235,12 @@ pub fn a_lost_folder_is_replaced_and_the_backups_stay() {
     members.etcdctl(1, "put later 1");
     site.run("backup").exits(0).says(&["lacks the cluster's CA"]);
     for command in ["deploy", "certs renew", "certs revoke admin"] {
-        site.run(command).exits(4).says(&["trusts another CA"]);
+        site.run(command).exits(4).says(&["the PKI folder is missing or has no CA"]);
     }
     assert!(!site.path("lab.pki").exists());
     site.start("certs rotate-ca -v").kill_at("prepare the new CA");
     site.run("certs rotate-ca --abort").exits(0).says(&["has no CA of theirs"]);
-    site.run("deploy").exits(4).says(&["trusts another CA"]);
+    site.run("deploy").exits(4).says(&["the PKI folder is missing or has no CA"]);
 
     let before = starts(&site);
     site.run("certs rotate-ca").exits(0).is_healthy(3);

@@ -145,7 +145,10 @@ async fn the_errors_show_fingerprints_and_lines() {
         format!("the host key of `127.0.0.1:{port}` is unknown: ssh-ed25519 {print} is in none of `{file}`")
     );
     let hint = error.hint().unwrap();
-    assert!(hint.contains("`ssh-keygen -lf`") && hint.contains("`etcd-ha ssh trust`"), "{hint}");
+    assert!(
+        hint.contains("`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub`") && hint.contains("`etcd-ha ssh trust`"),
+        "{hint}"
+    );
     assert!(hint.contains("host_key_checking: accept-new"), "{hint}");
     assert!(!matches!(error.kind, ErrorKind::ClosedEarly(_)));
 
