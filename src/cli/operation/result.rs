@@ -99,9 +99,9 @@ fn turns(run: &Run) -> Vec<String> {
 pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
     let file = inventory.shell_path();
     let key = if inventory.pki.external_ca.is_some() {
-        "it has the administrator's key"
+        "it holds the administrator's key"
     } else {
-        "without its CA key, no certificate can be renewed"
+        "it holds the only CA key"
     };
     let notes = [
         Some(format!("endpoints  {}", endpoints(&inventory.hosts))),

@@ -71,7 +71,7 @@ pub(super) async fn keep_base(candidate: &mut Candidate, logs: &Logs<'_>) {
     let manifest = Manifest { applied: candidate.index, ..candidate.manifest.clone() };
     match copy_to_base_folder(&logs.catalog(), source, manifest).await {
         Ok(copy) => {
-            notifier.step(format!("saved the base of the log as {copy}"));
+            notifier.step(format!("saved the backup from which rewinds start as {copy}"));
             candidate.copies.push(copy);
             // Local copies come first, since they need no download.
             candidate.copies.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));

@@ -55,7 +55,7 @@ impl fmt::Display for Break {
             Self::Keys => "most keys were lost",
             Self::Revision => "the revision went back",
             Self::Cluster => "the cluster ID changed",
-            Self::Unknown => "a break in the history",
+            Self::Unknown => "data was lost or replaced",
         })
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-pub const SPEC_RECORD: StoredFormat = StoredFormat { name: "a record of specs", version: 1 };
+pub const SPEC_RECORD: StoredFormat = StoredFormat { name: "a record of deployed settings", version: 1 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpecRecord {

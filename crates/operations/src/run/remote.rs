@@ -107,7 +107,10 @@ impl<'a> Remote<'a> {
                 if matches!(&request.intent, Intent::Deploy { playbook, .. } if playbook.stages_config())
                     && let Err(error) = Box::pin(store_first_specs(&fleet, &request.limit, run.changes > 0)).await
                 {
-                    fleet.warn("controller", format!("not all hosts have stored their spec: {}", line(&error)));
+                    fleet.warn(
+                        "controller",
+                        format!("not all hosts have recorded their deployed settings: {}", line(&error)),
+                    );
                 }
             }
             if run.exit() == ExitStatus::Refused {

@@ -81,7 +81,7 @@ tasks! {
         install::activate_certificates::ActivateCertificates,
         /// Check that the files from before the last change still fit the host and the data.
         check::check_previous::CheckPrevious,
-        /// Activate the files from before the last change. With `spec_only`, only store the earlier spec if it has the same files.
+        /// Activate the files from before the last change. With `spec_only`, only record the earlier settings if they need the same files.
         install::activate_previous::ActivatePrevious,
         /// Delete the files that were staged, but never activated.
         install::delete_staged::DeleteStaged,

@@ -32,7 +32,7 @@ async fn store_spec_if_missing(fleet: &Fleet, host: &Host, has_deploy_changed_an
     let may_be_from_other_command = !has_deploy_changed_anything;
     state.is_changed_since = may_be_from_other_command;
     let script = SpecRecord::new(vec![state]).script(&HostLayout::of(host));
-    fleet.connection(host).await?.run(Script::new("store the spec", &script)).await?;
+    fleet.connection(host).await?.run(Script::new("record the deployed settings", &script)).await?;
     Ok(())
 }
 

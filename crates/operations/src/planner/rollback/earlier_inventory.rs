@@ -84,7 +84,7 @@ fn warn_of_missing_backup_targets(
     let rewrites_backup_job = members.iter().any(Member::changes_more_than_files);
     if rewrites_backup_job && !missing_backup_targets.is_empty() {
         remarks.push(Remark::Warning(format!(
-            "the backup job keeps the inventory's targets, since no spec has credentials: to return to {}, write that into \
+            "the backup job keeps the inventory's targets, since earlier credentials are not recorded: to return to {}, write that into \
              `backup.targets`, and deploy",
             missing_backup_targets.join(", ")
         )));

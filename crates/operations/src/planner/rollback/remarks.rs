@@ -93,7 +93,7 @@ pub(super) fn describe_kept_users(inventory: &Inventory, key_changes: &[(String,
 /// Says why the rollback of a deploy changes neither a key nor a file.
 fn explain_empty_rollback(members: &[Member<'_>]) -> Remark {
     let warning = if members.iter().any(|member| last_deploy_replaced_backup_job(member.facts)) {
-        "that deploy has changed only the backup job's credentials, which no spec has: take them back in the inventory, and deploy"
+        "that deploy has changed only the backup job's credentials, whose earlier values are not recorded: change them back in the inventory, and deploy"
     } else {
         "the members have the same settings as before that deploy; to undo an earlier one, edit the inventory, and deploy"
     };

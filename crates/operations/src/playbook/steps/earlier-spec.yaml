@@ -1,4 +1,4 @@
-# What `etcd-ha rollback` does if the earlier spec also has other ports, addresses, firewall rules or backups.
+# What `etcd-ha rollback` does if the earlier settings also have other ports, addresses, firewall rules or backups.
 name: earlier-spec
 plays:
   - name: Check the earlier files
@@ -10,7 +10,7 @@ plays:
     tasks: [firewall]
 
   # Only on hosts whose members keep their files.
-  - name: Store the earlier spec
+  - name: Record the earlier settings
     mode: parallel
     tasks:
       - activate_previous: { spec_only: true }

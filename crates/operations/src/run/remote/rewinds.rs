@@ -34,7 +34,7 @@ impl Remote<'_> {
 
     pub(super) async fn leave_base(&self) {
         if self.needs_base {
-            self.quietly("run `etcd-ha backup`, since later rewinds have no base yet", async |workspace| {
+            self.quietly("run `etcd-ha backup`, since later rewinds have no backup to start from", async |workspace| {
                 take_new_base(&self.fleet, workspace).await
             })
             .await;

@@ -177,7 +177,7 @@ impl HostTask for Activate {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, desired) = (node.facts, node.desired()?);
         if self.only_stores_spec(node) {
-            return Ok(Decision::one(Change::Harmless, "store the member's spec"));
+            return Ok(Decision::one(Change::Harmless, "record the deployed settings"));
         }
         let member = has_member(facts) || facts.unit.ready();
         // With the same generation there is nothing to roll back.
@@ -199,7 +199,7 @@ impl HostTask for Activate {
         let generation = desired.generation_on(node.host, node.facts);
         let record = self.record(node, &generation);
         if self.only_stores_spec(node) {
-            return context.run(Script::new("store the spec", &record.script(&node.layout()))).await;
+            return context.run(Script::new("record the deployed settings", &record.script(&node.layout()))).await;
         }
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
         let keep_found = if node.facts.installation().is_foreign() { Some(keep_found::script(node)?) } else { None };

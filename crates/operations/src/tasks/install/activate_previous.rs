@@ -51,7 +51,7 @@ impl HostTask for ActivatePrevious {
         let facts = node.facts;
         match HostRollback::of(facts, self.scope) {
             HostRollback::KeptFiles(previous) if facts.config.active.as_ref() == Some(&previous.generation) => {
-                let store = Decision::one(Change::Harmless, "store the member's earlier spec");
+                let store = Decision::one(Change::Harmless, "record the earlier settings");
                 return Ok(if self.spec_only { store } else { Decision::Nothing });
             }
             HostRollback::KeptFiles(_) | HostRollback::LastChange if !self.spec_only => {}
@@ -119,7 +119,7 @@ impl HostTask for ActivatePrevious {
         let record = self.record(node);
         if self.spec_only {
             let text = record.map(|record| record.script(&node.layout())).unwrap_or_default();
-            return context.run(Script::new("store the spec", &text)).await;
+            return context.run(Script::new("record the deployed settings", &text)).await;
         }
         if node.facts.config.fallback.is_some() && node.facts.unconfirmed().is_some() {
             return roll_back(context, node.host).await;
