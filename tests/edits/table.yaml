@@ -4,13 +4,13 @@
 
 - keys: [cluster]
   treatment: refused
-  does: Backups and history go by this name. The way to another one is `backup`, `destroy --data`, and `restore --other-cluster`.
+  does: Backups and history go by this name. To rename the cluster, run `backup`, `destroy --data`, and `restore --other-cluster`.
   edits:
-    - { name: cluster, edit: { cluster: other }, outcome: refused, says: ["set `cluster` back"] }
+    - { name: cluster, edit: { cluster: other }, outcome: refused, says: ["set `cluster` back", "check `hosts`"] }
 
 - keys: [service, paths.config]
   treatment: refused
-  does: The running member would be left behind. The way is that for `cluster`.
+  does: The running member would be left behind. Back up, destroy and restore the cluster instead.
   edits:
     - { name: service, edit: { service: etcd-main }, outcome: refused, says: ["service: etcd → etcd-main"] }
     - { name: config, edit: { paths: { config: /etc/other } }, outcome: refused, says: ["set `paths.config` back"] }
@@ -24,14 +24,14 @@
 
 - keys: [paths.install, paths.bin]
   treatment: applied
-  does: A new `install` restarts the members. The old folder keeps its releases or links.
+  does: No member restarts. A member runs from a new `install` after its next start. The old folder keeps its releases or links.
   edits:
-    - { name: install, edit: { paths: { install: /opt/other } }, says: [the releases in /opt/etcd stay there] }
+    - { name: install, edit: { paths: { install: /opt/other } }, restarts: false, says: [the releases in /opt/etcd stay there] }
     - { name: bin, edit: { paths: { bin: /opt/bin } }, restarts: false, says: [the links in /usr/local/bin stay there] }
 
 - keys: [etcd.settings]
   treatment: applied
-  does: The members restart. Lower limits and fewer TLS versions or suites are losses. Files that a setting names are checked first.
+  does: The members restart. Lower limits and fewer TLS versions or suites can cut off clients. Files that a setting names are checked first.
   edits:
     - name: heartbeat
       edit: { etcd: { settings: { heartbeat-interval: 150 } } }
@@ -69,13 +69,13 @@
 
 - keys: [etcd.local_plaintext]
   treatment: applied
-  does: The members restart. At 127.0.0.1, the one protocol takes the place of the other.
+  does: The members restart. 127.0.0.1 switches between HTTP and HTTPS.
   edits:
     - { name: local-plaintext, edit: { etcd: { local_plaintext: true } }, outcome: announced, says: ["lose https://127.0.0.1:2379"] }
 
 - keys: [etcd.metrics]
   treatment: applied
-  does: The members restart. The old port or scheme is a loss, and `http` is an opening.
+  does: The members restart. Scrapers lose the old port or scheme. `http` serves metrics without a client certificate.
   edits:
     - name: metrics-port
       base: &metrics { etcd: { metrics: { port: 2381 } } }
@@ -105,7 +105,7 @@
 
 - keys: [hosts.extra_names]
   treatment: applied
-  does: A name needs no restart. Without `listen`, an address has the member serve clients on all addresses. A removal is a loss.
+  does: A name needs no restart. Without `listen`, an IP address makes the member serve clients on all addresses. Removing a name cuts off the clients that use it.
   edits:
     - { name: new-name, edit: { each: { extra_names: [$DNS] } }, restarts: false, says: ["extra_names: none → [$DNS]"] }
     - { name: new-address, edit: { each: { extra_names: [$SECOND] } }, says: ["extra_names: none → [$SECOND]"] }
@@ -118,7 +118,7 @@
 
 - keys: [hosts.listen]
   treatment: applied
-  does: The member restarts. Each address that it leaves is a loss.
+  does: The member restarts. Removing an address cuts off the clients that use it.
   edits:
     - { name: listen-wider, edit: { each: { listen: [0.0.0.0] } }, says: ["listen: none → [0.0.0.0]"] }
     - name: listen-narrower
@@ -130,7 +130,7 @@
 
 - keys: [hosts.certificates]
   treatment: applied
-  does: The member gets copies of the files, and restarts if the CA file is another. Fewer names and other CAs are losses.
+  does: The member gets copies of the files, and restarts if the CA file changed. Fewer names or other CAs can cut off clients.
   edits:
     - name: certificates
       edit:
@@ -146,7 +146,7 @@
 
 - keys: [tls.clients]
   treatment: applied
-  does: The members restart. `both` opens the port without TLS, and leaving `both` is a loss. A step past `both` is refused.
+  does: The members restart. `both` opens the port without TLS, and leaving `both` cuts off the clients of one protocol. Deploy `both` before you switch between `http` and `https`.
   edits:
     - { name: both, edit: { tls: { clients: both } }, outcome: announced, with_auth: unnoticed, says: ["tls.clients: https → both"] }
     - { name: only-http, edit: { tls: { clients: http } }, outcome: refused, says: ["clients: both"] }
@@ -164,7 +164,7 @@
 
 - keys: [tls.client_certificates]
   treatment: applied
-  does: The members restart. `ignore` is an opening, and leaving it is a loss. With authentication, leaving `identify` is a loss, and needs `auth`.
+  does: The members restart. `ignore` admits clients without a certificate, and leaving `ignore` cuts them off. With authentication, leaving `identify` ends logins by certificate, and needs `auth`.
   edits:
     - { name: require, edit: { tls: { client_certificates: require } }, with_auth: announced, says: [identify → require] }
     - { name: require-without-password, edit: { tls: { client_certificates: require }, auth: null }, with_auth: refused }
@@ -177,14 +177,14 @@
 
 - keys: [unit, hardening]
   treatment: applied
-  does: The members restart. A line that filters addresses is a loss.
+  does: The members restart. A line that filters addresses can cut off clients.
   edits:
     - { name: unit, edit: { unit: [Nice=1, LimitNOFILE=70000] }, says: ["unit: none → [Nice=1, LimitNOFILE=70000]"] }
     - { name: hardening, edit: { hardening: minimal }, says: ["hardening: full → minimal"] }
 
 - keys: [firewall, client_networks]
   treatment: applied
-  does: The rules change without a restart. A network that is no longer admitted is a loss. With `ignore`, the rules stay.
+  does: The rules change without a restart. Removing a network cuts off its clients. With `ignore`, the rules stay.
   edits:
     - { name: firewall, edit: { firewall: manage, client_networks: all }, restarts: false, says: ["firewall: ignore → manage"] }
 
@@ -199,7 +199,7 @@
 
 - keys: [pki.ca_lifetime, pki.renew_before]
   treatment: later
-  does: The lifetime counts for a renewed or new CA. `renew_before` counts at each deploy.
+  does: The lifetime applies to a renewed or new CA. Each deploy checks `renew_before`.
   edits:
     - name: lifetimes
       edit: { pki: { ca_lifetime: 7300d, renew_before: 20d } }
@@ -214,9 +214,9 @@
 
 - keys: [pki.dir, pki.ca_cert, pki.ca_key]
   treatment: refused
-  does: The files can move, but have to hold the CA that the members trust. `certs rotate-ca` leads to another CA.
+  does: The files can move, but have to hold the CA that the members trust. `certs rotate-ca` changes the CA.
   edits:
-    - { name: pki-folder, edit: { pki: { dir: other.pki } }, outcome: refused, says: [trusts another CA], lab_only: it reads the PKI folder }
+    - { name: pki-folder, edit: { pki: { dir: other.pki } }, outcome: refused, says: [the PKI folder is missing or has no CA], lab_only: it reads the PKI folder }
     - name: other-ca
       edit: { pki: { ca_cert: s3.pem, ca_key: s3.key } }
       outcome: refused
@@ -225,7 +225,7 @@
 
 - keys: [adopted, paths.wal_dir, hosts.unread]
   treatment: refused
-  does: "`adopt` writes these keys to describe an installation of others. With `read_only`, every deploy is refused. With `managed_by`, a deploy installs only the backup job."
+  does: "`adopt` writes these keys to describe another tool's installation. With `read_only`, every deploy is refused. With `managed_by`, a deploy installs only the backup job."
   edits:
     - name: read-only
       edit: { adopted: { cluster_id: abc, read_only: true, managed_by: kubeadm }, paths: { wal_dir: /var/lib/etcd/member/wal }, first: { unread: true } }
@@ -234,13 +234,13 @@
 
 - keys: [backup.rewind]
   treatment: applied
-  does: The members restart with another `max-wals`, and the time marks begin or end.
+  does: The members restart with another `max-wals`, and start or stop recording the time of each revision.
   edits:
     - { name: rewind, edit: { backup: { rewind: true } }, says: ["backup.rewind: false → true"] }
 
 - keys: [backup.schedule, backup.keep.last, backup.member_folder, backup.metrics_folder, backup.compress, backup.encrypt.recipients]
   treatment: applied
-  does: The members get a new backup job, which is tried. Nothing restarts, and earlier backups stay where they are.
+  does: The members get a new backup job, which the deploy tests. Nothing restarts, and earlier backups stay where they are.
   edits:
     - { name: schedule, edit: &schedule { backup: { schedule: "2099-01-01" } }, restarts: false, says: ["backup.schedule: none → 2099-01-01"] }
     - { name: compress, base: *schedule, edit: { backup: { compress: true } }, restarts: false, says: ["backup.compress: none → true"] }
@@ -275,7 +275,7 @@
 
 - keys: [auth.user, auth.password, backup.client, backup.targets.member_credentials, backup.targets.ca]
   treatment: applied
-  does: With a schedule, the backup job gets the new credentials. No spec has credentials, so `rollback` keeps the new ones.
+  does: With a schedule, the backup job gets the new credentials. The history holds no credentials, so `rollback` keeps the new ones.
   edits:
     - name: job-certificate
       base: *schedule
