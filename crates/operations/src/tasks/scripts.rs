@@ -130,7 +130,8 @@ common::scripts! {
         [AS_USER, DELETED_FILES, FREEZER, THAW, include_str!("service/kill_member.sh")];
 
     /// Restarts the member.
-    RestartScript in MemberScript { limit, renew, steady } = [include_str!("service/restart.sh")];
+    RestartScript in MemberScript { data, is_new_learner, limit, renew, steady } =
+        [WORK, include_str!("service/stalled_learner.sh"), include_str!("service/restart.sh")];
 
     /// Replaces the member's static pod by a new one.
     RestartPodScript in MemberScript { return_after } = [SCHEDULE_RETURN, "restart_pod\n"];

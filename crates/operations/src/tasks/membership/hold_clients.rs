@@ -5,11 +5,16 @@ use hosts::host::member_script;
 use model::cluster::{HostNode, MemberState};
 use model::desired::config::listening;
 
+/// Whether the member list has the host's member as a learner, even if that member has not started yet.
+pub(crate) fn is_learner(node: &HostNode<'_>) -> bool {
+    let (MemberState::Added(id) | MemberState::Learner(id)) = node.member_state() else { return false };
+    let Some(members) = &node.cluster.members else { return false };
+    members.list().iter().any(|member| member.id == id && member.learner)
+}
+
 /// The script that goes before the start of a member. Empty unless it is a learner.
 pub(crate) fn before_start(node: &HostNode<'_>) -> String {
-    let (MemberState::Added(id) | MemberState::Learner(id)) = node.member_state() else { return String::new() };
-    let list = node.cluster.members.iter().flat_map(|members| members.list());
-    if !list.into_iter().any(|member| member.id == id && member.learner) {
+    if !is_learner(node) {
         return String::new();
     }
     let addresses: Vec<String> = listening(node.host, node.facts).iter().map(ToString::to_string).collect();

@@ -147,8 +147,14 @@ impl HostTask for Restart {
         // With `--direct`, the controller is a client on another machine, too.
         let hold = if context.fleet.options.direct { String::new() } else { hold_clients::before_start(node) };
         let steady = node.turn.map(|_| STEADY.as_secs_f32().to_string()).unwrap_or_default();
-        let script =
-            RestartScript { limit: &READY_WITHIN.min(limit).as_secs(), renew: &renewed(node), steady: &steady };
+        let is_new_learner = hold_clients::is_learner(node) && !node.facts.has_wal();
+        let script = RestartScript {
+            data: &node.host.paths.data,
+            is_new_learner: &if is_new_learner { "yes" } else { "" },
+            limit: &READY_WITHIN.min(limit).as_secs(),
+            renew: &renewed(node),
+            steady: &steady,
+        };
         let steps = MemberSection::from_code(hold).followed_by(script.section());
         let text = member_script(&as_served(node.host, node.facts), steps);
         let stopping = if node.facts.unit.dependents.is_empty() { Duration::ZERO } else { super::stop::LIMIT };

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2164
-# inputs: LIMIT RENEW STEADY UNIT
+# inputs: IS_NEW_LEARNER LIMIT RENEW STEADY UNIT
 # Restarts the member, and waits a moment until it is ready, as most members are. `timeout` ends the wait, but not the start.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi
@@ -10,6 +10,11 @@ systemctl reset-failed "$UNIT" 2>/dev/null || :
 stop_dependents
 drain
 hasten_stop &
+learner_watch=
+if [ -n "$IS_NEW_LEARNER" ]; then
+  restart_learner_if_stalled >/dev/null 2>&1 &
+  learner_watch=$!
+fi
 code=0
 timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
 # On a slow host, `systemctl` may not even have asked systemd by then. `drain` has set `pid`.
@@ -23,6 +28,11 @@ if [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p SubState --value)" = auto
   systemctl --no-block restart "$UNIT"
 fi
 case $code in 0|1|124) ;; *) echo "systemctl restart ended with $code" >&2; exit 1;; esac
+if [ -n "$learner_watch" ]; then
+  # A failed start is reported at once.
+  if [ "$code" = 1 ]; then kill "$learner_watch" 2>/dev/null || :; fi
+  wait "$learner_watch" 2>/dev/null || :
+fi
 # The controller may not get to start them.
 queue_dependents
 # The facts that follow show whether the same process still runs after STEADY seconds.

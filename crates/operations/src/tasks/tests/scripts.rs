@@ -362,7 +362,7 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
     Root::in_each_shell(|root| {
         root.program("timeout", "exit 124");
         let script = format!(
-            "RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
+            "IS_NEW_LEARNER= RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
             stop_dependents() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}\n{}",
             include_str!("../service/restart.sh")
         );
@@ -385,6 +385,28 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
             );
         }
     });
+}
+
+#[test]
+fn a_learner_is_restarted_only_if_it_idles_after_a_snapshot() {
+    for (case, files, pause, restarts) in [
+        ("it idles", "join member/snap/1.snap", ":", 1),
+        ("it gets the log instead of a snapshot", "join", ":", 0),
+        ("it has not opened the received database", "join member/snap/1.snap member/snap/1.snap.db", ":", 0),
+        ("it loads the database", "join member/snap/1.snap", "ticks=$((ticks + 5))", 0),
+        ("it becomes ready meanwhile", "join member/snap/1.snap", "rm -f join", 0),
+    ] {
+        Root::in_each_shell(|root| {
+            let script = format!(
+                "cd '{}'; DATA=. UNIT=etcd ticks=0; mkdir -p member/snap; touch {files}
+                work() {{ echo $ticks; }}; sleep() {{ {pause}; }}\n{}\nrestart_learner_if_stalled",
+                root.at("etc").display(),
+                include_str!("../service/stalled_learner.sh")
+            );
+            assert_eq!(root.run(&script, b"").status, 0, "{case}");
+            assert_eq!(root.log().iter().filter(|call| call.contains("restart")).count(), restarts, "{case}");
+        });
+    }
 }
 
 #[test]
