@@ -7,7 +7,8 @@ use common::boxed;
 use etcd::api::{CallError, Report};
 use futures::future::join_all;
 use model::cluster::bootstrap::Found;
-use model::cluster::health::ClusterHealth;
+use model::cluster::compare::Comparison;
+use model::cluster::health::{ClusterHealth, Verdict};
 use model::cluster::space::known_quota;
 use model::host::OtherHost;
 use model::inventory::Host;
@@ -33,12 +34,20 @@ pub enum Depth {
 pub(super) struct ComparisonHistory {
     /// `None` after a change.
     last: Option<ComparisonScope>,
+    /// A comparison that ran while the hosts were observed, and that no verdict has used yet.
+    early: Option<EarlyComparison>,
     /// The hosts of the last comparison by hash.
     hashed_hosts: Vec<String>,
     /// The hosts that a restore left out, and that did not answer.
     silent_left_out_hosts: BTreeSet<OtherHost>,
 }
 
+struct EarlyComparison {
+    scope: ComparisonScope,
+    result: Comparison,
+}
+
+#[derive(PartialEq, Eq)]
 struct ComparisonScope {
     hosts: Vec<String>,
     method: ComparedBy,
@@ -60,6 +69,19 @@ impl ComparisonHistory {
 }
 
 impl HealthCache {
+    /// Compares the data of a cluster whose members all answer as healthy. This needs no facts about the hosts, so it can run
+    /// while they are observed. The next verdict uses the result, unless those facts rule out one of the members.
+    #[boxed(?Send)]
+    pub(crate) async fn compare_healthy_members_early(&self, health: &ClusterHealth) {
+        if health.verdict != Verdict::Healthy {
+            return;
+        }
+        let method = choose_comparison_method(Depth::Quick, health);
+        let result = compare_members(&self.inventory, &self.clients, health, method, self.options.call_limit).await;
+        let scope = ComparisonScope { hosts: find_readable_hosts(health), method };
+        self.comparisons.lock().await.early = Some(EarlyComparison { scope, result });
+    }
+
     /// Returns the health of the cluster, including whether all members have the same data. A comparison is not repeated
     /// while nothing changes.
     ///
@@ -78,7 +100,7 @@ impl HealthCache {
         let scope = ComparisonScope { hosts: find_readable_hosts(&health), method };
         let mut history = self.comparisons.lock().await;
         if !history.covers(&scope) {
-            self.collect_and_store_findings(&health, method, &mut history.silent_left_out_hosts).await;
+            self.collect_and_store_findings(&health, &scope, &mut history).await;
             history.record(scope);
         }
         self.apply_findings_and_get_health().await
@@ -93,17 +115,25 @@ impl HealthCache {
 
     /// Looks for the problems that a member's status does not show, and stores them: differing data, rivals (members that
     /// still serve the cluster from before a restore), full databases and deleted data files.
-    /// `silent_hosts` are not searched for rivals again, and the search adds to them.
+    /// `history` may have a comparison for this scope, and has the silent hosts, which are not searched for rivals again.
     async fn collect_and_store_findings(
         &self,
         health: &ClusterHealth,
-        method: ComparedBy,
-        silent_hosts: &mut BTreeSet<OtherHost>,
+        scope: &ComparisonScope,
+        history: &mut ComparisonHistory,
     ) {
-        let (comparison, rivals) = tokio::join!(
-            compare_members(&self.inventory, &self.clients, health, method, self.options.call_limit),
-            find_rival_members(&self.inventory, &self.facts_cache, &self.clients, silent_hosts),
-        );
+        let early_comparison = history.early.take();
+        let compare = async {
+            match early_comparison {
+                Some(early) if early.scope == *scope => early.result,
+                _ => {
+                    compare_members(&self.inventory, &self.clients, health, scope.method, self.options.call_limit).await
+                }
+            }
+        };
+        let silent_hosts = &mut history.silent_left_out_hosts;
+        let (comparison, rivals) =
+            tokio::join!(compare, find_rival_members(&self.inventory, &self.facts_cache, &self.clients, silent_hosts),);
         let hosts_at_quota = find_hosts_at_quota(&self.facts_cache, health).await;
         let hosts_without_files = find_hosts_running_without_files(&self.facts_cache).await;
 
@@ -154,7 +184,9 @@ impl HealthCache {
     }
 
     pub(crate) async fn forget_last_comparison(&self) {
-        self.comparisons.lock().await.last = None;
+        let mut history = self.comparisons.lock().await;
+        history.last = None;
+        history.early = None;
     }
 
     pub(crate) async fn forget_all_comparisons(&self) {

@@ -103,21 +103,26 @@ impl Fleet {
         for host in &self.inventory.hosts {
             self.progress(&host.name, "connect", "connecting");
         }
-        let (host_failures, _health) = tokio::join!(self.facts_cache.observe_all(), self.health_cache.get());
-        self.compare_data_in_advance().await;
+        let ask_members = async {
+            if let Ok(health) = self.health_cache.get().await
+                && self.keeps_data_of_members()
+            {
+                self.health_cache.compare_healthy_members_early(&health).await;
+            }
+        };
+        let (host_failures, ()) = tokio::join!(self.facts_cache.observe_all(), ask_members);
+        if self.keeps_data_of_members() {
+            let _ = self.health_cache.compare_data_and_assess_health(Depth::Quick).await;
+        }
         host_failures
     }
 
-    /// Compares the members' data now, so that later steps find the result in the cache. Those steps also report any error.
-    /// A run that restores a backup skips this, because it replaces the data.
-    async fn compare_data_in_advance(&self) {
-        let keeps_data_of_members = match &self.options.restore {
+    /// False for a run that restores a backup. Such a run has no reason to compare the data that it replaces.
+    fn keeps_data_of_members(&self) -> bool {
+        match &self.options.restore {
             // A recovery is a restore from a surviving member's own data.
             Some(restore) => restore.recovers(),
             None => true,
-        };
-        if keeps_data_of_members {
-            let _ = self.health_cache.compare_data_and_assess_health(Depth::Quick).await;
         }
     }
 
