@@ -26,7 +26,13 @@ pub(super) fn add_broken_links(observation: &Observation<'_>, findings: &mut Vec
         let host_name = finding.subject.name();
         let own_links = links.iter().copied().filter(|link| link.from == host_name || link.to == host_name);
         let mut evidence: Vec<String> = own_links.map(describe_link).collect();
-        if !evidence.is_empty() {
+        if evidence.is_empty() {
+            continue;
+        }
+        if matches!(finding.cause, Cause::Logged(_)) {
+            // This cause is right, and scripts may match its kind.
+            *finding = finding.clone().because(evidence).outside(ADVICE);
+        } else {
             evidence.push(finding.cause.to_string());
             *finding = finding.clone().refined_by(Finding::fault(Cause::BrokenLink).because(evidence).outside(ADVICE));
         }
