@@ -90,12 +90,19 @@ fn has_same_effect(change: &OptionChange, member: &Member) -> bool {
     match name {
         // The new paths are the folders that the process has open.
         "data-dir" | "wal-dir" => true,
+        "peer-client-cert-auth" if does_peer_ca_demand_certificates(member) => change.new.is_some(),
         // etcd-ha writes these only to turn them on.
         "client-cert-auth" | "peer-client-cert-auth" => is_on(&member.options, name) == change.new.is_some(),
         // The new path is that of a copy.
         _ if FILE_OPTIONS.contains(&name) => change.old.is_some() && change.new.is_some(),
         _ => change.old.as_deref().map(split_urls) == change.new.as_deref().map(split_urls),
     }
+}
+
+/// Whether the member demands certificates from its peers just because it has a CA for them. Old versions of etcd also need a flag.
+fn does_peer_ca_demand_certificates(member: &Member) -> bool {
+    let Some(running_version) = &member.process.started.version else { return false };
+    !version::is_old(running_version) && member.options.contains_key("peer-trusted-ca-file")
 }
 
 /// Splits a list of URLs for a comparison in which neither their order nor the spelling of the loopback address counts.
