@@ -260,7 +260,9 @@ fn show(context: &Context, plan: &Plan, wanted: &Wanted) -> Result<(), Error> {
             let keys = plan.keys().filter(|(_, own)| own == fate).count();
             let words = match (fate, &wanted.values) {
                 (Fate::Changed, Values::Deleted(_)) => "written again since, and not overwritten",
-                (Fate::Changed, _) if wanted.until_revision.is_some() => "written later or deleted, and left alone",
+                (Fate::Changed, _) if wanted.until_revision.is_some() => {
+                    "written later or deleted, and left alone; to put those back too, leave out `--until-revision`"
+                }
                 (Fate::Orphaned, Values::Deleted(_)) => "skipped for an owner that was made anew",
                 _ => words,
             };
