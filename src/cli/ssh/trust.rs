@@ -64,7 +64,8 @@ impl Trust {
         let inventory = self.target.load()?;
         let mut hosts = if self.limit.is_empty() { Vec::new() } else { select_hosts(&inventory, &self.limit)? };
         for word in &self.hosts {
-            hosts.push(inventory.host(word).cloned().map_or_else(|| host_at(&inventory, word), Ok)?);
+            let name = inventory.resolve_host_name(word);
+            hosts.push(inventory.host(&name).cloned().map_or_else(|| host_at(&inventory, word), Ok)?);
         }
         Ok(hosts)
     }
