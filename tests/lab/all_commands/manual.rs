@@ -34,7 +34,8 @@ fn read_tutorial_version() -> String {
 fn site_for(page: &str) -> Site {
     match page {
         "tutorial.md" => {
-            let site = Site::up_with(3, &read_tutorial_version());
+            let is_recording = std::env::var_os("ETCD_HA_WRITE_DOCS").is_some();
+            let site = if is_recording { Site::up_with(3, &read_tutorial_version()) } else { Site::up(3) };
             site.write(&Inventory { settings: "quota-backend-bytes: 512MiB".to_owned(), ..site.inventory(1..=3) });
             site
         }
