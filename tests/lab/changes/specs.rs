@@ -109,6 +109,20 @@ pub fn the_advice_for_a_refused_key_works() {
     site.run_with("etcdctl -i lab.yaml get key").exits(0).says(&["kept"]);
 }
 
+pub fn the_only_member_gets_its_peer_url_back_after_a_failed_change() {
+    let site = Site::up(1).with_release();
+    site.run("deploy").exits(0);
+    let refuse_new_port = "[Service]\nExecStartPre=+/bin/sh -c '! grep -q :2480 /etc/etcd/active/etcd.conf'";
+    let folder = "/etc/systemd/system/etcd.service.d";
+    let add_drop_in =
+        format!("mkdir -p {folder}; cat >{folder}/port.conf <<'END'\n{refuse_new_port}\nEND\nsystemctl daemon-reload");
+    site.lab.read("node01", &add_drop_in);
+    site.write(&Inventory { etcd: "peer_port: 2480".to_owned(), ..site.inventory(1..=1) });
+    site.run("deploy").exits(6);
+    let list = Members::of(&site, 1).etcdctl(1, "member list");
+    assert!(list.contains(":2380"), "{list}");
+}
+
 pub fn a_firewall_returns_to_its_earlier_networks_and_ports() {
     let site = Site::up_from(1, "firewalls").with_release();
     site.lab.read("node01", "ufw allow 22/tcp; ufw logging off; ufw --force enable");

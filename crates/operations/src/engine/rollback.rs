@@ -164,7 +164,9 @@ impl<W: World> Steps<'_, W> {
         let result = async {
             result?;
             self.move_back(host).await?;
-            self.wait_until_healthy(host).await
+            self.wait_until_healthy(host).await?;
+            // If the quorum needs this member, the member list can be changed only now.
+            self.move_back(host).await
         };
         let result = result.await;
         self.rolling_back.update(|members| members - 1);
