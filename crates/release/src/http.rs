@@ -193,7 +193,9 @@ fn resolve_redirect(first_url: &Url, current_url: &Url, location: Option<&str>) 
 /// Checks the status of the final response to a request that starts at byte `from`, and opens its body.
 fn accept_response(response: ureq::http::Response<ureq::Body>, route: Route, from: u64) -> Result<Response, Failure> {
     let status = response.status().as_u16();
-    if !(status == 200 || from > 0 && matches!(status, 206 | 416)) {
+    // A resumed download gets the rest of the file (206), or learns that the file ends before `from` (416).
+    let answers_range = from > 0 && matches!(status, 206 | 416);
+    if status != 200 && !answers_range {
         let temporary = matches!(status, 408 | 429 | 500 | 502..=504);
         return Err(Failure { error: ReleaseError::Status { url: route.url, status }, temporary });
     }

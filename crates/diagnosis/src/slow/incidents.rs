@@ -25,11 +25,12 @@ pub(super) struct Incident<'a> {
 }
 
 impl<'a> Incident<'a> {
-    /// Adds a symptom. If the cause's beginning is only an estimate, an earlier symptom corrects that estimate.
-    fn add_effect(&mut self, symptom: Logged<'a>) {
+    /// Adds a symptom. If the suspect's beginning is only an estimate, an earlier symptom corrects that estimate.
+    fn add_symptom(&mut self, symptom: Logged<'a>) {
         if self.suspect.is_beginning_estimated {
             let (_, burst) = symptom;
             let Span(beginning, end) = self.suspect.span;
+            // Only the last message of the burst is known to follow the suspect.
             self.suspect.span = Span(beginning.min(burst.last), end);
         }
         self.symptoms.push(symptom);
@@ -66,7 +67,7 @@ pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
             continue;
         }
         match choose_cause(evidence, &suspects, symptom) {
-            Some(index) => incidents[index].add_effect(symptom),
+            Some(index) => incidents[index].add_symptom(symptom),
             None => rest.push(symptom),
         }
     }

@@ -34,9 +34,12 @@ pub(super) fn may_have_begun_before(evidence: &Evidence, suspect: &Suspect, symp
         cause if cause.host() == Some(logging_host) => 0.0,
         _ => HOST_CLOCK_TOLERANCE,
     };
-    // A freeze whose beginning is estimated still began after the member's last message.
-    let is_logged_before_freeze = suspect.cause == SlownessCause::Frozen(logging_host) && burst.last < suspect.span.0;
-    !is_logged_before_freeze && find_earliest_beginning(evidence, suspect) <= burst.last + tolerance
+    // A frozen member logs nothing, so the time of its own messages needs no tolerance.
+    let Span(suspected_beginning, _) = suspect.span;
+    if suspect.cause == SlownessCause::Frozen(logging_host) && burst.last < suspected_beginning {
+        return false;
+    }
+    find_earliest_beginning(evidence, suspect) <= burst.last + tolerance
 }
 
 /// Returns the earliest time at which the suspect can have begun, in seconds since 1970.

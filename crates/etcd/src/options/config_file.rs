@@ -28,20 +28,20 @@ const LATE_KEYS: [LateKey; 7] = [
     LateKey { option: "peer-skip-client-san-verification", since: Version::new(3, 6, 0) },
 ];
 
-/// Changes the options that were read from a configuration file, so that as flags they have the effect that the file has on this
-/// version of etcd.
-pub fn match_effect_of_file(read: &mut Started, version: &Version) {
+/// Some versions of etcd treat a configuration file differently from flags. This corrects the options from such a file, so that
+/// the member behaves the same with flags.
+pub fn match_effect_of_file(from_file: &mut Started, version: &Version) {
     for key in LATE_KEYS {
         if *version < key.since {
-            read.leave_out(key.option, "this version of etcd does not read that from a configuration file");
+            from_file.leave_out(key.option, "this version of etcd does not read that from a configuration file");
         }
     }
-    if ignores_retention(&read.options, version) {
-        read.leave_out(RETENTION_OPTION, "etcd has not compacted, since the file has no `auto-compaction-mode`");
+    if ignores_retention(&from_file.options, version) {
+        from_file.leave_out(RETENTION_OPTION, "etcd has not compacted, since the file has no `auto-compaction-mode`");
     }
     // Only in 3.4, the gateway is on by default with flags, but off with a file.
-    if version.minor == 4 && !read.options.contains_key(GATEWAY_OPTION) {
-        read.options.insert(GATEWAY_OPTION.to_owned(), "false".to_owned());
+    if version.minor == 4 && !from_file.options.contains_key(GATEWAY_OPTION) {
+        from_file.options.insert(GATEWAY_OPTION.to_owned(), "false".to_owned());
     }
 }
 

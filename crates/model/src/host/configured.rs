@@ -94,19 +94,27 @@ fn parse_invocation(text: &str) -> Invocation {
     let [program, command, environment, files, ..] = text.split('\0').collect::<Vec<_>>()[..] else {
         return Default::default();
     };
-    let own = words(environment);
-    let own = own.iter().filter_map(|word| assignment(word));
-    let mut variables: Variables = own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let mut variables = Variables::new();
+    for word in words(environment) {
+        if let Some((name, value)) = assignment(&word) {
+            variables.insert(name.to_owned(), value.to_owned());
+        }
+    }
     variables.extend(in_file(files));
-    let mut words = words(command).into_iter();
-    for word in words.by_ref().take_while(|word| word != program) {
+    let mut command_words = words(command).into_iter();
+    // Assignments stand before the program, and arguments after it.
+    for word in command_words.by_ref() {
+        if word == program {
+            break;
+        }
         if let Some((name, value)) = assignment(&word) {
             variables.insert(name.to_owned(), expanded(value, &variables));
         }
     }
     let mut arguments = Vec::new();
-    for word in words.take_while(|word| word != "\n" && !word.contains(['>', '|', '&', ';'])) {
+    for word in command_words.take_while(|word| word != "\n" && !word.contains(['>', '|', '&', ';'])) {
         let value = expanded(&word, &variables);
+        // systemd splits `$NAME` into words, but not `${NAME}`. A script's `$@` has no value here.
         if word.starts_with('$') && !word.starts_with("${") {
             arguments.extend(value.split_whitespace().filter(|word| *word != "@").map(str::to_owned));
         } else {

@@ -43,8 +43,8 @@ pub fn live_cluster(found: &[Found]) -> Option<ClusterId> {
     found.iter().any(|host| host.wal.is_some_and(|wal| wal.cluster == *live)).then_some(*live)
 }
 
-/// Returns the side with the expected cluster ID if it lacks the majority only because a running member's files were deleted.
-/// This alone changes no data: [`Split::of`] still lets the user choose unless that member answers for the same side.
+/// Counts the members that serve from deleted files for the expected cluster, and returns that cluster if it then has the majority.
+/// Such members have no log that would name their cluster.
 fn break_tie_by_running_member(split: &Split, found: &[Found]) -> Option<ClusterId> {
     let expected_side = split.sides.iter().find(|side| side.has_expected_id)?;
     let members_without_wal = found.iter().filter(|host| host.serves_without_wal).count();
