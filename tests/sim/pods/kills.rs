@@ -74,7 +74,7 @@ fn kill_at_each_step(case: &Case) {
     let runner = Runner::new();
     // A restore has about a hundred steps. Only the full tier has the time for each.
     let is_full_tier = std::env::var("ETCD_HA_SIM_STATES").is_ok_and(|states| states == "full");
-    let is_short = case.command.starts_with("remove");
+    let is_short = case.command.starts_with("remove") || case.command.starts_with("repair");
     let stride = if is_full_tier || is_short { 1 } else { 7 };
     for reboots in [false, true] {
         let was_killed = Cell::new(true);

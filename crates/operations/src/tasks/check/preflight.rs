@@ -114,6 +114,10 @@ fn tried(node: &HostNode<'_>, weight: Weight) -> impl Iterator<Item = Objection>
 fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
     let has_data = matches!(node.member_state(), MemberState::Voter(_) | MemberState::Learner(_));
     let unit = &node.facts.unit;
+    // An interrupted replacement may have stopped its new member. The same playbook starts that member, and gives it a vote.
+    if matches!(node.member_state(), MemberState::Learner(_)) && (unit.stopped() || unit.is_stopping()) {
+        return Ok(());
+    }
     if !has_data
         || member_with_unusable_data(node).is_some()
         || unit.ready()
