@@ -45,6 +45,10 @@ async fn find_cluster_of_all_hosts(fleet: &Fleet, health: &ClusterHealth) -> Opt
             continue;
         }
         let facts = fleet.facts(host).await.ok()?;
+        let can_read_data = facts.login.uid == Some(0);
+        if !can_read_data {
+            return None;
+        }
         if facts.has_wal() {
             cluster_ids.insert(wal_head(&facts)?.cluster);
         }
