@@ -65,7 +65,8 @@ impl Network {
 
     /// An agent for one request. It follows no redirects.
     fn agent(&self) -> Agent {
-        let (direct, no_proxy) = (self.config(None), self.no_proxy.clone());
+        let direct = self.config(None);
+        let no_proxy = self.no_proxy.clone();
         let plain = self.config(self.proxy.clone());
         let connector = ForwardConnector { inner: DefaultConnector::default(), direct, plain, no_proxy };
         Agent::with_parts(self.config(self.proxy_for(true).cloned()), connector, DefaultResolver::default())

@@ -14,7 +14,7 @@ A dot stands for nesting: `ssh.user` is `ssh: { user: … }`. The keys below `ho
 
 /// The reference page while it is being written.
 struct Page {
-    /// The schema of the whole inventory, in which each `$ref` is looked up.
+    /// The schema of the whole inventory, which has the target of each `$ref`.
     schema: Value,
     /// For each `$ref`, the first key that uses it. Later keys link there instead of repeating the nested keys.
     first_key_by_reference: BTreeMap<String, String>,

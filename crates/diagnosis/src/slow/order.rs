@@ -6,7 +6,7 @@ use super::suspects::Suspect;
 
 /// By how many seconds the times of two hosts may differ.
 const HOST_CLOCK_TOLERANCE: f64 = 0.5;
-/// The same for a host and the machine that ran etcd-ha. Only a larger difference is measured and corrected.
+/// By how many seconds the times of a host and the controller may differ. Only a larger difference is measured and corrected.
 const CONTROLLER_CLOCK_TOLERANCE: f64 = 2.0;
 /// A cause whose beginning is estimated may have begun so many seconds earlier.
 const ESTIMATE_TOLERANCE: f64 = 4.0;

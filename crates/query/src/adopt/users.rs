@@ -19,7 +19,7 @@ pub(super) async fn describe_existing_users(fleet: &Fleet) -> String {
 }
 
 /// Whether etcd's authentication is on, according to the first database file that can be read. The absence of a refusal does not
-/// tell: a stopped member refuses nobody, and a running one accepts the certificate of `root`.
+/// tell: a stopped member refuses no client, and a running one accepts the certificate of `root`.
 pub(super) async fn is_auth_enabled_in_data(fleet: &Fleet) -> bool {
     for host in &fleet.inventory.hosts {
         let Ok(connection) = fleet.connection(host).await else { continue };

@@ -132,8 +132,8 @@ impl HealthCache {
             }
         };
         let silent_hosts = &mut history.silent_left_out_hosts;
-        let (comparison, rivals) =
-            tokio::join!(compare, find_rival_members(&self.inventory, &self.facts_cache, &self.clients, silent_hosts),);
+        let find_rivals = find_rival_members(&self.inventory, &self.facts_cache, &self.clients, silent_hosts);
+        let (comparison, rivals) = tokio::join!(compare, find_rivals);
         let hosts_at_quota = find_hosts_at_quota(&self.facts_cache, health).await;
         let hosts_without_files = find_hosts_running_without_files(&self.facts_cache).await;
 

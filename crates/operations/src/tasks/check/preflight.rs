@@ -110,7 +110,7 @@ fn tried(node: &HostNode<'_>, weight: Weight) -> impl Iterator<Item = Objection>
     inabilities(Inabilities::of(node.probe)).into_iter().filter(move |objection| objection.weight == weight)
 }
 
-/// Fails if the host's member is down, but has its data.
+/// Fails if the host's member is down, but has its data. A stopped learner passes.
 fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
     let has_data = matches!(node.member_state(), MemberState::Voter(_) | MemberState::Learner(_));
     let unit = &node.facts.unit;
