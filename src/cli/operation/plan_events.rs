@@ -1,12 +1,16 @@
 //! The plan as events, for JSON lines and the run log.
 
+use etcd_ha::cluster::Change;
 use etcd_ha::cluster::offer::{ClientEffect, Effect};
 use etcd_ha::engine::Plan;
+use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::Outcome;
 use etcd_ha::report::{Event, Style, diff};
 use semver::Version;
 
-/// The changed keys of all passes, then the steps.
+pub(super) const ONLY_MEMBER_OUTAGE: &str = "reads and writes fail while the only member restarts";
+
+/// The changed keys of all passes, then the steps, and the outage of a one-member cluster.
 pub(crate) fn changes(outcome: &Outcome) -> Vec<Event> {
     let planned = outcome.passes.iter().filter(|planned| !planned.plan.is_empty());
     let keys = planned.flat_map(|planned| &planned.pass.key_changes).map(|(host, change)| Event::KeyPending {
@@ -16,7 +20,29 @@ pub(crate) fn changes(outcome: &Outcome) -> Vec<Event> {
         new: change.new.clone(),
         remark: change.remark(),
     });
-    keys.chain(pending(&outcome.run.plan)).collect()
+    let outage =
+        outcome.passes.iter().find_map(|planned| describe_outage(&planned.plan, &planned.pass.scope.inventory));
+    keys.chain(pending(&outcome.run.plan)).chain(outage).collect()
+}
+
+/// Returns the host of a one-member cluster if the plan restarts its member. The clients then have no other member to turn to.
+pub(super) fn find_only_member_to_restart<'a>(plan: &Plan, inventory: &'a Inventory) -> Option<&'a Host> {
+    let [only_host] = &inventory.hosts[..] else { return None };
+    let has_restart = plan.pending.iter().any(|pending| pending.change == Change::Restart);
+    has_restart.then_some(only_host)
+}
+
+/// Returns the event for the clients' outage if the plan restarts the member of a one-member cluster.
+pub(super) fn describe_outage(plan: &Plan, inventory: &Inventory) -> Option<Event> {
+    let host = find_only_member_to_restart(plan, inventory)?;
+    Some(Event::ClientEffect {
+        kind: "loss".to_owned(),
+        hosts: vec![host.name.clone()],
+        message: ONLY_MEMBER_OUTAGE.to_owned(),
+        connected: Vec::new(),
+        recorded: Vec::new(),
+        cuts_off: false,
+    })
 }
 
 pub(crate) fn client_effect(ClientEffect { effect, hosts, connected, recorded, cuts_off, .. }: &ClientEffect) -> Event {

@@ -1,9 +1,9 @@
 //! Prints the plan of a dry run.
 
+use crate::cli::operation::plan_events::{ONLY_MEMBER_OUTAGE, find_only_member_to_restart};
 use crate::cli::operation::plan_summary::describe_voters;
 use common::units::boolean;
 use etcd_ha::adopt::FILE_OPTIONS;
-use etcd_ha::cluster::Change;
 use etcd_ha::cluster::offer::ClientEffect;
 use etcd_ha::desired::config::{OptionChange, option_changes};
 use etcd_ha::engine::Plan;
@@ -69,19 +69,15 @@ fn table(rows: &[Row<'_>], inventory: &Inventory) -> String {
 
 /// What clients lose, and what is opened to them.
 fn clients(effects: &[&ClientEffect], plan: &Plan, inventory: &Inventory, style: Style) -> String {
-    let rows =
-        effects.iter().map(|one| Row { text: one.to_string(), hosts: one.hosts.iter().map(String::as_str).collect() });
-    let table = table(&rows.chain(describe_restart_of_only_member(plan, inventory)).collect::<Vec<_>>(), inventory);
-    if table.is_empty() { table } else { format!("{}\n{table}", style.bold("warning: this affects clients")) }
-}
-
-/// Returns a line on the outage if the plan restarts the member of a one-member cluster, whose clients have no other to turn to.
-fn describe_restart_of_only_member<'a>(plan: &Plan, inventory: &'a Inventory) -> Option<Row<'a>> {
-    let [only_host] = &inventory.hosts[..] else { return None };
-    if !plan.pending.iter().any(|pending| pending.change == Change::Restart) {
-        return None;
+    let mut rows: Vec<Row<'_>> = effects
+        .iter()
+        .map(|one| Row { text: one.to_string(), hosts: one.hosts.iter().map(String::as_str).collect() })
+        .collect();
+    if let Some(host) = find_only_member_to_restart(plan, inventory) {
+        rows.push(Row { text: ONLY_MEMBER_OUTAGE.to_owned(), hosts: vec![&host.name] });
     }
-    Some(Row { text: "reads and writes fail while the only member restarts".to_owned(), hosts: vec![&only_host.name] })
+    let table = table(&rows, inventory);
+    if table.is_empty() { table } else { format!("{}\n{table}", style.bold("warning: this affects clients")) }
 }
 
 /// The changed keys and all steps with their hosts, then the order in which members are changed. `full` adds the differences in
@@ -159,7 +155,8 @@ fn diffs(plan: &Plan, style: Style) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::operation::plan_events::{passes, pending};
+    use crate::cli::operation::plan_events::{describe_outage, passes, pending};
+    use etcd_ha::cluster::Change;
     use etcd_ha::engine::{Pending, Rolling};
     use etcd_ha::report::{Event, json_line};
     use etcd_ha::tasks::Summary;
@@ -271,7 +268,11 @@ one member at a time: ";
     fn a_restart_affects_clients_if_there_is_no_other_member() {
         let mut inventory = inventory();
         assert_eq!(clients(&[], &a_plan(), &inventory, Style::new(false)), "");
+        assert!(describe_outage(&a_plan(), &inventory).is_none());
         inventory.hosts.truncate(1);
+        let event = serde_json::to_value(describe_outage(&a_plan(), &inventory)).unwrap();
+        assert_eq!((&event["event"], &event["kind"]), (&"client_effect".into(), &"loss".into()));
+        assert_eq!((&event["hosts"][0], &event["cuts_off"]), (&"node01".into(), &false.into()));
         let expected =
             "warning: this affects clients\n  node01  reads and writes fail while the only member restarts\n";
         assert_eq!(clients(&[], &a_plan(), &inventory, Style::new(false)), expected);
