@@ -29,6 +29,7 @@ use diagnosis::explain::Explanation;
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use futures::future::join_all;
+use hosts::fleet::users::read_user_table;
 use hosts::fleet::{Fleet, TaskError, blocking, find_v2_keys, read_cluster_from_database};
 use hosts::host::{Connection, HostError};
 use initial::initial_cluster_id;
@@ -235,12 +236,19 @@ impl Hosts {
             && version::is_old(&runs)
             && members.iter().all(|member| !member.options.contains_key("enable-v2"));
         let mut text = inventory_text(&members, &Given { enables_v2, ..draft });
+        let mut user_table = None;
         if census.answer.is_some() {
-            let comments = users::describe_existing_users(&fleet).await;
+            user_table = read_user_table(&fleet).await.ok();
+            let comments = users::describe_existing_users(&fleet, user_table.as_ref());
             text = text.replacen("\nhosts:\n", &format!("\n{comments}hosts:\n"), 1);
         }
         let inventory = search.parse(&text)?;
-        let has_auth = has_login || is_denied || users::is_auth_enabled_in_data(&fleet).await;
+        // The absence of a refusal does not tell: a stopped member refuses no client, and a running one accepts root's certificate.
+        let has_auth = match user_table {
+            Some(table) => Some(table.is_auth_enabled),
+            None if has_login || is_denied => Some(true),
+            None => users::is_auth_enabled_in_data(&fleet).await,
+        };
         let mut risks = assessment::risks(&members, &runs, v2_keys.as_ref(), has_auth, OffsetDateTime::now_utc());
         if list.source == ListSource::Options {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());

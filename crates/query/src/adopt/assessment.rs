@@ -29,17 +29,18 @@ pub(super) fn grouped(pairs: impl Iterator<Item = (String, String)>) -> Vec<(Str
     groups
 }
 
-/// One phrase for each risk, with the members that have it unless all do.
+/// One phrase for each risk, with the members that have it unless all do. `has_auth` says whether etcd's authentication is on,
+/// if that is known.
 pub fn risks(
     members: &[Member],
     runs: &Version,
     v2_keys: Option<&V2Keys>,
-    has_users: bool,
+    has_auth: Option<bool>,
     now: OffsetDateTime,
 ) -> Vec<String> {
     let members: Vec<&Member> = members.iter().filter(|member| member.source.is_read()).collect();
     let each = members.iter().flat_map(|member| {
-        risks_of(member, runs, has_users, now).into_iter().map(|risk| (risk, member.name().to_owned()))
+        risks_of(member, runs, has_auth, now).into_iter().map(|risk| (risk, member.name().to_owned()))
     });
     let phrase = |(risk, names): (String, Vec<String>)| {
         if names.len() == members.len() { risk } else { format!("{}: {risk}", names.join(", ")) }
@@ -64,14 +65,16 @@ pub fn risks(
     risks
 }
 
-fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTime) -> Vec<String> {
+fn risks_of(member: &Member, runs: &Version, has_auth: Option<bool>, now: OffsetDateTime) -> Vec<String> {
+    let has_users = has_auth == Some(true);
+    let caveat = if has_auth.is_none() { ", unless etcd's authentication is on" } else { "" };
     let (tls, options) = (member.tls(None), &member.options);
     let is_open = tls.serves_https() && tls.client_certificates == ClientCertificates::Ignore;
     let is_private = member.is_private("listen-client-urls");
     let risks = [
         (
             tls.serves_http() && !has_users && !is_private,
-            "clients need no TLS: anyone who can reach the port can read and write all keys",
+            &*format!("clients need no TLS: anyone who can reach the port can read and write all keys{caveat}"),
         ),
         (
             tls.serves_http() && has_users && !is_private,
@@ -79,11 +82,11 @@ fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTim
         ),
         (
             is_open && !has_users,
-            "clients need no certificate: anyone who can reach the port can read and write all keys",
+            &*format!("clients need no certificate: anyone who can reach the port can read and write all keys{caveat}"),
         ),
         (
             (member.has_local_plaintext() || (is_private && tls.serves_http())) && !has_users,
-            "every user of a host can read and write all keys at http://127.0.0.1",
+            &*format!("every user of a host can read and write all keys at http://127.0.0.1{caveat}"),
         ),
         (
             tls.peers == PeerScheme::Http && !member.is_private("listen-peer-urls"),

@@ -114,10 +114,24 @@ fn every_option_is_kept_or_dropped_with_a_reason() {
         host(&member).settings,
         [("cors".into(), "http://a#b:c".into()), ("max-wals".into(), "9".into())].into()
     );
-    let risks = risks(&[member], &Version::new(3, 5, 1), None, false, time::OffsetDateTime::now_utc()).join("\n");
+    let risks = risks(&[member], &Version::new(3, 5, 1), None, Some(false), time::OffsetDateTime::now_utc()).join("\n");
     for words in ["clients need no TLS", "peers use no TLS", "`force-new-cluster` is set", "etcd 3.5.1 must not be run"]
     {
         assert!(risks.contains(words), "{words}: {risks}");
+    }
+}
+
+#[test]
+fn open_access_is_certain_only_if_authentication_is_known_to_be_off() {
+    let open_access = "clients need no TLS: anyone who can reach the port can read and write all keys";
+    for (has_auth, expected) in [
+        (Some(false), open_access.to_owned()),
+        (None, format!("{open_access}, unless etcd's authentication is on")),
+        (Some(true), "clients need no TLS, so passwords and data can be read on the network".to_owned()),
+    ] {
+        let members = [member("--listen-client-urls http://192.0.2.1:2379", "")];
+        let risks = risks(&members, &Version::new(3, 6, 14), None, has_auth, time::OffsetDateTime::now_utc());
+        assert_eq!(risks[0], expected);
     }
 }
 

@@ -4,30 +4,28 @@ use super::inventory_text::text;
 use common::error::paints;
 use etcd::rights::{Extent, Mode, Permission};
 use etcd::users::{ROOT, UserTable};
-use hosts::fleet::users::read_user_table;
 use hosts::fleet::{Fleet, read_cluster_from_database};
 use model::users::find_host_of_job_user;
 use pki::ClientName;
 
-/// Returns comment lines that would declare the cluster's users. Empty if it has none.
-pub(super) async fn describe_existing_users(fleet: &Fleet) -> String {
-    let Ok(table) = read_user_table(fleet).await else {
+/// Returns comment lines that would declare the cluster's users. Empty if it has none. `table` is `None` if they could not be read.
+pub(super) fn describe_existing_users(fleet: &Fleet, table: Option<&UserTable>) -> String {
+    let Some(table) = table else {
         return "# etcd's users could not be read.\n".to_owned();
     };
     let own_user = fleet.inventory.auth.as_ref().map_or(ROOT, |(user, _)| user);
-    format_users(&table, own_user)
+    format_users(table, own_user)
 }
 
-/// Whether etcd's authentication is on, according to the first database file that can be read. The absence of a refusal does not
-/// tell: a stopped member refuses no client, and a running one accepts the certificate of `root`.
-pub(super) async fn is_auth_enabled_in_data(fleet: &Fleet) -> bool {
+/// Whether etcd's authentication is on, according to the first database file that can be read. `None` if none can be read.
+pub(super) async fn is_auth_enabled_in_data(fleet: &Fleet) -> Option<bool> {
     for host in &fleet.inventory.hosts {
         let Ok(connection) = fleet.connection(host).await else { continue };
         if let Ok(Some(stored)) = read_cluster_from_database(&connection, &host.paths.data).await {
-            return stored.is_auth_enabled;
+            return Some(stored.is_auth_enabled);
         }
     }
-    false
+    None
 }
 
 fn format_users(table: &UserTable, own_user: &str) -> String {
