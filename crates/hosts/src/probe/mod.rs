@@ -1,5 +1,6 @@
 //! Measurements on a fleet: open ports, round trips, and a client that writes.
 
+mod early;
 mod latency;
 mod names;
 mod peer_certificates;
@@ -7,6 +8,7 @@ mod ports;
 mod reach;
 mod writer;
 
+pub(crate) use early::{EarlyProbes, probe_ports_early};
 pub use names::misresolved;
 pub use peer_certificates::rejected_peers;
 pub use ports::{LinkFaults, find_link_faults, listen_address, probe_and_measure, probe_ports, socket};

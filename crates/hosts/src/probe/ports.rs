@@ -3,6 +3,7 @@
 //! If no etcd listens yet, systemd's `systemd-socket-activate` listens for a few seconds. The hosts' SSH servers open the
 //! connections (`direct-tcpip`), so nothing is installed.
 
+use super::early::{NetworkPath, take_open_paths};
 use super::latency;
 use crate::fleet::Fleet;
 use crate::host::scripts::ListenScript;
@@ -87,6 +88,7 @@ pub async fn probe_and_measure(
     let listeners = join_all(listeners).await;
     let access = fleet.credentials.get_for_peer_ports().await;
     let access = access.as_ref();
+    let open_paths = &take_open_paths(fleet).await;
     let attempts =
         listeners.iter().filter(|(probe, _)| probe.state == PortState::Open).flat_map(|(probe, listener)| {
             let (to, port) = (probe.to, probe.port);
@@ -94,6 +96,9 @@ pub async fn probe_and_measure(
             // A listener beside a running member takes a moment.
             let patience = if echoes { PAUSE } else { RESTART };
             (0..hosts.len()).filter(move |from| *from != to).map(move |from| async move {
+                if !echoes && open_paths.contains(&NetworkPath::new(hosts[from], hosts[to], port)) {
+                    return PortProbe { from, to, port, state: PortState::Open };
+                }
                 let state = match connect(fleet, hosts[from], hosts[to], port, patience).await {
                     Ok(stream) if echoes => state_of_listener(stream).await,
                     Ok(stream) => {
@@ -282,7 +287,7 @@ fn open_or_narrow(open: bool) -> PortState {
 }
 
 /// Whether a running member answers a request that does not fit into a packet.
-async fn answers_large_request(
+pub(super) async fn answers_large_request(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     to: &Host,
     access: Option<&Access>,

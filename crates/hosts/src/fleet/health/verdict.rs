@@ -8,7 +8,7 @@ use etcd::api::{CallError, Report};
 use futures::future::join_all;
 use model::cluster::bootstrap::Found;
 use model::cluster::compare::Comparison;
-use model::cluster::health::{ClusterHealth, Verdict};
+use model::cluster::health::ClusterHealth;
 use model::cluster::space::known_quota;
 use model::host::OtherHost;
 use model::inventory::Host;
@@ -69,11 +69,11 @@ impl ComparisonHistory {
 }
 
 impl HealthCache {
-    /// Compares the data of a cluster whose members all answer as healthy. This needs no facts about the hosts, so it can run
+    /// Compares the data of the healthy members, if they are a quorum. This needs no facts about the hosts, so it can run
     /// while they are observed. The next verdict uses the result, unless those facts rule out one of the members.
     #[boxed(?Send)]
     pub(crate) async fn compare_healthy_members_early(&self, health: &ClusterHealth) {
-        if health.verdict != Verdict::Healthy {
+        if !health.proves_quorum() {
             return;
         }
         let method = choose_comparison_method(Depth::Quick, health);

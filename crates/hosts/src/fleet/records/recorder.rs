@@ -47,7 +47,7 @@ enum RunKind {
 }
 
 /// Whether the run deploys its inventory, or plans to.
-pub(super) fn deploys_inventory(run: &RunName) -> bool {
+pub(crate) fn deploys_inventory(run: &RunName) -> bool {
     ["deploy", "upgrade", "plan"].contains(&run.command.as_str())
 }
 

@@ -19,6 +19,7 @@ use crate::fleet::{
     RunRecorder, TaskError,
 };
 use crate::host::Connection;
+use crate::probe::EarlyProbes;
 use common::boxed;
 use model::cluster::health::ClusterHealth;
 use model::host::HostFacts;
@@ -55,6 +56,7 @@ pub struct Fleet {
     pub holders: Mutex<BTreeMap<String, (Host, String)>>,
     /// Limits how many hosts receive a release from another at once. Closed after a failure.
     pub copies: Semaphore,
+    pub(crate) early_probes: EarlyProbes,
     pub started: OffsetDateTime,
     has_begun_observing: AtomicBool,
     has_changed_a_host: AtomicBool,

@@ -1,11 +1,13 @@
 //! Collects the state of the cluster.
 
 use crate::fleet::data::examine::examine_crashing_members;
+use crate::fleet::records::recorder::deploys_inventory;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::find_installed_files;
+use crate::probe::probe_ports_early;
 use common::boxed;
 use diagnosis::refusal::CertificateObstacle;
-use model::cluster::health::ClusterHealth;
+use model::cluster::health::{ClusterHealth, Verdict};
 use model::cluster::{Cluster, Needs};
 use model::desired::{Desired, Membership};
 use model::host::{HostFacts, HostFailure, HostLayout};
@@ -103,18 +105,27 @@ impl Fleet {
         for host in &self.inventory.hosts {
             self.progress(&host.name, "connect", "connecting");
         }
-        let ask_members = async {
-            if let Ok(health) = self.health_cache.get().await
-                && self.keeps_data_of_members()
-            {
-                self.health_cache.compare_healthy_members_early(&health).await;
-            }
-        };
-        let (host_failures, ()) = tokio::join!(self.facts_cache.observe_all(), ask_members);
+        let (host_failures, ()) = tokio::join!(self.facts_cache.observe_all(), self.check_members_early());
         if self.keeps_data_of_members() {
             let _ = self.health_cache.compare_data_and_assess_health(Depth::Quick).await;
         }
         host_failures
+    }
+
+    /// Fetches the members' health. Unless the run replaces their data, it also compares that data, and probes the ports before a
+    /// deploy to a healthy cluster. None of that needs the hosts' facts, so it can run during their observation.
+    async fn check_members_early(&self) {
+        let Ok(health) = self.health_cache.get().await else { return };
+        if !self.keeps_data_of_members() {
+            return;
+        }
+        let is_deploy = self.options.run.as_ref().is_some_and(deploys_inventory);
+        let probe_ports = async {
+            if is_deploy && health.verdict == Verdict::Healthy {
+                Box::pin(probe_ports_early(self)).await;
+            }
+        };
+        tokio::join!(self.health_cache.compare_healthy_members_early(&health), probe_ports);
     }
 
     /// False for a run that restores a backup. Such a run has no reason to compare the data that it replaces.

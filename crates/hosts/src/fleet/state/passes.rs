@@ -11,6 +11,7 @@ use crate::fleet::{
     Connections, Controller, FactsCache, Fleet, FleetOptions, HealthCache, MemberClients, MemberCredentials,
     RunRecorder, ports,
 };
+use crate::probe::EarlyProbes;
 use model::desired::Founding;
 use model::host::{HostLayout, OtherHost};
 use model::inventory::{Host, Inventory};
@@ -158,6 +159,7 @@ impl Fleet {
             holders: Mutex::default(),
             copies: Semaphore::new(MAX_PARALLEL_COPIES),
             started: shared.started,
+            early_probes: EarlyProbes::default(),
             has_begun_observing: AtomicBool::new(false),
             has_changed_a_host: AtomicBool::new(false),
             writes: AtomicU64::new(0),
