@@ -66,10 +66,11 @@ hasten_stop() {
   done
 }
 
-# drain: sends gRPC clients to the other members before the unit closes their connections, since an API server of Kubernetes repeats no
+# drain [PID]: sends gRPC clients to the other members before the unit closes their connections, since an API server of Kubernetes repeats no
 # write. After SIGTERM, etcd tells them to go, and they send again what it has not begun. What it has begun, it cancels.
+# PID is the unit's main process, if the caller has just asked for it.
 drain() {
-  pid=$(systemctl show "$UNIT" -p MainPID --value) port=${ENDPOINT##*:}
+  pid=${1:-$(systemctl show "$UNIT" -p MainPID --value)} port=${ENDPOINT##*:}
   if [ "$pid" = 0 ] || ! command -v ss >/dev/null; then return; fi
   # Only clients on other machines count. The ends of a connection within the host have the same address.
   ss -Htn state established "( sport = :$port )" | {
@@ -153,16 +154,21 @@ prune() {
   done
 }
 
-# stop_timer: keeps the host from rolling its last change back, and waits if it is about to.
+# may_have_transient_unit NAME: whether systemd has the file of a unit that `systemd-run` has created. A failed unit keeps its file.
+# Without the folder there is no way to tell, and the answer is yes. The test is much faster than a call of systemctl.
+may_have_transient_unit() { [ -e "/run/systemd/transient/$1" ] || [ ! -d /run/systemd/transient ]; }
+
+# stop_timer: cancels the scheduled rollback, and waits for one that is already running.
 stop_timer() {
-  systemctl stop "$TIMER.timer" 2>/dev/null || :
+  if may_have_transient_unit "$TIMER.timer"; then systemctl stop "$TIMER.timer" 2>/dev/null || :; fi
+  if ! may_have_transient_unit "$TIMER.service" && ! may_have_transient_unit "$TIMER-now.service"; then return 0; fi
   while case $(systemctl is-active "$TIMER.service" "$TIMER-now.service") in *activating*) :;; *) false;; esac; do sleep 0.2; done
 }
 
 # start_timer SECONDS: has the host roll its last change back after that time, and again every half minute as long as the
 # member is starting and makes progress.
 start_timer() {
-  systemctl reset-failed "$TIMER.service" 2>/dev/null || :
+  if may_have_transient_unit "$TIMER.service"; then systemctl reset-failed "$TIMER.service" 2>/dev/null || :; fi
   systemd-run --quiet --unit="$TIMER" --description='rolls back the last change of etcd' --on-active="$1" --on-unit-inactive=30 \
     --timer-property=AccuracySec=1s --property=Type=oneshot --property=TimeoutStartSec=180 /bin/sh -c "$RUN_ROLLBACK"
 }

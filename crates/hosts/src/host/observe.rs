@@ -14,7 +14,7 @@ use model::host::{
 };
 use model::inventory::Paths;
 use std::net::IpAddr;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The number by which `ip` knows the routes and rules of the task `former_addresses`: as their protocol, table and priority.
 pub const FORMER_ROUTES: u8 = 238;
@@ -36,12 +36,14 @@ impl Observer<'_> {
     /// # Errors
     /// The host cannot be reached, or its answer is invalid.
     pub async fn observe(&self, connection: &Connection) -> Result<HostFacts, HostError> {
-        let answer = connection.run(Script::read_only("observe the host", &self.script(USER))).await?;
+        let answer = connection.run(Script::read_only("observe the host", &self.script(USER, Duration::ZERO))).await?;
         self.facts(connection, &answer)
     }
 
     /// Runs a script, and observes the host in the same round trip. Returns the script's output, and the facts unless their
     /// observation failed. The next one then tells why.
+    ///
+    /// The observation lasts at least `watch_for`, and fails if the member's process ends in that time.
     ///
     /// # Errors
     /// The script failed or did not start, or the connection broke.
@@ -49,8 +51,9 @@ impl Observer<'_> {
         &self,
         connection: &Connection,
         script: Script<'_>,
+        watch_for: Duration,
     ) -> Result<(Vec<u8>, Option<HostFacts>), HostError> {
-        let (output, answer) = connection.run_and(script, &self.script(USER)).await?;
+        let (output, answer) = connection.run_and(script, &self.script(USER, watch_for)).await?;
         Ok((output, answer.and_then(|answer| self.facts(connection, &answer).ok())))
     }
 
@@ -81,7 +84,7 @@ impl Observer<'_> {
         Ok(facts)
     }
 
-    fn script(&self, account: &str) -> String {
+    fn script(&self, account: &str, watch_for: Duration) -> String {
         let Self { layout, ports, addresses, earlier } = self;
         let yes = |is: bool| if is { "yes" } else { "" };
         let filter: Vec<String> = ports.iter().map(|port| format!("sport = :{port}")).collect();
@@ -95,6 +98,7 @@ impl Observer<'_> {
         let files = files.map(|file| format!("{}{}\n", if file.is_written { 'w' } else { 'r' }, file.path));
         let script = ObserveScript {
             delimiter: &random_text(),
+            watch_seconds: &if watch_for.is_zero() { String::new() } else { watch_for.as_secs_f32().to_string() },
             again: &yes(earlier.is_some()),
             checked: &yes(earlier.is_some_and(|earlier| earlier.system.systemd.is_some())),
             adopted: &yes(layout.is_adopted),
@@ -152,3 +156,5 @@ mod spawning_tests;
 mod started_since_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod watch_tests;

@@ -4,6 +4,7 @@
 # sections.rs takes its output apart. With AGAIN, the controller still has the facts that only a user or a reboot changes.
 # The functions are in observe/. All variables are global; the comment of a function names those that it sets for later ones.
 
+begin_watch
 report_platform
 report_login
 report_machine_ids
@@ -61,5 +62,6 @@ report_raft_snapshot
 
 report_listeners
 report_routes
+require_process_after_watch
 # Last, since sudo may have taken long before the first line.
 report_clock

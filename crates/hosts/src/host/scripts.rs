@@ -43,7 +43,7 @@ common::scripts! {
     ObserveScript {
         delimiter, again, checked, adopted, is_pod, sources, logs, setting_files, mark, layout1_mark, unit, unit_file, account,
         installers, install, config, data, wal, bin, trash, old_data, restore_data, backup_job, backup_unit, marks_unit,
-        firewall, spec_file, ports, port_filter, routes, former_routes, properties,
+        firewall, spec_file, ports, port_filter, routes, former_routes, properties, watch_seconds,
     } = [
         WORK,
         RETIRE,

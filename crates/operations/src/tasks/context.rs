@@ -7,6 +7,7 @@ use model::host::HostFacts;
 use report::Event;
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What a change on a host has shown.
 #[derive(Debug, Default)]
@@ -15,7 +16,7 @@ pub struct Applied {
     pub facts: Option<Arc<HostFacts>>,
     /// Whether the task has to be verified before the next one.
     pub look_now: bool,
-    /// The restarted process and its number of restarts by systemd, [`STEADY`](super::STEADY) before the facts.
+    /// The restarted process and its number of restarts by systemd, [`STEADY`](super::STEADY) before the task ended.
     pub sample: Option<(u32, u32)>,
 }
 
@@ -44,11 +45,21 @@ impl TaskContext<'_> {
     }
 
     /// Runs a script on the host, keeps the new facts, and returns the script's output.
+    pub(super) async fn output(&self, script: Script<'_>) -> Result<String, TaskError> {
+        self.output_and_watch_process(script, Duration::ZERO).await
+    }
+
+    /// Like [`Self::output`], but watches the member's process for the time `watch_for` after the script has ended.
+    /// If the process ends in that time, no facts are kept.
     #[boxed(?Send)]
-    pub(super) async fn output<'s>(&'s self, script: Script<'s>) -> Result<String, TaskError> {
+    pub(super) async fn output_and_watch_process<'s>(
+        &'s self,
+        script: Script<'s>,
+        watch_for: Duration,
+    ) -> Result<String, TaskError> {
         // A task may go on after a script that failed half-way.
         self.facts.set(None);
-        let (output, facts) = self.observer.after(self.connection, script).await?;
+        let (output, facts) = self.observer.after(self.connection, script, watch_for).await?;
         self.facts.set(facts);
         Ok(String::from_utf8_lossy(&output).into_owned())
     }

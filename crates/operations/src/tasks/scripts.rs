@@ -34,7 +34,7 @@ common::scripts! {
         [AS_USER, ENTER, include_str!("install/stage_release.sh")];
 
     /// Defines `obtain` to unpack an archive from the input.
-    UnpackReleaseScript in StageReleaseScript { nice } = [include_str!("install/unpack_release.sh")];
+    UnpackReleaseScript in StageReleaseScript { nice, is_far } = [include_str!("install/unpack_release.sh")];
 
     /// Sends the binaries of a release to another host.
     SendReleaseScript { folder, binaries, sha256, to, port, first_byte, longest } =
@@ -130,7 +130,7 @@ common::scripts! {
         [AS_USER, DELETED_FILES, FREEZER, THAW, include_str!("service/kill_member.sh")];
 
     /// Restarts the member.
-    RestartScript in MemberScript { data, is_new_learner, limit, renew, steady } =
+    RestartScript in MemberScript { data, is_new_learner, limit, renew, wants_sample } =
         [WORK, include_str!("service/stalled_learner.sh"), include_str!("service/restart.sh")];
 
     /// Replaces the member's static pod by a new one.

@@ -154,6 +154,8 @@ impl Sandbox {
             ("/etc/systemd/system", "units"),
             ("/etc/etcd-ha.d", "specs"),
             ("/run$", "run$"),
+            // Without this folder, the scripts ask `systemctl` about the rollback's units.
+            ("/run/systemd/transient", "transient"),
             ("/proc/$", "proc/$"),
             ("/proc/uptime", "proc/uptime"),
         ] {

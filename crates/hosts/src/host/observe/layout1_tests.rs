@@ -54,7 +54,7 @@ impl OldHost {
 
     fn facts(&self, shell: &str) -> HostFacts {
         let observer = Observer { layout: HostLayout::of(&self.host), ports: vec![], addresses: vec![], earlier: None };
-        let text = self.here(&observer.script("root"));
+        let text = self.here(&observer.script("root", std::time::Duration::ZERO));
         let output = command(shell).args(["-euc", &text]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         HostFacts::of(self.with_root_as_owner(&String::from_utf8_lossy(&output.stdout)).as_bytes())

@@ -1,6 +1,24 @@
 # shellcheck shell=sh disable=SC3013
-# inputs: ADOPTED DATA IS_POD LOGS UNIT
+# inputs: ADOPTED DATA IS_POD LOGS UNIT WATCH_SECONDS
 # Facts about the member's process, and about other processes of etcd. `report_units` must have run.
+
+# Starts a countdown of WATCH_SECONDS, which the member's process has to outlive. The observation takes place meanwhile.
+begin_watch() {
+  if [ -z "$WATCH_SECONDS" ]; then return 0; fi
+  sleep "$WATCH_SECONDS" &
+  # Wait for the countdown even after a failure: the controller assumes that it has ended.
+  trap wait EXIT
+}
+
+# Waits for the countdown of `begin_watch`. Exits if the observed process has ended since, which makes the facts outdated.
+require_process_after_watch() {
+  if [ -z "$WATCH_SECONDS" ]; then return 0; fi
+  wait
+  # `pid` is the process that the observation has found, if any.
+  if ! has_main_process; then return 0; fi
+  # A process that has ended keeps its folder until systemd collects it, but not this link.
+  if [ ! -e "/proc/$pid/exe" ]; then exit 1; fi
+}
 
 # Reports the counters by which the controller tells a slow member from a stuck one.
 report_member_progress() {

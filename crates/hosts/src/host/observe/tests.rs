@@ -26,7 +26,7 @@ pub(super) fn script_below(root: &str) -> String {
         is_of_kubeadm: false,
         logs: Vec::new(),
     };
-    Observer { layout, ports: vec![2379], addresses: vec![LOOPBACK], earlier: None }.script("root")
+    Observer { layout, ports: vec![2379], addresses: vec![LOOPBACK], earlier: None }.script("root", Duration::ZERO)
 }
 
 /// A real shell on this machine runs the script: no host is needed to observe files.

@@ -1,8 +1,8 @@
 //! `stage_release`: uploads the release archive and unpacks it beside the other releases, without activating it.
 //!
-//! The host unpacks the archive while it arrives. It renames the folder into place only if the digest is correct and the
-//! binaries run, so an interrupted upload never looks complete. A host that is far from the controller gets the binaries from
-//! another host, if it can.
+//! A far host unpacks the archive while it arrives, and a near one afterwards. The host renames the folder into place only if the
+//! digest is correct and the binaries run, so an interrupted upload never looks complete. A host that is far from the controller gets
+//! the binaries from another host, if it can.
 
 use super::copy_release::{copy, holder};
 use crate::tasks::scripts::{StageReleaseScript, UnpackReleaseScript};
@@ -75,14 +75,26 @@ async fn upload(node: &HostNode<'_>, gently: bool, context: &TaskContext<'_>) ->
     let (archive, name) = (&desired.archive, desired.release_name(node.facts));
     let version = &archive.version;
     let progress = context.upload_progress(format!("uploading etcd {version}"), archive.size);
-    let (what, text) = (format!("unpack etcd {version}"), script(node.host, archive, &name, gently));
+    let what = format!("unpack etcd {version}");
+    let unpacking = Unpacking { gently, is_far: context.connection.session().is_far() };
+    let text = script(node.host, archive, &name, unpacking);
     context.run(Script::new(&what, &text).with_file(&archive.path, progress)).await
 }
 
+/// How a host unpacks an archive.
+#[derive(Clone, Copy)]
+pub(crate) struct Unpacking {
+    /// With the lowest priority, for the sake of a running member.
+    pub gently: bool,
+    /// Whether the archive arrives over a slow link.
+    pub is_far: bool,
+}
+
 /// The script that unpacks the archive on its stdin as the release `name`.
-pub(crate) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -> String {
-    let nice = if gently { "nice -n 19" } else { "" };
-    with_source(host, archive, name, UnpackReleaseScript { nice: &nice }.section())
+pub(crate) fn script(host: &Host, archive: &Archive, name: &str, unpacking: Unpacking) -> String {
+    let nice = if unpacking.gently { "nice -n 19" } else { "" };
+    let is_far = if unpacking.is_far { "yes" } else { "" };
+    with_source(host, archive, name, UnpackReleaseScript { nice: &nice, is_far: &is_far }.section())
 }
 
 /// The number of unpacked releases to keep on a host.

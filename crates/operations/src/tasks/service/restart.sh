@@ -1,14 +1,43 @@
 # shellcheck shell=sh disable=SC2164
-# inputs: IS_NEW_LEARNER LIMIT RENEW STEADY UNIT
+# inputs: IS_NEW_LEARNER LIMIT RENEW UNIT WANTS_SAMPLE
 # Restarts the member, and waits a moment until it is ready, as most members are. `timeout` ends the wait, but not the start.
+
+# An adopted member has no generation. After the rollback of a takeover, the generation has the other tool's drop-ins.
+is_our_unit_active() { [ -L active ] && [ ! -d active/drop-ins ]; }
+
+# Whether a restart needs no reload, no reset of failures or of a limit on starts, and no stop of dependent units. One call of
+# systemctl answers all that. Sets `main_pid` if so.
+is_unit_ready_for_restart() {
+  if ! is_our_unit_active; then return 1; fi
+  # This file lists dependent units that an earlier step has stopped.
+  if [ -e dependents ]; then return 1; fi
+  reported_pid=
+  property_names=MainPID,NeedDaemonReload,Result,NRestarts,StartLimitIntervalUSec,RequiredBy,RequisiteOf,BoundBy,ConsistsOf
+  for property in $(systemctl show "$UNIT" -p "$property_names"); do
+    case $property in
+      MainPID=*) reported_pid=${property#*=};;
+      NeedDaemonReload=no|Result=success|NRestarts=0|StartLimitIntervalUSec=0) ;;
+      RequiredBy=|RequisiteOf=|BoundBy=|ConsistsOf=) ;;
+      # Our own unit for time marks may stop with the member.
+      *=*-ha-marks.service) ;;
+      *) return 1;;
+    esac
+  done
+  main_pid=$reported_pid
+  [ -n "$main_pid" ]
+}
+
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi
 unblock_start
-reload
-systemctl reset-failed "$UNIT" 2>/dev/null || :
-# Their timer starts the dependent units again if the gate takes long.
-stop_dependents
-drain
+main_pid=
+if ! is_unit_ready_for_restart; then
+  reload
+  systemctl reset-failed "$UNIT" 2>/dev/null || :
+  # Their timer starts the dependent units again if the gate takes long.
+  stop_dependents
+fi
+drain "$main_pid"
 hasten_stop &
 learner_watch=
 if [ -n "$IS_NEW_LEARNER" ]; then
@@ -35,5 +64,5 @@ if [ -n "$learner_watch" ]; then
 fi
 # The controller may not get to start them.
 queue_dependents
-# The facts that follow show whether the same process still runs after STEADY seconds.
-if [ "$code" = 0 ] && [ -n "$STEADY" ]; then systemctl show "$UNIT" -p MainPID,NRestarts; sleep "$STEADY"; fi
+# The observation that follows shows whether this process keeps running.
+if [ "$code" = 0 ] && [ -n "$WANTS_SAMPLE" ]; then systemctl show "$UNIT" -p MainPID,NRestarts; fi

@@ -236,12 +236,22 @@ fn release(root: &Root, says: &str) -> (Vec<u8>, String) {
     (bytes, sha256)
 }
 
-fn unpack(root: &Root, sha256: &str, bytes: &[u8]) -> Ran {
+const NEAR: stage_release::Unpacking = stage_release::Unpacking { gently: true, is_far: false };
+const FAR: stage_release::Unpacking = stage_release::Unpacking { gently: true, is_far: true };
+
+/// Runs a test in each shell, for a near and for a far host.
+fn at_each_distance(test: impl Fn(Root, stage_release::Unpacking)) {
+    for unpacking in [NEAR, FAR] {
+        Root::in_each_shell(|root| test(root, unpacking));
+    }
+}
+
+fn unpack(root: &Root, unpacking: stage_release::Unpacking, sha256: &str, bytes: &[u8]) -> Ran {
     let archive = release::Archive { sha256: sha256.to_owned(), ..model::cluster::scene::archive("3.5.16") };
     let scene = root.host_of(Scene::fresh());
     run_in(
         root.shell,
-        &stage_release::script(&scene.inventory.hosts[0], &archive, &archive.version.to_string(), true),
+        &stage_release::script(&scene.inventory.hosts[0], &archive, &archive.version.to_string(), unpacking),
         bytes,
         None,
     )
@@ -249,10 +259,10 @@ fn unpack(root: &Root, sha256: &str, bytes: &[u8]) -> Ran {
 
 #[test]
 fn a_release_is_unpacked_beside_the_others() {
-    Root::in_each_shell(|root| {
+    at_each_distance(|root, unpacking| {
         std::fs::remove_dir_all(root.at("opt/releases/3.5.16")).unwrap();
         let (bytes, sha256) = release(&root, "3.5.16");
-        let ran = unpack(&root, &sha256, &bytes);
+        let ran = unpack(&root, unpacking, &sha256, &bytes);
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
         assert_eq!(root.names("opt/releases"), ["3.5.16"]);
         assert_eq!(root.names("opt/releases/3.5.16"), [".archive", "etcd", "etcdctl", "etcdutl"]);
@@ -269,7 +279,7 @@ fn a_release_is_unpacked_beside_the_others() {
 
 #[test]
 fn what_does_not_arrive_as_it_was_sent_leaves_nothing() {
-    Root::in_each_shell(|root| {
+    at_each_distance(|root, unpacking| {
         let (bytes, sha256) = release(&root, "3.5.16");
         let (other, other_sha256) = release(&root, "3.5.160");
         let longer = [&bytes[..], b"more"].concat();
@@ -280,7 +290,7 @@ fn what_does_not_arrive_as_it_was_sent_leaves_nothing() {
             ("another version", &other, &other_sha256, "the unpacked etcd is another version: etcd Version: 3.5.160"),
             ("with more behind it", &longer, &sha256, "the archive arrived"),
         ] {
-            let ran = unpack(&root, digest, sent);
+            let ran = unpack(&root, unpacking, digest, sent);
             assert_eq!(ran.status, 1, "{what}");
             assert!(ran.stderr.lines().any(|line| line.starts_with(want)), "{what}: {}", ran.stderr);
             assert_eq!(root.names("opt/releases"), ["3.5.16"], "{what}");
@@ -300,7 +310,7 @@ fn an_unpacked_etcd_is_given_little_time_and_its_output_a_bound() {
             let (bytes, sha256) = release(&root, &says.replace('$', "'$").replace(')', ")'"));
             let archive = release::Archive { sha256, ..model::cluster::scene::archive("3.5.16") };
             let scene = root.host_of(Scene::fresh());
-            let script = stage_release::script(&scene.inventory.hosts[0], &archive, "3.5.16", true);
+            let script = stage_release::script(&scene.inventory.hosts[0], &archive, "3.5.16", NEAR);
             let begun = std::time::Instant::now();
             let ran = run_in(
                 root.shell,
@@ -335,7 +345,7 @@ fn old_releases_and_killed_uploads_are_cleared_away() {
         std::fs::create_dir(root.at("opt/releases/.incoming.running")).unwrap();
         std::fs::create_dir(root.at("opt/releases/notes")).unwrap();
         let (bytes, sha256) = release(&root, "3.5.16");
-        let ran = unpack(&root, &sha256, &bytes);
+        let ran = unpack(&root, NEAR, &sha256, &bytes);
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
         assert_eq!(root.names("opt/releases"), [".incoming.running", "3.5.10", "3.5.16", "3.5.9", "notes"]);
     });
@@ -362,7 +372,7 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
     Root::in_each_shell(|root| {
         root.program("timeout", "exit 124");
         let script = format!(
-            "IS_NEW_LEARNER= RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
+            "IS_NEW_LEARNER= RENEW= WANTS_SAMPLE= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
             stop_dependents() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}\n{}",
             include_str!("../service/restart.sh")
         );
@@ -385,6 +395,65 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
             );
         }
     });
+}
+
+#[test]
+fn a_restart_skips_its_preparation_only_if_systemd_reports_nothing_to_prepare() {
+    let usual =
+        "MainPID=7 NeedDaemonReload=no Result=success NRestarts=0 StartLimitIntervalUSec=0 RequiredBy= BoundBy=";
+    for (case, (old, new), setup, is_prepared) in [
+        ("the usual unit", ("", ""), ":", false),
+        ("our own unit for time marks", ("BoundBy=", "BoundBy=etcd-ha-marks.service"), ":", false),
+        ("a user's unit beside that", ("BoundBy=", "BoundBy=etcd-ha-marks.service app.service"), ":", true),
+        ("a user's unit", ("RequiredBy=", "RequiredBy=app.service"), ":", true),
+        ("a changed unit file", ("Reload=no", "Reload=yes"), ":", true),
+        ("a failure", ("success", "exit-code"), ":", true),
+        ("a restart by systemd", ("NRestarts=0", "NRestarts=2"), ":", true),
+        ("a limit on starts", ("USec=0", "USec=10min"), ":", true),
+        ("no answer", (usual, ""), ":", true),
+        ("a list of stopped units", ("", ""), "touch dependents", true),
+        ("the unit from before a takeover", ("", ""), "mkdir active/drop-ins", true),
+        ("an adopted unit", ("", ""), "rm active", true),
+    ] {
+        Root::in_each_shell(|root| {
+            root.program("timeout", "");
+            root.program("systemctl", &format!("case $1 in show) echo {};; esac", usual.replace(old, new)));
+            let script = format!(
+                "cd '{}'; exec >&2; mkdir own; ln -s own active; {setup}; IS_NEW_LEARNER= RENEW= WANTS_SAMPLE= LIMIT=1 UNIT=etcd
+                reload() {{ echo reload; }}; stop_dependents() {{ echo dependents; }}; drain() {{ echo \"drain:$1\"; }}
+                hasten_stop() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}; stop_member() {{ :; }}\n{}",
+                root.at("etc").display(),
+                include_str!("../service/restart.sh")
+            );
+            let ran = root.run(&script, b"");
+            let expected = if is_prepared { "reload\ndependents\ndrain:\n" } else { "drain:7\n" };
+            assert_eq!((ran.status, ran.stderr.as_str()), (0, expected), "{case}");
+            assert_eq!(root.log().iter().any(|call| call.contains("reset-failed")), is_prepared, "{case}");
+        });
+    }
+}
+
+#[test]
+fn systemd_is_asked_only_about_rollback_units_that_may_exist() {
+    for (files, expected) in [
+        ("", ""),
+        ("undo.timer", "stop"),
+        ("undo.timer undo.service", "stop is-active reset-failed"),
+        ("undo-now.service", "is-active"),
+    ] {
+        Root::in_each_shell(|root| {
+            let functions = hosts::host::scripts::MemberScript::DEFINITION.code();
+            let functions = functions.replace("/run/systemd/transient", ".");
+            let script = format!(
+                "cd '{}'; touch other.timer {files}; TIMER=undo RUN_ROLLBACK=: UNIT=etcd UNIT_FILE=none CONFIG=.\n{functions}\nstop_timer; start_timer 9",
+                root.at("etc").display()
+            );
+            assert_eq!(root.run(&script, b"").status, 0, "{files}");
+            let log = root.log();
+            let verbs = log.iter().filter_map(|call| call.strip_prefix("systemctl ")?.split(' ').next());
+            assert_eq!(verbs.collect::<Vec<_>>().join(" "), expected, "{files}");
+        });
+    }
 }
 
 #[test]
