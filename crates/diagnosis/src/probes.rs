@@ -31,6 +31,15 @@ impl Port {
             Self::Client => host.client_port,
         }
     }
+
+    /// The address at which other hosts reach this port of a host.
+    #[must_use]
+    pub fn address_on(self, host: &Host) -> &str {
+        match self {
+            Self::Peer => host.peer_address(),
+            Self::Client => &host.address,
+        }
+    }
 }
 
 /// The state of a port, as a host observes it.

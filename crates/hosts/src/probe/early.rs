@@ -86,8 +86,7 @@ async fn find_open_path(
     access: Option<&Access>,
 ) -> Option<NetworkPath> {
     let connection = fleet.connections.find_open_connection(from)?;
-    let address = if port == Port::Peer { to.peer_address() } else { &to.address };
-    let stream = connection.session().tunnel(address, port.of(to)).await.ok()?;
+    let stream = connection.session().tunnel(port.address_on(to), port.of(to)).await.ok()?;
     if !answers_large_request(stream, to, access).await {
         return None;
     }

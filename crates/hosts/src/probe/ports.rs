@@ -217,10 +217,10 @@ async fn connect(
     let Ok(connection) = fleet.connection(from).await else {
         return Err(PortState::Unknown(format!("host `{}` could not be observed", from.name)));
     };
+    let session = connection.session();
+    let address = port.address_on(to);
     let started = Instant::now();
     loop {
-        let (session, address) =
-            (connection.session(), if port == Port::Peer { to.peer_address() } else { &to.address });
         let has_ssh = || async { connection.run(Script::read_only("test the connection", ":\n")).await.is_ok() };
         let attempt = match outcome(session.tunnel(address, port.of(to)), has_ssh()).await {
             // The time that a relay takes to start does not count against the port.

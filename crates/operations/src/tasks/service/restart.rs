@@ -147,19 +147,20 @@ impl HostTask for Restart {
         // With `--direct`, the controller is a client on another machine, too.
         let hold = if context.fleet.options.direct { String::new() } else { hold_clients::before_start(node) };
         let is_new_learner = hold_clients::is_learner(node) && !node.facts.has_wal();
+        // A member that restarts in a turn of its own has to keep running for a moment, before the next member's turn begins.
+        let watch_for = if node.turn.is_some() { STEADY } else { Duration::ZERO };
         let script = RestartScript {
             data: &node.host.paths.data,
             is_new_learner: &if is_new_learner { "yes" } else { "" },
             limit: &READY_WITHIN.min(limit).as_secs(),
             renew: &renewed(node),
-            wants_sample: &if node.turn.is_some() { "yes" } else { "" },
+            wants_sample: &if watch_for.is_zero() { "" } else { "yes" },
         };
         let steps = MemberSection::from_code(hold).followed_by(script.section());
         let text = member_script(&as_served(node.host, node.facts), steps);
         let stopping = if node.facts.unit.dependents.is_empty() { Duration::ZERO } else { super::stop::LIMIT };
         context.progress("restarting");
         let restart = Script::new("restart etcd", &text).extend_limit(limit + stopping);
-        let watch_for = if node.turn.is_some() { STEADY } else { Duration::ZERO };
         let sample = context.output_and_watch_process(restart, watch_for).await?;
         let number = |name: &str| sample.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
         context.sample.set(number("MainPID=").filter(|pid| *pid != 0).zip(number("NRestarts=")));
