@@ -103,6 +103,15 @@ pub fn hosts_that_are_far_from_each_other_get_uploads() {
     let deployed = site.run("deploy -v").exits(0).is_healthy(3).says(&["the binaries arrive too slowly"]);
     assert_transfers(&deployed, 3, 2);
 
+    // The ports of a healthy cluster are probed while its far hosts are observed. Paths that work must not hide one that is closed.
+    let closed_port = format!("to {} ipproto 6 dport 2379 prohibit", site.lab.address(3));
+    site.lab.read("node02", &format!("ip rule add {closed_port}"));
+    inventory.settings = "heartbeat-interval: 120".to_owned();
+    site.write(&inventory);
+    let changed = site.run("deploy").exits(0).is_healthy(3);
+    changed.says(&["host `node02` does not reach the client port of `node03`"]).never_says(&["host `node01` does not"]);
+    site.lab.read("node02", &format!("ip rule del {closed_port}"));
+
     // sudo is asked once if it refuses.
     site.lab.read("node01", "echo 'ops ALL=(ALL) ALL' >/etc/sudoers.d/ops");
     site.run("status");
