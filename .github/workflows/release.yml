@@ -1,4 +1,4 @@
-# Never run so far. It builds what `make release` builds, on a machine of each architecture, and adds the files to the release of a tag.
+# Builds what `make release` builds, on a machine of each architecture, and adds the files to the release of a tag.
 name: release
 on:
   push:
