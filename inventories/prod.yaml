@@ -27,19 +27,19 @@ pki:
   leaf_lifetime: 87600h
   renew_before: 30d
   subject:
-    country: CN
-    locality: Shenzhen
-    organization: allblue
+    country: DE
+    locality: Berlin
+    organization: example
 
 ssh:
   user: root
 
 # On every host. The data folder is etcd's alone: keep it on a fast disk, apart from the rest.
 paths:
-  install: /app/allblue/etcd
-  config: /app/allblue/etcd/config
-  bin: /app/allblue/etcd/bin
-  data: /app/allblue/etcddata
+  install: /app/etcd
+  config: /app/etcd/config
+  bin: /app/etcd/bin
+  data: /app/etcddata
 
 # Three members tolerate the failure of one.
 hosts:

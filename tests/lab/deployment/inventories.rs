@@ -14,7 +14,7 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     let text = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/inventories/prod.yaml")).unwrap();
     // Use the network of this lab, not that of lab 0, which belongs to the user.
     let here = site.lab.address(1).replace(".55", ".");
-    assert!(text.contains("10.19.0.55") && text.contains("/app/allblue/etcddata"));
+    assert!(text.contains("10.19.0.55") && text.contains("/app/etcddata"));
     // Only `LAB_RELEASES` has the version of the example.
     let version = etcd::version::for_starter().to_string();
     site.write_file("inventories/prod.yaml", &text.replace("10.19.0.", &here).replace(&version, &site.version));
@@ -32,8 +32,8 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     };
     run("deploy").exits(0).is_healthy(3);
     let members = Members {
-        bin: "/app/allblue/etcd/bin",
-        config: "/app/allblue/etcd/config",
+        bin: "/app/etcd/bin",
+        config: "/app/etcd/config",
         pki: site.path("inventories/prod.pki"),
         ..Members::of(&site, 3)
     };
@@ -43,8 +43,7 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     members.assert_variable("ETCD_QUOTA_BACKEND_BYTES", Some("8589934592"));
     members.assert_variable("ETCD_AUTO_COMPACTION_RETENTION", Some("1h"));
     for host in 1..=3 {
-        let files =
-            "ls /app/allblue/etcddata; ls -d /var/lib/etcd /opt/etcd /etc/etcd /usr/local/bin/etcd 2>/dev/null || true";
+        let files = "ls /app/etcddata; ls -d /var/lib/etcd /opt/etcd /etc/etcd /usr/local/bin/etcd 2>/dev/null || true";
         assert_eq!(site.lab.read(&node(host), files), "member", "{}", node(host));
     }
     for file in ["ca.pem", "node01-server.pem", "node03-peer.pem", "admin.pem"] {
@@ -52,7 +51,7 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
             Command::new("openssl").args(["x509", "-noout", "-text", "-in"]).arg(members.pki.join(file)).output();
         let text = String::from_utf8(openssl.unwrap().stdout).unwrap();
         assert!(text.contains("Public-Key: (2048 bit)") && text.contains("rsaEncryption"), "{file}: {text}");
-        assert!(text.contains("C = CN, L = Shenzhen, O = allblue"), "{file}: {text}");
+        assert!(text.contains("C = DE, L = Berlin, O = example"), "{file}: {text}");
         // 87600 hours are 3650 days.
         for (days, valid) in [(3648, true), (3651, false)] {
             let mut check = Command::new("openssl");

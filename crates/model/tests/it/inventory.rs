@@ -80,15 +80,15 @@ fn the_production_example() {
     assert_eq!(inventory.pki.key, pki::KeyAlgorithm::Rsa2048);
     assert_eq!(inventory.pki.ca_lifetime, Duration::from_secs(87_600 * 3600));
     assert_eq!(inventory.pki.leaf_lifetime, Duration::from_secs(87_600 * 3600));
-    assert_eq!(inventory.pki.subject.country.as_deref(), Some("CN"));
+    assert_eq!(inventory.pki.subject.country.as_deref(), Some("DE"));
     let hosts: Vec<(&str, &str)> =
         inventory.hosts.iter().map(|host| (host.name.as_str(), host.address.as_str())).collect();
     assert_eq!(hosts, [("node01", "10.19.0.55"), ("node02", "10.19.0.56"), ("node03", "10.19.0.57")]);
     for host in &inventory.hosts {
-        assert_eq!(host.paths.install, "/app/allblue/etcd");
-        assert_eq!(host.paths.config, "/app/allblue/etcd/config");
-        assert_eq!(host.paths.bin, "/app/allblue/etcd/bin");
-        assert_eq!(host.paths.data, "/app/allblue/etcddata");
+        assert_eq!(host.paths.install, "/app/etcd");
+        assert_eq!(host.paths.config, "/app/etcd/config");
+        assert_eq!(host.paths.bin, "/app/etcd/bin");
+        assert_eq!(host.paths.data, "/app/etcddata");
         assert_eq!(host.ssh.user.as_deref(), Some("root"));
         assert_eq!(host.r#become, None);
     }
