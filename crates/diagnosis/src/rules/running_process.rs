@@ -26,8 +26,15 @@ pub(super) fn diagnose_process_state(node: &HostNode<'_>) -> Option<Finding> {
     let runtime = &node.facts.runtime;
     // This comes before continuing a process, since etcd exits once it notices that its folders are gone.
     if should_save_open_files(node) {
-        let evidence = format!("only process {} still has them, so do not stop it by hand", runtime.pid);
-        let finding = Finding::of(node.host, Cause::DataDeleted).because([evidence]);
+        let pid = runtime.pid;
+        let mut evidence = vec![format!("only process {pid} still has them, so do not stop it by hand")];
+        if runtime.suspension.is_none() {
+            evidence.push(format!(
+                "if their folders are gone too, etcd exits within 30 seconds; `kill -STOP {pid}` on the host suspends etcd \
+                 until the repair"
+            ));
+        }
+        let finding = Finding::of(node.host, Cause::DataDeleted).because(evidence);
         return Some(finding.run([Fix::SaveOpenFiles]).if_fix_fails(SEE_ATTEMPT));
     }
     // One of several members replaces its own database when it gets the leader's snapshot.

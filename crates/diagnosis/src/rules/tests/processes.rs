@@ -41,6 +41,7 @@ fn a_silent_member_is_restarted_only_if_nothing_explains_it() {
         ("runtime-stopped yes", "silent", Some(Fix::Resume), "a signal"),
         ("runtime-frozen yes\nruntime-waits-for-disk yes", "silent", Some(Fix::Resume), "control group"),
         ("runtime-stopped yes\nruntime-deleted-files yes", "files-gone", Some(Fix::SaveOpenFiles), "do not stop"),
+        ("runtime-deleted-files yes", "files-gone", Some(Fix::SaveOpenFiles), "`kill -STOP "),
         ("runtime-defragments yes\nruntime-waits-for-disk yes", "defragmenting", Some(Fix::Wait), "do not restart"),
         ("runtime-waits-for-disk yes", "silent", None, "waits for its disk"),
         (many_clients, "open-files", None, "10.0.0.7"),
