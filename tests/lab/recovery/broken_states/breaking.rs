@@ -96,11 +96,15 @@ fn suspend_process(cluster: &Cluster, host: usize) {
     }
 }
 
-/// Deletes the data under a process. This follows a freeze, since etcd exits once it notices that its folders are gone.
+/// Deletes the data under a process, after any freeze. An etcd that serves keeps its folders: it looks for them every 30 seconds, and
+/// exits if they are gone, which would be another state.
 fn delete_open_files(cluster: &Cluster, host: usize) {
-    if cluster.state_of(host).data == Data::DeletedOpen {
-        cluster.site.lab.break_member(host, "delete-data");
+    let state = cluster.state_of(host);
+    if state.data != Data::DeletedOpen {
+        return;
     }
+    let action = if state.process == Process::Serves { "delete-files" } else { "delete-data" };
+    cluster.site.lab.break_member(host, action);
 }
 
 /// Moves the hosts to the addresses that the state names, all at once, since two of them may swap.
