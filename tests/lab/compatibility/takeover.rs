@@ -44,7 +44,7 @@ fn power(site: &Site, verb: &str) {
 pub fn no_guessed_file_of_an_unread_host_is_renewed() {
     let site = existing(Site::up(3), "kubespray", Some(&default_version()));
     power(&site, "kill");
-    adopt(&site, "").says(&["replace -i lab.yaml etcd3 --with NAME=ADDRESS"]);
+    adopt(&site, "").says(&["`replace` would help, but is refused", "--take-ca-key"]).never_says(&["NAME=ADDRESS"]);
     power(&site, "start");
     LAYOUTS[2].expire(&site);
     let certificates = || on_all(&site, "cat /etc/ssl/etcd/ssl/member-*[0-9].pem");
