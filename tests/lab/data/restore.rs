@@ -152,7 +152,7 @@ pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {
         &format!("{} put key last && systemctl kill -s KILL etcd; systemctl stop etcd", members.etcdctl_line(3)),
     );
     lose_disk(3);
-    site.run(RECOVER).exits(4).says(&["3 of 4 members have their data", "`etcd-ha start`"]);
+    site.run(RECOVER).exits(4).says(&["3 of 4 members have their data", "`etcd-ha start --limit node01,node02`"]);
     site.run(&format!("{RECOVER} --without node04")).exits(4).says(&["`node04` is not gone"]);
     site.lab.run(&["kill", "node04"]);
     site.run(RECOVER).exits(4).says(&["comes back with its disk", "`--without node04`"]);
