@@ -35,8 +35,9 @@ pub fn two_dead_hosts_of_five_are_replaced_in_a_full_cluster() {
     let members = Members::of(&site, 5);
     members.etcdctl(1, "put before kept");
     let etcdctl = members.etcdctl_line(1);
+    // etcd rewrites several values with each new one. Larger values would leave so many free pages that no compaction is needed.
     let fill =
-        format!("head -c 500000 /dev/zero | tr '\\0' x >/tmp/big; while {etcdctl} put big </tmp/big; do :; done");
+        format!("head -c 100000 /dev/zero | tr '\\0' x >/tmp/big; while {etcdctl} put big </tmp/big; do :; done");
     site.lab.read("node01", &fill);
     lose_two_hosts(&site, &format!("{etcdctl} get before"));
 
