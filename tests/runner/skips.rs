@@ -12,8 +12,6 @@ pub fn reasons(output: &str) -> BTreeSet<&str> {
 pub fn refusal(reason: &str, tier: Tier) -> Option<String> {
     let remedy = match reason {
         _ if tier == Tier::Quick || reason.starts_with("there is no release of etcd") => return None,
-        // Only the way in which the machine has booted provides them.
-        _ if reason.ends_with("of cgroups v1") => return None,
         // A bare machine may lack these, and Debian's packages do not provide them.
         "there is no micromamba" | "there is no loop device" if tier == Tier::Ci => return None,
         "there is no micromamba" => "bash <(curl -L https://micro.mamba.pm/install.sh)",
