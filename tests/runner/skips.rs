@@ -16,6 +16,10 @@ pub fn refusal(reason: &str, tier: Tier) -> Option<String> {
         "there is no micromamba" | "there is no loop device" if tier == Tier::Ci => return None,
         "there is no micromamba" => "bash <(curl -L https://micro.mamba.pm/install.sh)",
         "there is no loop device" => "modprobe loop",
+        _ if reason.ends_with("cgroups v1") => {
+            let option = "systemd.unified_cgroup_hierarchy=0";
+            return Some(format!("the tier `{}` fails, since {reason}; boot with `{option}`\n", tier.name()));
+        }
         _ if reason.ends_with("file descriptors") => "ulimit -n 65536",
         _ => "tests/lab/install-needs",
     };
