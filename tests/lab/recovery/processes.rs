@@ -59,6 +59,28 @@ pub fn a_single_member_keeps_the_data_in_its_deleted_files() {
     }
 }
 
+pub fn the_printed_signal_keeps_a_member_whose_folders_are_gone() {
+    let site = Site::up(1).with_release();
+    let mut inventory = site.inventory(1..=1);
+    // With these, etcd never looks for old files, so the member does not exit at a moment of its own.
+    inventory.settings = "max-wals: 0\nmax-snapshots: 0".to_owned();
+    site.write(&inventory);
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    site.lab.read("node01", "rm -r /var/lib/etcd/member");
+    members.etcdctl(1, "put key value");
+
+    let advice = site.run("explain").exits(3).line_with("kill -STOP");
+    let command = advice.split('`').find(|part| part.starts_with("kill ")).unwrap();
+    site.lab.read("node01", command);
+    let status = format!("cat /proc/{}/status", site.pid(1));
+    eventually("etcd is suspended", LIMIT, || site.lab.read("node01", &status).contains("T (stopped)"));
+
+    site.run("explain").exits(3).says(&["etcd-ha repair"]).never_says(&["kill -STOP"]);
+    site.run("repair --yes").exits(0);
+    assert_eq!(members.etcdctl(1, "get key --print-value-only").trim(), "value");
+}
+
 pub fn limits_are_named_and_no_restart_is_tried() {
     let site = Site::up(1).with_release();
     site.run("deploy").exits(0);
