@@ -14,7 +14,8 @@ use std::time::Duration;
 pub use crate::control_plane::a_follower_sends_an_api_server_away_before_it_stops;
 pub use crate::edits::five_edits_surprise_no_client;
 pub use crate::slowness::{
-    a_frozen_leader_is_a_cause_and_a_rolling_change_is_none, nine_of_ten_causes_are_named,
+    a_frozen_leader_is_a_cause_and_a_rolling_change_is_none,
+    a_leader_that_is_still_frozen_gets_the_election_after_a_run, nine_of_ten_causes_are_named,
     plain_explain_names_a_disk_that_is_slow_now,
 };
 // Three control planes need both cores.

@@ -5,7 +5,7 @@ use common::error::line;
 use common::text::without_host;
 use diagnosis::slow::bursts::Bursts;
 use diagnosis::slow::counters::{Counter, Sample};
-use diagnosis::slow::evidence::{Evidence, HostEvidence, Run, Span};
+use diagnosis::slow::evidence::{Evidence, HostEvidence, PresentState, Run, Span};
 use etcd::metrics::Metrics;
 use futures::future::join_all;
 use hosts::fleet::{Excerpt, Fleet, Note, read_log_excerpts, read_past_runs};
@@ -81,6 +81,12 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     let id = health.and_then(|member| member.id).or_else(listed).or_else(|| Some(wal_head(facts?)?.member));
     let mut evidence =
         HostEvidence { name: host.name.clone(), member: id.map(|id| id.to_string()), ..HostEvidence::default() };
+    let answers = health.is_some_and(|member| member.probe.report.is_ok());
+    if facts.is_some_and(|facts| facts.runtime.is_halted()) {
+        evidence.present_state = PresentState::Halted;
+    } else if health.is_some() && !answers {
+        evidence.present_state = PresentState::Silent;
+    }
     let Some(facts) = facts else {
         evidence.problems.push(match cluster.facts.errors.get(host.name.as_str()) {
             Some(failure) if failure.access != HostAccess::Silent => without_host(&host.name, &failure.message),
@@ -90,7 +96,6 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     };
     evidence.skew =
         facts.system.clock_skew.filter(|skew| skew.is_finite() && skew.abs() > MIN_SKEW).unwrap_or_default();
-    let answers = health.is_some_and(|member| member.probe.report.is_ok());
     let first = sample(fleet, host, facts, answers).await;
     sleep(INTERVAL).await;
     evidence.samples = [first, sample(fleet, host, facts, answers).await];

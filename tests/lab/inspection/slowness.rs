@@ -177,6 +177,27 @@ pub fn a_frozen_leader_is_a_cause_and_a_rolling_change_is_none() {
         .never_says(&["was frozen"]);
 }
 
+pub fn a_leader_that_is_still_frozen_gets_the_election_after_a_run() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    let since = now();
+    site.run("restart --yes").exits(0);
+    let leader = members.leader();
+    site.lab.read(&node(leader), "systemctl kill -s STOP etcd");
+    let follower = leader % 3 + 1;
+    let write = format!("{} --command-timeout 500ms put key value", members.etcdctl_line(follower));
+    eventually("the others have a leader", Duration::from_secs(60), || {
+        site.lab.exec(&node(follower), &write).status.success()
+    });
+
+    site.run(&format!("explain --since {since} --save report.json")).exits(3);
+    let report: Value = serde_json::from_slice(&fs::read(site.path("report.json")).unwrap()).unwrap();
+    let freeze = report["findings"].as_array().unwrap().iter().find(|finding| finding["kind"] == "frozen-host");
+    let freeze = freeze.unwrap_or_else(|| panic!("{report}"));
+    assert_eq!(freeze["host"], json!(node(leader)));
+    assert!(freeze["because"].to_string().contains("election (won by"), "{report}");
+}
+
 pub fn plain_explain_names_a_disk_that_is_slow_now() {
     let site = on_loop_devices();
     let members = Members::of(&site, 3);

@@ -31,6 +31,20 @@ pub struct HostEvidence {
     /// The oldest first.
     pub bursts: Vec<Burst>,
     pub samples: [Sample; 2],
+    #[serde(default)]
+    pub present_state: PresentState,
+}
+
+/// The state of a member while `explain` collects the evidence.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PresentState {
+    #[default]
+    Answers,
+    /// The kernel shows that the process is stopped, frozen or held by a debugger.
+    Halted,
+    /// The member does not answer, for any other reason.
+    Silent,
 }
 
 /// A run of etcd-ha.

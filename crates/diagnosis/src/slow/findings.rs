@@ -83,7 +83,11 @@ fn finding(evidence: &Evidence, cause: &SlownessCause, incidents: &[Incident<'_>
     let headline = if matches!(cause, SlownessCause::NoLeader { .. }) {
         format!("{doubt}no leader {repeated}from {from} to {} UTC: {words}", evidence.clock(worst.1))
     } else {
-        format!("{doubt}{words} ({repeated}at {from} UTC{length})")
+        // A host that loses its power logs nothing, so only its peers' timeouts tell the time.
+        let is_estimate = matches!(cause, SlownessCause::HostDown(_))
+            || incidents.first().is_some_and(|worst| worst.suspect.is_beginning_estimated);
+        let preposition = if is_estimate { "at about" } else { "at" };
+        format!("{doubt}{words} ({repeated}{preposition} {from} UTC{length})")
     };
     let symptoms: Vec<Logged<'_>> = incidents.iter().flat_map(|incident| incident.symptoms.iter().copied()).collect();
     let when = format!("--since {} --until {}", rfc3339(worst.0 - GAP), rfc3339(worst.1.min(worst.0 + 300.0) + GAP));

@@ -3,7 +3,7 @@
 use super::bursts::Burst;
 use super::cause::SlownessCause;
 use super::counters::Counter;
-use super::evidence::{Evidence, Logged};
+use super::evidence::{Evidence, Logged, PresentState};
 use super::outages::{Outage, PEER_TIMEOUT, PROBE_INTERVAL, complaints};
 use super::strains::past;
 use crate::slow::evidence::{Span, chains};
@@ -103,6 +103,7 @@ pub(super) fn suspects(evidence: &Evidence, outages: &[Outage]) -> Vec<Suspect> 
     all.extend(of_symptom(evidence, |symptom| *symptom == Symptom::Lockup, SlownessCause::Frozen));
     all.extend(frozen_leaders(evidence, &all));
     all.extend(silent_peers(evidence, outages, &all));
+    all.extend((0..evidence.hosts.len()).filter_map(|host| suspect_unreported_leader(evidence, outages, host)));
     let syncs =
         of_symptom(evidence, |symptom| matches!(symptom, Symptom::SlowSync | Symptom::Blocked), SlownessCause::Disk);
     all.extend(syncs.filter(|suspect| !is_starved(evidence, suspect)));
@@ -219,11 +220,34 @@ fn silently_replaced(evidence: &Evidence, host: usize, reported: f64) -> Option<
         evidence.bursts().filter(|(_, burst)| burst.symptom == Symptom::Elected && burst.first < reported).collect();
     leaders.sort_by(|(_, one), (_, other)| one.first.total_cmp(&other.first));
     let (successor, election) = leaders.pop()?;
-    let may_have_led = leaders.last().is_none_or(|(leader, _)| *leader == host);
+    let lacks_log = !evidence.hosts[host].has_log_at(election.first);
+    let may_have_led = lacks_log || leaders.last().is_none_or(|(leader, _)| *leader == host);
     let is_replaced = may_have_led && successor != host && evidence.hosts[successor].is_election(election);
     let is_recent = reported - election.first < 2.0 * PEER_TIMEOUT;
     let is_silent = evidence.hosts[host].is_silent(Span(election.first, reported));
     (is_replaced && is_recent && is_silent).then_some(election.first)
+}
+
+/// Suspects the host's member if the others have just replaced it as their leader, and it does not answer now. The peers need some
+/// seconds to report a silent member, so no log shows such a new fault.
+fn suspect_unreported_leader(evidence: &Evidence, outages: &[Outage], host: usize) -> Option<Suspect> {
+    let Span(_, now) = evidence.period;
+    let is_known_as_down = outages.iter().any(|outage| outage.host == host && outage.span.has(now));
+    let is_reported = complaints(evidence, host)
+        .any(|(_, burst)| matches!(burst.symptom, Symptom::PeerTimeout(_)) && now - burst.last < PROBE_INTERVAL);
+    if !evidence.ends_now || is_known_as_down || is_reported {
+        return None;
+    }
+    let (cause, reason) = match evidence.hosts[host].present_state {
+        PresentState::Answers => return None,
+        PresentState::Halted => (SlownessCause::Frozen(host), "its process is still halted"),
+        PresentState::Silent => (SlownessCause::Undecided(Some(host)), "it has not answered since the last election"),
+    };
+    let election_time = silently_replaced(evidence, host, now)?;
+    let mut suspect = Suspect::new(cause, Span(election_time, now));
+    suspect.reason = Some(reason.to_owned());
+    suspect.is_beginning_estimated = true;
+    Some(suspect)
 }
 
 /// Members that ran, but did not answer others. One that is cut off says so itself, and a frozen one logs nothing.

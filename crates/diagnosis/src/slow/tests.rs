@@ -2,7 +2,7 @@
 
 use super::bursts::Bursts;
 use super::counters::{Counter, Link};
-use super::evidence::{HostEvidence, Run};
+use super::evidence::{HostEvidence, PresentState, Run};
 use super::*;
 use crate::finding::{Finding, Severity};
 use crate::slow::evidence::Span;
@@ -419,6 +419,46 @@ fn a_deploy_and_a_fault_right_after_it_each_get_their_own_election() {
         evidence.runs.push(Run { command: "deploy".into(), by: "ops".into(), span: Span(97.0, 102.5) });
         assert_eq!(find_cause_of_election(&evidence, 101), "own-run", "{fault:?}");
         assert_eq!(find_cause_of_election(&evidence, 104), expected, "{fault:?}");
+    }
+}
+
+#[test]
+fn a_leader_that_no_peer_has_reported_yet_gets_the_election_after_a_deploy() {
+    for (what, silent_host, state, has_log, expected) in [
+        ("a suspended leader", 0, PresentState::Halted, true, "frozen-host"),
+        ("a leader that hangs", 0, PresentState::Silent, true, "slow"),
+        ("a leader whose host is dead", 0, PresentState::Silent, false, "slow"),
+        ("a suspended follower", 2, PresentState::Halted, true, "own-run"),
+        ("no fault", 0, PresentState::Answers, true, "own-run"),
+    ] {
+        let elections = vec![(0, 101, Elected, 0), (1, 104, Elected, 0)];
+        let mut evidence = hour(&[start(0, 100), start(1, 100), start(2, 100), elections].concat());
+        evidence.runs.push(Run { command: "deploy".into(), by: "ops".into(), span: Span(97.0, 102.5) });
+        evidence.period = Span(0.0, 108.0);
+        evidence.hosts[silent_host].present_state = state;
+        if has_log {
+            assert_eq!(find_cause_of_election(&evidence, 101), "own-run", "{what}");
+        } else {
+            evidence.hosts[silent_host].bursts.clear();
+            evidence.hosts[silent_host].log_begins = None;
+        }
+        assert_eq!(find_cause_of_election(&evidence, 104), expected, "{what}");
+
+        evidence.ends_now = false;
+        assert_eq!(find_cause_of_election(&evidence, 104), "own-run", "{what}, after the period");
+    }
+}
+
+#[test]
+fn a_beginning_that_only_timeouts_tell_is_given_as_an_estimate() {
+    let reports = vec![(1, 110, PeerTimeout("a".into()), 0), (2, 110, PeerTimeout("a".into()), 0)];
+    for (messages, expected) in [
+        (reports.clone(), "(at about 00:01:43 UTC"),
+        ([reports, start(0, 130)].concat(), "(at about 00:01:43 UTC"),
+        (vec![(0, 100, Killed, 0), (0, 103, Ready, 0)], "(at 00:01:40 UTC"),
+    ] {
+        let headline = findings(&hour(&messages), "x")[0].headline();
+        assert!(headline.contains(expected), "{headline}");
     }
 }
 
