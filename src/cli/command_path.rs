@@ -31,6 +31,8 @@ pub(super) struct CommandPath<'a> {
     pub words: String,
     /// The word in the place of a further subcommand.
     pub next: Option<String>,
+    /// The word after `next`, such as `remove` in `member remove`.
+    pub after_next: Option<String>,
     /// The command line, with `-i FILE` behind the subcommand.
     pub args: Vec<OsString>,
 }
@@ -65,6 +67,7 @@ impl<'a> CommandPath<'a> {
             args.append(&mut inventory);
         }
         args.extend_from_slice(rest);
-        Self { command, words: words.join(" "), next, args }
+        let after_next = next.as_ref().and(rest.get(1)).map(|word| word.to_string_lossy().into_owned());
+        Self { command, words: words.join(" "), next, after_next, args }
     }
 }

@@ -53,7 +53,13 @@ impl CommandLine {
         let at = self.skip_global_flags(1);
         let is_version =
             |word: &str| word == "--version" || short_flags(word).is_some_and(|flags| flags.ends_with('V'));
-        if self.find(at, is_version).is_none() || (self.word(at) == "etcdctl" && self.old_name.is_none()) {
+        let Some(flag_index) = self.find(at, is_version) else { return parser };
+        if self.word(at) == "etcdctl" && self.old_name.is_none() {
+            return parser;
+        }
+        // `deploy --version 3.7.1` asks for that version of etcd, and must not pass for a successful deploy.
+        let next_word = self.word(flag_index + 1).trim_start_matches('v');
+        if next_word.starts_with("3.") {
             return parser;
         }
         let parser = parser.propagate_version(true);

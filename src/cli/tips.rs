@@ -13,8 +13,13 @@ const COMMANDS: &[(&str, &str)] = &[
     ("doctor, diagnose, debug, troubleshoot", "`etcd-ha explain` finds out what is wrong"),
     ("fix, heal", "`etcd-ha repair` fixes all that can be fixed without data loss"),
     ("defrag, defragment, compact, alarm", "`etcd-ha maintain` compacts, defragments and disarms NOSPACE"),
-    ("add, join, scale, grow", "add the host to the inventory, and run `etcd-ha deploy`"),
-    ("member, members, list, ls, info, show", "`etcd-ha status` shows the members"),
+    ("add, join, scale, grow, member add", "add the host to the inventory, and run `etcd-ha deploy`"),
+    ("member, members, list, ls, info, show, endpoint", "`etcd-ha status` shows the members"),
+    ("member remove", "use `etcd-ha remove HOST`"),
+    ("member promote", "`etcd-ha deploy` gives a learner its vote"),
+    ("member update", "change the host's address or port in the inventory, and run `etcd-ha plan`"),
+    ("endpoint health", "use `etcd-ha health`"),
+    ("snapshot status", "use `etcd-ha backup verify`"),
     ("validate, lint, diff", "`etcd-ha plan` checks the inventory, and shows what would change"),
     ("delete, rm, uninstall, reset", "`etcd-ha remove` removes a member, and `etcd-ha destroy` the whole cluster"),
     ("get, put, del, watch", "`etcd-ha etcdctl` reads and writes keys"),
@@ -23,7 +28,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("undo, recovery", "see `etcd-ha help recovery`"),
     ("unlock", "use `etcd-ha lock release`"),
     ("version", "use `etcd-ha --version`"),
-    ("backup restore", "`etcd-ha restore` replaces all data with a backup"),
+    ("backup restore, snapshot restore", "`etcd-ha restore` replaces all data with a backup"),
     ("backup undelete", "use `etcd-ha undelete`"),
     ("backup check, backup test, backup validate", "use `etcd-ha backup verify`"),
     ("backup rm, backup remove", "use `etcd-ha backup delete`"),
@@ -40,7 +45,7 @@ const COMMANDS: &[(&str, &str)] = &[
         "`etcd-ha certs renew` replaces the members' certificates, and `etcd-ha certs rotate-ca` the CA",
     ),
     ("certs check", "use `etcd-ha certs verify`"),
-    ("backups, snapshots, backup ls, backup snapshots", "use `etcd-ha backup list`"),
+    ("backups, snapshots, snapshot list, backup ls, backup snapshots", "use `etcd-ha backup list`"),
     ("certs list, certs ls", "use `etcd-ha certs show`"),
     ("connect kubernetes, connect k8s", "use `etcd-ha connect kubeadm`"),
 ];
@@ -61,14 +66,28 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("--check", "dry_run", "use `--dry-run`"),
     ("--limit", "hosts", "give the hosts as arguments"),
     ("--host", "hosts", "give the hosts as arguments"),
+    ("--version", "inventory", ETCD_VERSION_TIP),
+    ("--version", "production", ETCD_VERSION_TIP),
 ];
+
+const ETCD_VERSION_TIP: &str = "set `etcd.version` in the inventory, or use `etcd-ha upgrade VERSION`";
+
+/// Returns the tip for these typed words, if they are a known guess.
+fn find_command_tip(typed: &str) -> Option<&'static str> {
+    let (_, tip) = COMMANDS.iter().find(|(guesses, _)| guesses.split(", ").any(|guess| guess == typed.trim()))?;
+    Some(tip)
+}
 
 pub(super) fn for_command(path: &CommandPath<'_>) -> Option<String> {
     let word = path.next.as_ref()?;
     let typed = format!("{} {word}", path.words);
-    if let Some((_, tip)) = COMMANDS.iter().find(|(guesses, _)| guesses.split(", ").any(|guess| guess == typed.trim()))
+    if let Some(following_word) = &path.after_next
+        && let Some(tip) = find_command_tip(&format!("{typed} {following_word}"))
     {
-        return Some((*tip).to_owned());
+        return Some(tip.to_owned());
+    }
+    if let Some(tip) = find_command_tip(&typed) {
+        return Some(tip.to_owned());
     }
     let parents = path.command.get_subcommands().filter(|parent| parent.find_subcommand(word).is_some());
     let commands: Vec<String> = parents.map(|parent| format!("`etcd-ha {} {word}`", parent.get_name())).collect();

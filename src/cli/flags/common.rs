@@ -3,7 +3,7 @@
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args, ValueEnum};
 use etcd::version;
-use etcd_ha::inventory::{Host, Inventory, NoSuchHost};
+use etcd_ha::inventory::{Host, Inventory, NoSuchHost, advise_inventory_flag};
 use etcd_ha::report::Detail;
 use semver::Version;
 use std::net::IpAddr;
@@ -112,6 +112,9 @@ pub(crate) fn resolve_leaving_member(inventory: &Inventory, typed: &str) -> Stri
 
 /// Parses a supported etcd version, with or without the `v` of etcd's tags.
 pub(crate) fn release_version(text: &str) -> Result<Version, String> {
+    if let Some(tip) = advise_inventory_flag(text) {
+        return Err(tip);
+    }
     let text = text.strip_prefix(['v', 'V']).unwrap_or(text);
     let version = Version::parse(text).map_err(|_| {
         match Version::parse(&format!("{text}.0")).ok().as_ref().and_then(version::series) {
