@@ -52,7 +52,8 @@ pub fn is_available(
 
 fn is_missing(error: &ReleaseError) -> bool {
     match error {
-        ReleaseError::NotFound { .. } | ReleaseError::Rejected { fault: Fault::NoDigest(_), .. } => true,
+        ReleaseError::NotFound { .. }
+        | ReleaseError::Rejected { fault: Fault::NoDigest(_) | Fault::WebPage { .. }, .. } => true,
         ReleaseError::Status { status, .. } => MISSING_STATUSES.contains(status),
         _ => false,
     }

@@ -40,7 +40,12 @@ pub enum ReleaseError {
     BadDigest { arch: Arch, value: String },
 
     #[error("`{url}` answered with HTTP status {status}")]
-    Status { url: String, status: u16 },
+    Status {
+        url: String,
+        status: u16,
+        /// The server that was asked first, if it has redirected to another one.
+        redirected_from: Option<String>,
+    },
 
     #[error("failed to fetch `{url}`{}", through(proxy.as_ref()))]
     Network {
@@ -80,6 +85,9 @@ pub enum Fault {
     #[error("has no digest of `{0}`")]
     NoDigest(String),
 
+    #[error("is a web page, and `{first_server}` redirects there")]
+    WebPage { first_server: String },
+
     #[error("has SHA-256 {found}, but {origin} says {expected}")]
     WrongDigest { found: String, expected: String, origin: DigestOrigin },
 
@@ -116,6 +124,7 @@ impl Fault {
     fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Self::NoDigest(_) => "give the archive's digest as `release.sha256` in the inventory",
+            Self::WebPage { .. } => "a firewall or proxy has to allow both hosts, without a page for a login",
             Self::WrongDigest { origin: DigestOrigin::Inventory, .. } => {
                 "obtain the archive again, or correct `release.sha256`; a digest there that is only for an architecture \
                  applies to all versions"
@@ -142,6 +151,13 @@ impl Explain for ReleaseError {
                 let general_advice = advise_on_network();
                 return Some(format!(
                     "`{first_server}` redirects there, so a firewall or proxy has to allow both hosts; {general_advice}"
+                ));
+            }
+            // A proxy that blocks a host answers like this, but so does S3 for a missing file.
+            Self::Status { status: 401 | 403 | 451, redirected_from: Some(first_server), .. } => {
+                return Some(format!(
+                    "`{first_server}` redirects there, so a firewall or proxy has to allow both hosts; if it does, check \
+                     that the version exists"
                 ));
             }
             Self::Network { .. } | Self::Status { status: 500.., .. } => return Some(advise_on_network()),

@@ -143,12 +143,22 @@ pub(crate) struct Response {
     pub(crate) start: Option<u64>,
     body: ureq::BodyReader<'static>,
     route: Route,
+    /// Whether the next byte of the body is the first one of the file.
+    is_at_beginning: bool,
 }
 
 impl Response {
     /// Reads the next bytes of the body; 0 at its end. An end before the announced length is a failure.
+    ///
+    /// A web page from another server than the first one is a failure, too. Later checks would only name the first server.
     pub(crate) fn read(&mut self, buffer: &mut [u8]) -> Result<usize, Failure> {
-        self.body.read(buffer).map_err(|error| self.route.failure(error.into()))
+        let length = self.body.read(buffer).map_err(|error| self.route.failure(error.into()))?;
+        let is_web_page = self.is_at_beginning && buffer[..length].trim_ascii_start().starts_with(b"<");
+        self.is_at_beginning = false;
+        if is_web_page && let Some(first_server) = self.route.redirected_from.clone() {
+            return Err(Fault::WebPage { first_server }.of(&self.route.url).into());
+        }
+        Ok(length)
     }
 }
 
@@ -198,7 +208,8 @@ fn accept_response(response: ureq::http::Response<ureq::Body>, route: Route, fro
     let answers_range = from > 0 && matches!(status, 206 | 416);
     if status != 200 && !answers_range {
         let temporary = matches!(status, 408 | 429 | 500 | 502..=504);
-        return Err(Failure { error: ReleaseError::Status { url: route.url, status }, temporary });
+        let error = ReleaseError::Status { url: route.url, status, redirected_from: route.redirected_from };
+        return Err(Failure { error, temporary });
     }
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
     Ok(Response {
@@ -207,6 +218,7 @@ fn accept_response(response: ureq::http::Response<ureq::Body>, route: Route, fro
         start: header("content-range").and_then(range_start),
         body: response.into_body().into_reader(),
         route,
+        is_at_beginning: status == 200,
     })
 }
 

@@ -313,6 +313,28 @@ fn names_the_server_that_fails_after_a_redirect() {
 }
 
 #[test]
+fn names_both_servers_if_the_target_of_a_redirect_is_blocked() {
+    let content = release();
+    let shared_origin = Arc::new(mirror(&content));
+    let answers: [fn() -> Answer; 2] = [|| Answer::status(403), || Answer::whole(b"\n<html>Blocked</html>")];
+    for answer in answers {
+        for blocked_file in [SUMS, TARGET] {
+            let blocker = Server::start(move |_| answer());
+            let (blocker_url, origin) = (blocker.url(""), shared_origin.clone());
+            let front = Server::start(move |request| {
+                let server = if request.target == blocked_file { blocker_url.clone() } else { origin.url("") };
+                Answer::redirect(format!("{server}{}", request.target))
+            });
+            let error = Controller::without_retries().obtain(&url(front.url(TEMPLATE))).unwrap_err();
+            let text = format!("{} {}", error.hint().unwrap(), message(error));
+            assert!(text.contains(&blocker.url(blocked_file)), "{text}");
+            assert!(text.contains(&format!("`{}` redirects there", front.url(""))), "{text}");
+            assert!(text.contains("allow both hosts"), "{text}");
+        }
+    }
+}
+
+#[test]
 fn concurrent_runs_download_an_archive_once() {
     let content = release();
     let controller = Controller::new();
