@@ -6,6 +6,7 @@ use crate::cli::flags::duration::up_to;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use common::text::one_line;
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::ClusterStatus;
 use etcd_ha::diagnosis::status::{data, table};
@@ -74,6 +75,9 @@ impl Status {
             && !context.global.quiet
             && matches!(self.output, OutputFormat::Text | OutputFormat::Wide)
         {
+            if let Some(hint) = &status.access_hint {
+                context.output.err(&format!("hint: {}\n", one_line(hint)));
+            }
             context.output.err(&match status.verdict {
                 _ if status.is_not_deployed() => {
                     format!("hint: to create the cluster, run `etcd-ha deploy -i {file}`\n")

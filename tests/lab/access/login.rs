@@ -80,4 +80,12 @@ pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
         site.lab.read("node02", unmade);
     }
     site.run("deploy").exits(0).is_unchanged(3);
+
+    let refusal = r#"echo 'Please login as the user "ubuntu" rather than the user "ops".' >/etc/refusal
+        sed -i 's|^|command="cat /etc/refusal; exit 142" |' /home/ops/.ssh/authorized_keys
+        systemctl stop etcd"#;
+    for host in 1..=3 {
+        site.lab.read(&node(host), refusal);
+    }
+    site.run("status").exits(3).says(&["set `ssh.user` to `ubuntu`"]);
 }

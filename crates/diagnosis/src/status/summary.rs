@@ -10,6 +10,7 @@ use common::error::Explain as _;
 use common::text::{one_line, whole_seconds};
 use model::cluster::Reach;
 use model::cluster::health::{ClusterHealth, Verdict, quorum};
+use model::host::{HostAccess, HostFailure};
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub struct ClusterStatus {
     pub warnings: Vec<String>,
     /// The credentials of this machine that the members refuse, each with what to do.
     pub refused: Vec<String>,
+    /// What to do about the first host that answers, but does not let this machine run its commands.
+    pub access_hint: Option<String>,
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
     pub schedule: Schedule,
@@ -97,6 +100,12 @@ fn line(finding: &Finding, file: &str) -> String {
     parts.join("; ")
 }
 
+/// Returns the hint of the first failure that is not about a host that is silent or slow.
+fn find_access_hint<'a>(failures: impl Iterator<Item = &'a HostFailure>) -> Option<String> {
+    let mut refusals = failures.filter(|failure| !matches!(failure.access, HostAccess::Silent | HostAccess::Slow));
+    refusals.find_map(|failure| failure.hint.clone())
+}
+
 impl ClusterStatus {
     #[must_use]
     pub fn of(observation: &Observation<'_>, findings: &[Finding]) -> Self {
@@ -122,6 +131,7 @@ impl ClusterStatus {
             problems: Vec::new(),
             warnings: Vec::new(),
             refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),
+            access_hint: find_access_hint(cluster.facts.errors.values()),
             backups: BackupStatus::of_cluster(cluster).map(|backups| {
                 let taken = observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.manual_backup);
                 backups.with_manual(taken, cluster.local.begun.unix_timestamp())

@@ -290,6 +290,7 @@ mod tests {
             reach: None,
             rotation: None,
             refused: Vec::new(),
+            access_hint: None,
             cluster: "prod".into(),
             verdict: Some(Verdict::Healthy),
             serving: 3,
