@@ -1,6 +1,6 @@
 //! What is unsafe about a cluster that was found, and what a takeover would change.
 
-use super::differences::{Takeover, describe_differences};
+use super::differences::{Takeover, changes_addresses, describe_differences};
 use super::member::Member;
 use common::words::quoted;
 use etcd::version;
@@ -134,6 +134,10 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
         .filter(|(_, own)| (own.minor, own.patch) != (runs.minor, runs.patch))
         .map(|(name, own)| format!("{own} on {name}"))
         .collect();
+    let takeovers: Vec<Takeover<'_>> = read
+        .iter()
+        .map(|(member, host, facts)| Takeover { member, host, facts, version: &inventory.version })
+        .collect();
     let mut changes = vec![match runs.minor {
         ..3 => "stop all members, and move the data into a later version by a snapshot".to_owned(),
         _ if *runs != inventory.version => {
@@ -141,6 +145,9 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
         }
         _ if !others.is_empty() => {
             format!("restart each member once, with the cluster's etcd {runs} instead of {}", others.join(", "))
+        }
+        _ if changes_addresses(&takeovers) => {
+            "restart each member once, with the same version and data, and the other addresses below".to_owned()
         }
         _ => "restart each member once, with the same version, data and addresses".to_owned(),
     }];
@@ -169,10 +176,6 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
             format!("let others pass {}, but not list it, so that `etcd` reaches its data", quoted(folder))
         }),
     );
-    let takeovers: Vec<Takeover<'_>> = read
-        .iter()
-        .map(|(member, host, facts)| Takeover { member, host, facts, version: &inventory.version })
-        .collect();
     changes.extend(describe_differences(&takeovers));
     let is_etcds = |path: &&String| ["/member", "/lost+found", "/fixtures"].iter().any(|end| path.ends_with(end));
     let other = members().flat_map(|member| &member.process.in_data).find(|path| !is_etcds(path));

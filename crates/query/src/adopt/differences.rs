@@ -43,6 +43,11 @@ pub fn describe_differences(takeovers: &[Takeover<'_>]) -> Vec<String> {
     phrases
 }
 
+/// Whether a takeover changes any URL on which a member listens, or which a member advertises.
+pub fn changes_addresses(takeovers: &[Takeover<'_>]) -> bool {
+    takeovers.iter().flat_map(list_option_changes).any(|change| change.name.ends_with("-urls"))
+}
+
 /// Returns a phrase for each option that gets another value, with the first such member as the example.
 fn describe_new_values(takeovers: &[Takeover<'_>]) -> Vec<String> {
     let mut examples_by_option = Vec::new();

@@ -1,7 +1,7 @@
 //! Layouts that others use, from their processes to the inventory.
 
 use super::assessment::risks;
-use super::differences::{Takeover, describe_differences};
+use super::differences::{Takeover, changes_addresses, describe_differences};
 use super::inventory_text::{Given, inventory_text, key};
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
@@ -277,6 +277,21 @@ fn an_entry_without_a_name_is_matched_by_its_peer_url() {
 /// Returns the report's lines on the takeover of this member into a version of etcd.
 fn report_takeover(member: &Member, host: &Host, version: &Version) -> String {
     describe_differences(&[Takeover { member, host, facts: &HostFacts::default(), version }]).join("\n")
+}
+
+#[test]
+fn only_a_takeover_that_keeps_all_urls_has_the_same_addresses() {
+    let usual = "--advertise-client-urls http://192.0.2.1:2379 --initial-advertise-peer-urls http://192.0.2.1:2380";
+    for (clients, peers, expected) in [
+        ("http://192.0.2.1:2379,http://127.0.0.1:2379", "http://192.0.2.1:2380", false),
+        ("http://192.0.2.1:2379,http://127.0.0.1:4001", "http://192.0.2.1:2380", true),
+        ("http://192.0.2.1:2379,http://127.0.0.1:2379", "http://192.0.2.1:2380,http://192.0.2.1:7001", true),
+    ] {
+        let member = member(&format!("--listen-client-urls {clients} --listen-peer-urls {peers} {usual}"), "");
+        let (host, version) = (host(&member), Version::new(3, 5, 16));
+        let takeover = Takeover { member: &member, host: &host, facts: &HostFacts::default(), version: &version };
+        assert_eq!(changes_addresses(&[takeover]), expected, "{clients} {peers}");
+    }
 }
 
 /// Returns a line of the survey with the text in Base64.
