@@ -63,7 +63,8 @@ impl EtcdVariables {
         }
         let mut left_out = self.left_out.clone();
         for (name, _) in remaining {
-            left_out.entry("no such setting, or a value that etcd-ha refuses").or_default().push(quoted(&name));
+            let reason = "no such setting, or a value that is invalid or does not fit the file's other settings";
+            left_out.entry(reason).or_default().push(quoted(&name));
         }
         for (reason, names) in left_out {
             carried.notes.push(format!("left out ({reason}): {}", names.join(", ")));
