@@ -13,6 +13,7 @@ use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::Intent;
 use etcd_ha::report::{cluster_folder, state_folder};
+use std::collections::BTreeSet;
 
 /// Stop the cluster permanently, and delete from its hosts what etcd-ha installed.
 #[derive(Debug, Args)]
@@ -74,9 +75,14 @@ fn describe_loss(inventory: &Inventory, deletes_data: bool, snapshots: &Snapshot
     if !deletes_data {
         return text + "It will permanently delete everything listed above, but not the data.";
     }
-    text += "It will permanently delete everything listed above, including all data.";
-    if matches!(snapshots, SnapshotPlace::Unwanted) {
-        text += "\nNo snapshot is taken first.";
+    let data_folders: BTreeSet<&str> = inventory.hosts.iter().map(|host| host.paths.data.as_str()).collect();
+    let data_folders = Vec::from_iter(data_folders).join(", ");
+    text += &format!("It will permanently delete everything listed above, including all data in {data_folders}.");
+    match snapshots {
+        SnapshotPlace::Folder(folder) => text += &format!("\nA snapshot is saved first, in {}.", folder.display()),
+        SnapshotPlace::Unwanted => text += "\nNo snapshot is taken first.",
+        // Without a folder for the snapshot, the run fails before it deletes anything.
+        SnapshotPlace::Nowhere => {}
     }
     text
 }
