@@ -54,6 +54,7 @@ impl CommandLine {
         let is_version =
             |word: &str| word == "--version" || short_flags(word).is_some_and(|flags| flags.ends_with('V'));
         let Some(flag_index) = self.find(at, is_version) else { return parser };
+        // Under its old name `ctl`, that subcommand has always answered the flag itself.
         if self.word(at) == "etcdctl" && self.old_name.is_none() {
             return parser;
         }

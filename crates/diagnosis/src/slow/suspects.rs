@@ -220,16 +220,18 @@ fn silently_replaced(evidence: &Evidence, host: usize, reported: f64) -> Option<
         evidence.bursts().filter(|(_, burst)| burst.symptom == Symptom::Elected && burst.first < reported).collect();
     leaders.sort_by(|(_, one), (_, other)| one.first.total_cmp(&other.first));
     let (successor, election) = leaders.pop()?;
+    let previous_leader = leaders.pop().map(|(leader, _)| leader);
+    // Only the winner logs an election, so a host without a log may have won one that is not in `leaders`.
     let lacks_log = !evidence.hosts[host].has_log_at(election.first);
-    let may_have_led = lacks_log || leaders.last().is_none_or(|(leader, _)| *leader == host);
+    let may_have_led = lacks_log || previous_leader.is_none_or(|leader| leader == host);
     let is_replaced = may_have_led && successor != host && evidence.hosts[successor].is_election(election);
     let is_recent = reported - election.first < 2.0 * PEER_TIMEOUT;
     let is_silent = evidence.hosts[host].is_silent(Span(election.first, reported));
     (is_replaced && is_recent && is_silent).then_some(election.first)
 }
 
-/// Suspects the host's member if the others have just replaced it as their leader, and it does not answer now. The peers need some
-/// seconds to report a silent member, so no log shows such a new fault.
+/// Suspects the host's member if the others have just replaced it as their leader, and it does not answer now. This covers the first
+/// seconds of a fault, in which the peers have logged the election, but no timeout yet.
 fn suspect_unreported_leader(evidence: &Evidence, outages: &[Outage], host: usize) -> Option<Suspect> {
     let Span(_, now) = evidence.period;
     let is_known_as_down = outages.iter().any(|outage| outage.host == host && outage.span.has(now));
