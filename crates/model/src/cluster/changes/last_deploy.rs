@@ -2,7 +2,7 @@
 
 use crate::cluster::state::{Cluster, HostNode};
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
-use crate::host::{Deploy, Deployed, FOUND, HostFacts, SpecRecord, SpecState, Undo};
+use crate::host::{Deploy, Deployed, FOUND, Generation, HostFacts, SpecRecord, SpecState, Undo};
 use crate::inventory::{Host, MemberSpec};
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
@@ -187,10 +187,21 @@ impl HostNode<'_> {
         if state.deployed.generation == generation {
             return true;
         }
+        // The spec has only etcd's version, but the user may have chosen another build of that version.
+        if self.gets_other_release() {
+            return false;
+        }
         // A deploy with several passes may change the spec in another pass.
         let is_last_pass = deploy.target == digest_of_specs(inventory);
         let has_changed_host_already = state.deploy.number == deploy.number;
         is_last_pass && !has_changed_host_already
+    }
+
+    /// Whether the member is to run programs from another archive than now. On a host, each archive has a name of its own.
+    fn gets_other_release(&self) -> bool {
+        let Ok(desired) = self.desired() else { return false };
+        let active_name = self.facts.generation().and_then(Generation::release);
+        active_name.is_some_and(|name| name != desired.release_name(self.facts))
     }
 
     /// The record with which the host activates this generation.
@@ -219,7 +230,19 @@ impl HostNode<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::scene::Scene;
+    use crate::cluster::scene::{Scene, archive};
+
+    #[test]
+    fn a_deploy_with_the_same_spec_counts_only_with_another_build_of_etcd() {
+        for (installed, counts) in [(archive("3.5.16").sha256, false), ("0".repeat(64), true)] {
+            let scene = Scene::deployed()
+                .facts(|facts| facts.releases.get_mut("3.5.16").unwrap().archive_sha256.clone_from(&installed));
+            let cluster = scene.cluster();
+            let deploy = cluster.next_deploy();
+            let record = scene.node(&cluster).next_record(&Occasion::Deploy(deploy.clone()), "staged");
+            assert_eq!(record.states[0].deploy == deploy, counts, "{installed}");
+        }
+    }
 
     #[test]
     fn only_a_later_deploy_hides_the_one_that_changed_a_member() {
