@@ -144,10 +144,12 @@ impl Foreseen {
 
     /// Has the members that are starting come up, once they and the others are a quorum. Returns all hosts with a new process.
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
-        // One that crashes at every start has a process now and then.
         let lacks_quorum = !cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
         let starts = |host: &Host, facts: &HostFacts| {
-            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && (lacks_quorum || !facts.unit.fails_to_start())
+            // A member that crashes at every start has a process now and then. One that only lacks a quorum listens for its peers.
+            let waits_for_quorum = lacks_quorum && facts.network.listening.contains(&host.peer_port);
+            let crashes_again = facts.unit.fails_to_start() && !waits_for_quorum;
+            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !crashes_again
         };
         let runs =
             |(host, facts): &(&Host, &HostFacts)| facts.has_data() && (facts.unit.ready() || starts(host, facts));
@@ -321,5 +323,31 @@ fn new_report(member: MemberId, cluster: ClusterId, version: &Version, before: O
         round_trip: Duration::ZERO,
         wrong_password: false,
         denied: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::scene::{Scene, starting};
+    use crate::cluster::testing::State::{Down, NoLeader};
+
+    #[test]
+    fn without_a_quorum_a_restarted_member_comes_up_only_if_it_listens() {
+        for (what, restarts, listens, comes_up) in [
+            ("a first start", 0, false, true),
+            ("a restarted member that waits for its peers", 5, true, true),
+            ("the moment before the next crash", 5, false, false),
+        ] {
+            let scene = Scene::deployed().members(&[Down, NoLeader, Down]).unobserved("node03").facts(|facts| {
+                starting(facts, None);
+                facts.unit.restarts = restarts;
+                facts.network.listening = if listens { [2379, 2380].into() } else { [].into() };
+            });
+            let mut foreseen = Foreseen::default();
+            foreseen.wait(&scene.cluster());
+            let cluster = scene.cluster().after(&foreseen);
+            assert_eq!(cluster.members.as_ref().unwrap().has_quorum(), comes_up, "{what}");
+        }
     }
 }
