@@ -29,7 +29,7 @@ pub fn only_an_answer_after_the_plan_and_its_warnings_counts() {
     let last_lines: Vec<&str> = screen.lines().rev().take(20).collect();
     let last_words: Vec<&str> = last_lines.iter().rev().flat_map(|line| line.split_whitespace()).collect();
     for stake in ["This stops cluster lab on node01", "all data in /var/lib/etcd.", "A snapshot is saved first, in /"] {
-        assert!(code == Some(130) && last_words.join(" ").contains(stake), "{stake}: {screen}");
+        assert!(code == Some(2) && last_words.join(" ").contains(stake), "{stake}: {screen}");
     }
 
     site.write_settings("heartbeat-interval: 150");
