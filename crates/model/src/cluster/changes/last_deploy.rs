@@ -234,11 +234,18 @@ mod tests {
 
     #[test]
     fn a_deploy_with_the_same_spec_counts_only_with_another_build_of_etcd() {
+        let first = Scene::deployed();
+        let cluster = first.cluster();
+        let node = first.node(&cluster);
+        let first_record =
+            node.next_record(&Occasion::Deploy(cluster.next_deploy()), node.facts.config.active.as_ref().unwrap());
         for (installed, counts) in [(archive("3.5.16").sha256, false), ("0".repeat(64), true)] {
-            let scene = Scene::deployed()
-                .facts(|facts| facts.releases.get_mut("3.5.16").unwrap().archive_sha256.clone_from(&installed));
+            let scene = first.clone().facts(|facts| {
+                facts.config.specs = Some(first_record.clone().into());
+                facts.releases.get_mut("3.5.16").unwrap().archive_sha256.clone_from(&installed);
+            });
             let cluster = scene.cluster();
-            let deploy = cluster.next_deploy();
+            let deploy = Deploy { number: 2, ..cluster.next_deploy() };
             let record = scene.node(&cluster).next_record(&Occasion::Deploy(deploy.clone()), "staged");
             assert_eq!(record.states[0].deploy == deploy, counts, "{installed}");
         }
