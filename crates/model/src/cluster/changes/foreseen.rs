@@ -142,14 +142,31 @@ impl Foreseen {
         Some(WalHead { member, cluster: membership.cluster_id(), had_leader: true })
     }
 
+    /// Ends the short-lived processes of members that crash at every start, while the cluster has no quorum. A member that only lacks
+    /// the quorum does not become ready either, but listens for its peers.
+    fn end_doomed_starts(cluster: &mut Cluster<'_>) {
+        if cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {
+            return;
+        }
+        let mut crashed = Vec::new();
+        for (host, facts) in cluster.observed() {
+            let listens = facts.network.listening.contains(&host.peer_port);
+            if facts.unit.comes_up() && facts.unit.fails_to_start() && !listens {
+                let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ..facts.unit.clone() };
+                crashed.push((host, HostFacts { unit, ..facts.clone() }));
+            }
+        }
+        for (host, facts) in crashed {
+            cluster.facts.replace(&host.name, Arc::new(facts));
+        }
+    }
+
     /// Has the members that are starting come up, once they and the others are a quorum. Returns all hosts with a new process.
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
+        // One that crashes at every start has a process now and then.
         let lacks_quorum = !cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
         let starts = |host: &Host, facts: &HostFacts| {
-            // A member that crashes at every start has a process now and then. One that only lacks a quorum listens for its peers.
-            let waits_for_quorum = lacks_quorum && facts.network.listening.contains(&host.peer_port);
-            let crashes_again = facts.unit.fails_to_start() && !waits_for_quorum;
-            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !crashes_again
+            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && (lacks_quorum || !facts.unit.fails_to_start())
         };
         let runs =
             |(host, facts): &(&Host, &HostFacts)| facts.has_data() && (facts.unit.ready() || starts(host, facts));
@@ -278,6 +295,7 @@ impl Cluster<'_> {
             }
         }
         let Some(list) = &foreseen.list else { return self };
+        Foreseen::end_doomed_starts(&mut self);
         let new = foreseen.come_up(&mut self, list);
         // During a restore, the hosts have data of two clusters.
         if self.local.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {
@@ -348,6 +366,8 @@ mod tests {
             foreseen.wait(&scene.cluster());
             let cluster = scene.cluster().after(&foreseen);
             assert_eq!(cluster.members.as_ref().unwrap().has_quorum(), comes_up, "{what}");
+            let (_, facts) = cluster.observed().next().unwrap();
+            assert_eq!(facts.unit.is_down(), !comes_up, "{what}");
         }
     }
 }
