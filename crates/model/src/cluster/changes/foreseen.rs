@@ -152,7 +152,8 @@ impl Foreseen {
         for (host, facts) in cluster.observed() {
             let listens = facts.network.listening.contains(&host.peer_port);
             if facts.unit.comes_up() && facts.unit.fails_to_start() && !listens {
-                let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ..facts.unit.clone() };
+                // `ready_at` may be the time of a much earlier process, which would make the crash look like a single kill.
+                let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ready_at: 0, ..facts.unit.clone() };
                 crashed.push((host, HostFacts { unit, ..facts.clone() }));
             }
         }
@@ -360,6 +361,8 @@ mod tests {
             let scene = Scene::deployed().members(&[Down, NoLeader, Down]).unobserved("node03").facts(|facts| {
                 starting(facts, None);
                 facts.unit.restarts = restarts;
+                // While `ExecStartPre` runs, systemd has no start time, but still the time at which the unit was last ready.
+                (facts.unit.started_at, facts.unit.ready_at) = (0, 6);
                 facts.network.listening = if listens { [2379, 2380].into() } else { [].into() };
             });
             let mut foreseen = Foreseen::default();
