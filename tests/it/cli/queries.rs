@@ -170,7 +170,8 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
                 "the members were not asked",
                 "the members could not be asked; there are no usable certificates in `prod.pki`\n"
             ),
-            "hint: to see what `deploy` would do, run `etcd-ha plan -i prod.yaml`\n"
+            "hint: node01: check that sshd runs there and listens on port 1\n\
+             hint: to see what `deploy` would do, run `etcd-ha plan -i prod.yaml`\n"
         )
     );
     desk.make_certificates();
@@ -182,7 +183,8 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
                 "no member answers, the quorum is unknown",
                 "backups: none scheduled; set `backup.schedule` in the inventory\n"
             ),
-            "hint: to see why, run `etcd-ha explain -i prod.yaml`\n"
+            "hint: node01: check that sshd runs there and listens on port 1\n\
+             hint: to see why, run `etcd-ha explain -i prod.yaml`\n"
         )
     );
     for line in ["status -i prod.yaml -o json", "-o json status -i prod.yaml"] {

@@ -11,6 +11,7 @@ use common::text::{one_line, whole_seconds};
 use model::cluster::Reach;
 use model::cluster::health::{ClusterHealth, Verdict, quorum};
 use model::host::{HostAccess, HostFailure};
+use std::collections::BTreeMap;
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,10 +101,15 @@ fn line(finding: &Finding, file: &str) -> String {
     parts.join("; ")
 }
 
-/// Returns the hint of the first failure that is not about a host that is silent or slow.
-fn find_access_hint<'a>(failures: impl Iterator<Item = &'a HostFailure>) -> Option<String> {
-    let mut refusals = failures.filter(|failure| !matches!(failure.access, HostAccess::Silent | HostAccess::Slow));
-    refusals.find_map(|failure| failure.hint.clone())
+/// Returns the name and the hint of the first host that has failed for another reason than being silent or slow.
+fn find_access_hint(failures_by_host: &BTreeMap<&str, HostFailure>) -> Option<String> {
+    for (host, failure) in failures_by_host {
+        let has_answered = !matches!(failure.access, HostAccess::Silent | HostAccess::Slow);
+        if has_answered && let Some(hint) = &failure.hint {
+            return Some(format!("{host}: {hint}"));
+        }
+    }
+    None
 }
 
 impl ClusterStatus {
@@ -131,7 +137,7 @@ impl ClusterStatus {
             problems: Vec::new(),
             warnings: Vec::new(),
             refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),
-            access_hint: find_access_hint(cluster.facts.errors.values()),
+            access_hint: find_access_hint(&cluster.facts.errors),
             backups: BackupStatus::of_cluster(cluster).map(|backups| {
                 let taken = observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.manual_backup);
                 backups.with_manual(taken, cluster.local.begun.unix_timestamp())
