@@ -142,16 +142,15 @@ impl Foreseen {
         Some(WalHead { member, cluster: membership.cluster_id(), had_leader: true })
     }
 
-    /// Ends the short-lived processes of members that crash at every start, while the cluster has no quorum. A member that only lacks
-    /// the quorum does not become ready either, but listens for its peers.
+    /// Ends the short-lived processes of members that crash at every start, while the cluster has no quorum.
     fn end_doomed_starts(cluster: &mut Cluster<'_>) {
-        if cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {
+        let has_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
+        if has_quorum {
             return;
         }
         let mut crashed = Vec::new();
         for (host, facts) in cluster.observed() {
-            let listens = facts.network.listening.contains(&host.peer_port);
-            if facts.unit.comes_up() && facts.unit.fails_to_start() && !listens {
+            if facts.unit.comes_up() && will_crash_again(host, facts, has_quorum) {
                 // `ready_at` may be the time of a much earlier process, which would make the crash look like a single kill.
                 let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ready_at: 0, ..facts.unit.clone() };
                 crashed.push((host, HostFacts { unit, ..facts.clone() }));
@@ -164,10 +163,9 @@ impl Foreseen {
 
     /// Has the members that are starting come up, once they and the others are a quorum. Returns all hosts with a new process.
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
-        // One that crashes at every start has a process now and then.
-        let lacks_quorum = !cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
+        let had_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
         let starts = |host: &Host, facts: &HostFacts| {
-            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && (lacks_quorum || !facts.unit.fails_to_start())
+            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !will_crash_again(host, facts, had_quorum)
         };
         let runs =
             |(host, facts): &(&Host, &HostFacts)| facts.has_data() && (facts.unit.ready() || starts(host, facts));
@@ -313,6 +311,16 @@ impl Cluster<'_> {
     }
 }
 
+/// Whether the host's member is in a crash loop, even if it has a process at the moment.
+///
+/// Without a quorum, a healthy member does not become ready either, but it listens for its peers. One that systemd has restarted and
+/// that does not listen yet counts as crashing, so that no preview promises a quorum that depends on it.
+fn will_crash_again(host: &Host, facts: &HostFacts, has_quorum: bool) -> bool {
+    let listens_for_peers = facts.network.listening.contains(&host.peer_port);
+    let only_waits_for_quorum = !has_quorum && listens_for_peers;
+    facts.unit.fails_to_start() && !only_waits_for_quorum
+}
+
 /// Returns the status of the leader, whose database a new member gets, or else that of the member with the largest database.
 fn find_source_of_new_database<'c>(cluster: &'c Cluster<'_>) -> Option<&'c Status> {
     let statuses = cluster.members.as_deref()?.reports().map(|(_, report)| &report.status);
@@ -357,12 +365,15 @@ mod tests {
             ("a first start", 0, false, true),
             ("a restarted member that waits for its peers", 5, true, true),
             ("the moment before the next crash", 5, false, false),
+            ("a member that was killed once, before it listens", 1, false, false),
+            ("the same member a moment later", 1, true, true),
         ] {
             let scene = Scene::deployed().members(&[Down, NoLeader, Down]).unobserved("node03").facts(|facts| {
                 starting(facts, None);
                 facts.unit.restarts = restarts;
                 // While `ExecStartPre` runs, systemd has no start time, but still the time at which the unit was last ready.
-                (facts.unit.started_at, facts.unit.ready_at) = (0, 6);
+                facts.unit.started_at = 0;
+                facts.unit.ready_at = 6;
                 facts.network.listening = if listens { [2379, 2380].into() } else { [].into() };
             });
             let mut foreseen = Foreseen::default();
