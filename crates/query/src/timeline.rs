@@ -82,13 +82,17 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     let mut evidence =
         HostEvidence { name: host.name.clone(), member: id.map(|id| id.to_string()), ..HostEvidence::default() };
     let answers = health.is_some_and(|member| member.probe.report.is_ok());
+    let host_failure = cluster.facts.errors.get(host.name.as_str());
     if facts.is_some_and(|facts| facts.runtime.is_halted()) {
         evidence.present_state = PresentState::Halted;
-    } else if health.is_some() && !answers {
-        evidence.present_state = PresentState::Silent;
+    } else if let Some(member) = health
+        && let Err(error) = &member.probe.report
+    {
+        let host_access = host_failure.map(|failure| failure.access);
+        evidence.present_state = PresentState::after_failed_call(error, host_access);
     }
     let Some(facts) = facts else {
-        evidence.problems.push(match cluster.facts.errors.get(host.name.as_str()) {
+        evidence.problems.push(match host_failure {
             Some(failure) if failure.access != HostAccess::Silent => without_host(&host.name, &failure.message),
             _ => "the host does not answer".to_owned(),
         });

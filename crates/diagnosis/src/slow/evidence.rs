@@ -2,7 +2,9 @@
 
 use super::bursts::Burst;
 use super::counters::Sample;
+use etcd::api::CallError;
 use etcd::symptom::Symptom;
+use model::host::HostAccess;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -39,12 +41,29 @@ pub struct HostEvidence {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PresentState {
+    /// The member answers, if only with a refusal, or it could not be asked.
     #[default]
     Answers,
     /// The kernel shows that the process is stopped, frozen or held by a debugger.
     Halted,
     /// The member does not answer, for any other reason.
     Silent,
+}
+
+impl PresentState {
+    /// Tells from a failed call whether the member is silent. `host_failure` is the reason why its host was not observed, if any.
+    #[must_use]
+    pub fn after_failed_call(error: &CallError, host_failure: Option<HostAccess>) -> Self {
+        let is_silent = match error {
+            CallError::Tcp(_) | CallError::Timeout { .. } | CallError::Broken { .. } => true,
+            // A refused login to the host says nothing about its member.
+            CallError::Ssh(_) => matches!(host_failure, Some(HostAccess::Silent | HostAccess::Slow)),
+            CallError::Forbidden(_) => false,
+            // The member has answered.
+            CallError::Tls(_) | CallError::Refused { .. } | CallError::Stray(_) | CallError::Misplaced(_) => false,
+        };
+        if is_silent { Self::Silent } else { Self::Answers }
+    }
 }
 
 /// A run of etcd-ha.

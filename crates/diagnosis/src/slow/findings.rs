@@ -83,9 +83,7 @@ fn finding(evidence: &Evidence, cause: &SlownessCause, incidents: &[Incident<'_>
     let headline = if matches!(cause, SlownessCause::NoLeader { .. }) {
         format!("{doubt}no leader {repeated}from {from} to {} UTC: {words}", evidence.clock(worst.1))
     } else {
-        // A host that loses its power logs nothing, so only its peers' timeouts tell the time.
-        let is_estimate = matches!(cause, SlownessCause::HostDown(_))
-            || incidents.first().is_some_and(|worst| worst.suspect.is_beginning_estimated);
+        let is_estimate = incidents.first().is_some_and(|worst| worst.suspect.is_beginning_estimated);
         let preposition = if is_estimate { "at about" } else { "at" };
         format!("{doubt}{words} ({repeated}{preposition} {from} UTC{length})")
     };

@@ -51,8 +51,8 @@ fn find_earliest_beginning(evidence: &Evidence, suspect: &Suspect) -> f64 {
             let run = evidence.runs.iter().find(|run| run.command == *command && run.span.meets(suspect.span));
             run.map_or(beginning, |run| beginning.max(run.span.0))
         }
-        // A power cut leaves no message, and memory is short before the kernel kills a process.
-        SlownessCause::HostDown(_) | SlownessCause::OomKill(_) => beginning - ESTIMATE_TOLERANCE,
+        // Memory is short before the kernel kills a process.
+        SlownessCause::OomKill(_) => beginning - ESTIMATE_TOLERANCE,
         _ if suspect.is_beginning_estimated => beginning - ESTIMATE_TOLERANCE,
         _ => beginning,
     }

@@ -119,6 +119,8 @@ fn of_outage(outage: &Outage) -> Suspect {
         _ => outage.span.seconds().clamp(10.0, 60.0),
     };
     let Outage { cause, span, is_certain, reason, .. } = outage.clone();
+    // A host that loses its power logs nothing.
+    let is_beginning_estimated = matches!(cause, SlownessCause::HostDown(_));
     Suspect {
         cause,
         span,
@@ -127,7 +129,7 @@ fn of_outage(outage: &Outage) -> Suspect {
         weight,
         is_outage: true,
         down_host: Some(outage.host),
-        is_beginning_estimated: false,
+        is_beginning_estimated,
     }
 }
 
