@@ -7,6 +7,9 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The advice for a download that fails after one server has redirected it to another.
+const ALLOW_BOTH_HOSTS: &str = "a firewall or proxy has to allow both hosts";
+
 /// Where the expected digest of an archive comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DigestOrigin {
@@ -121,10 +124,10 @@ impl Fault {
         ReleaseError::Rejected { place: place.into(), fault: self }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self {
+    fn hint(&self) -> Option<String> {
+        let hint = match self {
             Self::NoDigest(_) => "give the archive's digest as `release.sha256` in the inventory",
-            Self::WebPage { .. } => "a firewall or proxy has to allow both hosts, without a page for a login",
+            Self::WebPage { .. } => return Some(format!("{ALLOW_BOTH_HOSTS}, without a page for a login")),
             Self::WrongDigest { origin: DigestOrigin::Inventory, .. } => {
                 "obtain the archive again, or correct `release.sha256`; a digest there that is only for an architecture \
                  applies to all versions"
@@ -140,7 +143,8 @@ impl Fault {
             }
             Self::MissingBinary(_) => "a release consists of etcd, etcdctl and, from 3.5 on, etcdutl",
             Self::TooLarge(_) | Self::NoList | Self::UnsafeEntry { .. } => return None,
-        })
+        };
+        Some(hint.to_owned())
     }
 }
 
@@ -149,15 +153,12 @@ impl Explain for ReleaseError {
         let hint = match self {
             Self::Network { redirected_from: Some(first_server), .. } => {
                 let general_advice = advise_on_network();
-                return Some(format!(
-                    "`{first_server}` redirects there, so a firewall or proxy has to allow both hosts; {general_advice}"
-                ));
+                return Some(format!("`{first_server}` redirects there, so {ALLOW_BOTH_HOSTS}; {general_advice}"));
             }
             // A proxy that blocks a host answers like this, but so does S3 for a missing file.
             Self::Status { status: 401 | 403 | 451, redirected_from: Some(first_server), .. } => {
                 return Some(format!(
-                    "`{first_server}` redirects there, so a firewall or proxy has to allow both hosts; if it does, check \
-                     that the version exists"
+                    "`{first_server}` redirects there, so {ALLOW_BOTH_HOSTS}; if it does, check that the version exists"
                 ));
             }
             Self::Network { .. } | Self::Status { status: 500.., .. } => return Some(advise_on_network()),
@@ -173,7 +174,7 @@ impl Explain for ReleaseError {
                  `{version}` and `{arch}` are filled in"
             }
             Self::BadDigest { .. } => "a SHA-256 digest consists of 64 hexadecimal digits",
-            Self::Rejected { fault, .. } => fault.hint()?,
+            Self::Rejected { fault, .. } => return fault.hint(),
             Self::Changed(_) | Self::Io { .. } => return None,
         };
         Some(hint.to_owned())

@@ -7,6 +7,7 @@ mod available;
 pub mod fake;
 mod local;
 mod remote;
+mod routes;
 pub mod server;
 
 use std::collections::BTreeMap;
