@@ -67,7 +67,12 @@ impl<'a> CommandPath<'a> {
             args.append(&mut inventory);
         }
         args.extend_from_slice(rest);
-        let after_next = next.as_ref().and(rest.get(1)).map(|word| word.to_string_lossy().into_owned());
+        let mut after_next = None;
+        if next.is_some()
+            && let [_next, following_word, ..] = rest
+        {
+            after_next = Some(following_word.to_string_lossy().into_owned());
+        }
         Self { command, words: words.join(" "), next, after_next, args }
     }
 }

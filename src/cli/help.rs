@@ -35,8 +35,8 @@ pub(super) fn find<'a>(root: &'a Command, words: &[String], topics: &[&str]) -> 
                 }
                 None => format!("`etcd-ha {parent} --help` lists them"),
             };
-            let path =
-                CommandPath { command, words: parent, next: Some(word.clone()), after_next: None, args: Vec::new() };
+            let after_next = words.get(depth + 1).cloned();
+            let path = CommandPath { command, words: parent, next: Some(word.clone()), after_next, args: Vec::new() };
             let hint = for_command(&path).unwrap_or(hint);
             usage(format!("there is no {what} {}{of}", quoted(word)), hint)
         })?;

@@ -67,6 +67,7 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("--limit", "hosts", "give the hosts as arguments"),
     ("--host", "hosts", "give the hosts as arguments"),
     ("--version", "inventory", ETCD_VERSION_TIP),
+    // Only `init` has this argument. That command writes an inventory, so it has no `-i`.
     ("--version", "production", ETCD_VERSION_TIP),
 ];
 

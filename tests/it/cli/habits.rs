@@ -19,6 +19,8 @@ fn mistakes_get_a_tip() {
     for (line, tip) in [
         ("snapshot save a.db", "`etcd-ha backup`"),
         ("snapshot restore a.db", "`etcd-ha restore`"),
+        ("help snapshot restore", "`etcd-ha restore`"),
+        ("help member remove", "`etcd-ha remove HOST`"),
         ("snapshot status a.db", "`etcd-ha backup verify`"),
         ("member list", "`etcd-ha status`"),
         ("member add node04", "add the host to the inventory"),
