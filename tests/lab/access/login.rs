@@ -3,6 +3,10 @@
 use crate::members::{Members, node};
 use crate::site::{RELAYED, Site};
 
+/// Makes the key of the user `ops` print what cloud images print for the wrong user. Keeps the old file as `authorized_keys.before`.
+const REFUSE_AS_CLOUD_IMAGE: &str = r#"echo 'Please login as the user "ubuntu" rather than the user "ops".' >/etc/refusal
+    sed -i.before 's|^|command="cat /etc/refusal; exit 142" |' /home/ops/.ssh/authorized_keys"#;
+
 pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
     let site = Site::up(3);
     let mut inventory = site.inventory(1..=3);
@@ -63,8 +67,7 @@ pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
             ["commands cannot be run as `ops`", "This account is currently not available"],
         ),
         (
-            r#"echo 'Please login as the user "ubuntu" rather than the user "ops".' >/etc/refusal
-               sed -i.before 's|^|command="cat /etc/refusal; exit 142" |' /home/ops/.ssh/authorized_keys"#,
+            REFUSE_AS_CLOUD_IMAGE,
             "mv /home/ops/.ssh/authorized_keys.before /home/ops/.ssh/authorized_keys",
             ["commands cannot be run as `ops`", "set `ssh.user` to `ubuntu`"],
         ),
@@ -81,11 +84,9 @@ pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
     }
     site.run("deploy").exits(0).is_unchanged(3);
 
-    let refusal = r#"echo 'Please login as the user "ubuntu" rather than the user "ops".' >/etc/refusal
-        sed -i 's|^|command="cat /etc/refusal; exit 142" |' /home/ops/.ssh/authorized_keys
-        systemctl stop etcd"#;
     for host in 1..=3 {
-        site.lab.read(&node(host), refusal);
+        site.lab.read(&node(host), REFUSE_AS_CLOUD_IMAGE);
+        site.lab.read(&node(host), "systemctl stop etcd");
     }
     site.run("status").exits(3).says(&["set `ssh.user` to `ubuntu`"]);
 }

@@ -288,7 +288,8 @@ fn only_a_takeover_that_keeps_all_urls_has_the_same_addresses() {
         ("http://192.0.2.1:2379,http://127.0.0.1:2379", "http://192.0.2.1:2380,http://192.0.2.1:7001", true),
     ] {
         let member = member(&format!("--listen-client-urls {clients} --listen-peer-urls {peers} {usual}"), "");
-        let (host, version) = (host(&member), Version::new(3, 5, 16));
+        let host = host(&member);
+        let version = Version::new(3, 5, 16);
         let takeover = Takeover { member: &member, host: &host, facts: &HostFacts::default(), version: &version };
         assert_eq!(changes_addresses(&[takeover]), expected, "{clients} {peers}");
     }
