@@ -43,7 +43,7 @@ pub struct HostEvidence {
 pub enum PresentState {
     /// The member answers, if only with a refusal, or it could not be asked.
     #[default]
-    Answers,
+    NoKnownFault,
     /// The kernel shows that the process is stopped, frozen or held by a debugger.
     Halted,
     /// The member does not answer, for any other reason.
@@ -58,11 +58,12 @@ impl PresentState {
             CallError::Tcp(_) | CallError::Timeout { .. } | CallError::Broken { .. } => true,
             // A refused login to the host says nothing about its member.
             CallError::Ssh(_) => matches!(host_failure, Some(HostAccess::Silent | HostAccess::Slow)),
+            // sshd allows no tunnel, so the member was not asked.
             CallError::Forbidden(_) => false,
             // The member has answered.
             CallError::Tls(_) | CallError::Refused { .. } | CallError::Stray(_) | CallError::Misplaced(_) => false,
         };
-        if is_silent { Self::Silent } else { Self::Answers }
+        if is_silent { Self::Silent } else { Self::NoKnownFault }
     }
 }
 

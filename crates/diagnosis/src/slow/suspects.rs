@@ -243,7 +243,7 @@ fn suspect_unreported_leader(evidence: &Evidence, outages: &[Outage], host: usiz
         return None;
     }
     let (cause, reason) = match evidence.hosts[host].present_state {
-        PresentState::Answers => return None,
+        PresentState::NoKnownFault => return None,
         PresentState::Halted => (SlownessCause::Frozen(host), "its process is still halted"),
         PresentState::Silent => (SlownessCause::Undecided(Some(host)), "it has not answered since the last election"),
     };

@@ -44,7 +44,7 @@ fn a_leader_that_no_peer_has_reported_yet_gets_the_election_after_a_deploy() {
         ("a leader that hangs", 0, PresentState::Silent, true, "slow"),
         ("a leader whose host is dead", 0, PresentState::Silent, false, "slow"),
         ("a suspended follower", 2, PresentState::Halted, true, "own-run"),
-        ("no fault", 0, PresentState::Answers, true, "own-run"),
+        ("no fault", 0, PresentState::NoKnownFault, true, "own-run"),
     ] {
         let elections = vec![(0, 101, Elected, 0), (1, 104, Elected, 0)];
         let mut evidence = hour(&[start(0, 100), start(1, 100), start(2, 100), elections].concat());

@@ -142,8 +142,8 @@ impl Foreseen {
         Some(WalHead { member, cluster: membership.cluster_id(), had_leader: true })
     }
 
-    /// Ends the short-lived processes of members that crash at every start, while the cluster has no quorum.
-    fn end_doomed_starts(cluster: &mut Cluster<'_>) {
+    /// In a cluster without a quorum, changes the facts of members in a crash loop to those after their next crash.
+    fn foresee_crashes(cluster: &mut Cluster<'_>) {
         let has_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
         if has_quorum {
             return;
@@ -151,7 +151,7 @@ impl Foreseen {
         let mut crashed = Vec::new();
         for (host, facts) in cluster.observed() {
             if facts.unit.comes_up() && will_crash_again(host, facts, has_quorum) {
-                // `ready_at` may be the time of a much earlier process, which would make the crash look like a single kill.
+                // A process that had been ready is expected to come up again. `ready_at: 0` says that this one never was.
                 let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ready_at: 0, ..facts.unit.clone() };
                 crashed.push((host, HostFacts { unit, ..facts.clone() }));
             }
@@ -294,7 +294,7 @@ impl Cluster<'_> {
             }
         }
         let Some(list) = &foreseen.list else { return self };
-        Foreseen::end_doomed_starts(&mut self);
+        Foreseen::foresee_crashes(&mut self);
         let new = foreseen.come_up(&mut self, list);
         // During a restore, the hosts have data of two clusters.
         if self.local.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {

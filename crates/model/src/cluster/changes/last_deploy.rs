@@ -191,7 +191,8 @@ impl HostNode<'_> {
         if self.gets_other_release() {
             return false;
         }
-        // A deploy with several passes may change the spec in another pass.
+        // A deploy may have several passes, each with its own inventory. Only the last of these has the specs of `deploy.target`.
+        // The deploy counts if a later pass may still change this host's spec, or an earlier one has done so.
         let is_last_pass = deploy.target == digest_of_specs(inventory);
         let has_changed_host_already = state.deploy.number == deploy.number;
         is_last_pass && !has_changed_host_already
