@@ -121,7 +121,8 @@ fn bypasses_the_proxy() {
 #[test]
 fn bypasses_the_proxy_for_a_range_of_addresses() {
     let content = release();
-    let (server, proxy) = (mirror(&content), Server::start(|_| Answer::status(502)));
+    let server = mirror(&content);
+    let proxy = Server::start(|_| Answer::status(502));
     let mut controller = Controller::new();
     controller.network.proxy = self::proxy(&proxy.url(""));
     controller.network.no_proxy = "example.net, 127.0.0.0/8".to_owned();
