@@ -17,7 +17,7 @@ use etcd_ha::diagnosis::remedy::Remedy;
 use etcd_ha::operations::{Evidence, Request, verify};
 
 /// A host that no inventory and no fault uses.
-const FRESH_HOST: usize = MAX_HOSTS - 1;
+pub const FRESH_HOST: usize = MAX_HOSTS - 1;
 
 /// Consecutive seeds go through all faults.
 pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {

@@ -2,8 +2,9 @@
 
 use crate::breakage::BREAKAGES;
 use crate::command::Command;
-use crate::host_files::Variant;
+use crate::host_files::{MAX_HOSTS, Variant, name};
 use crate::invariants::Violation;
+use crate::previews::FRESH_HOST;
 use crate::random::Random;
 use crate::runner::Runner;
 use crate::screens::Reader;
@@ -50,6 +51,11 @@ impl Sequence<'_> {
                     Printed::Start(limit) if limit.is_empty() => continue,
                     Printed::Start(limit) => {
                         Request { limit: limit.clone(), ..Command::Playbook("start").request(inventory.clone(), 0) }
+                    }
+                    // The user puts a new host in place of `NAME=ADDRESS`.
+                    Printed::ReplaceWithNew(old) => {
+                        let host = (0..MAX_HOSTS).find(|place| name(*place) == *old).expect("a host");
+                        Command::Replace { host, with: Some(FRESH_HOST) }.request(inventory.clone(), 0)
                     }
                     other => Command::printed(other).request(inventory.clone(), 0),
                 };
