@@ -14,6 +14,7 @@ use etcd_ha::diagnosis::cause::Cause;
 use etcd_ha::diagnosis::command::{Command as Printed, Source};
 use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::diagnosis::remedy::Remedy;
+use etcd_ha::engine::{Failure, RaisedBy};
 use etcd_ha::operations::{Evidence, Request, verify};
 
 /// A host that no inventory and no fault uses.
@@ -88,8 +89,14 @@ async fn find_failure_of_dry_run(sequence: &Sequence<'_>, command: &Command) -> 
         Err(error) => return Some(line(&error)),
     };
     match run.failures.first() {
-        Some(failure) if failure.exit() == ExitStatus::Unhealthy && !run.plan.is_empty() => None,
+        Some(failure) if is_fault_after_changes(failure) && !run.plan.is_empty() => None,
         Some(failure) => Some(line(failure)),
         None => run.plan.rolling.into_iter().find(|member| !member.is_open).map(|member| member.gate),
     }
+}
+
+/// Whether the planner or the final health check reports an unhealthy cluster. Any other task that does so cannot make its change.
+fn is_fault_after_changes(failure: &Failure) -> bool {
+    let follows_the_changes = failure.raised_by == RaisedBy::Planner || failure.task == "health";
+    follows_the_changes && failure.exit() == ExitStatus::Unhealthy
 }
