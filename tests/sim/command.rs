@@ -1,7 +1,7 @@
 //! The commands of a sequence, and how the user chooses the next one.
 
 use crate::folder::Folder;
-use crate::host_files::{MAX_HOSTS, address, name, place};
+use crate::host_files::{MAX_HOSTS, address, name, place, place_of_name};
 use crate::random::Random;
 use crate::site::Site;
 use crate::trust::onwards;
@@ -162,7 +162,7 @@ impl Command {
         let value = |flag: &str| words.iter().skip_while(|word| **word != flag).nth(1).copied();
         let host = |word: &str| match word.split_once('=') {
             Some((_, address)) => place(address),
-            None => (0..MAX_HOSTS).find(|place| name(*place) == word).expect("a host"),
+            None => place_of_name(word),
         };
         let without = value("--without").iter().flat_map(|hosts| hosts.split(',')).map(host).collect();
         let data = match words[..] {

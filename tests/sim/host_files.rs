@@ -244,6 +244,11 @@ pub fn name(place: usize) -> String {
     format!("node{:02}", place + 1)
 }
 
+/// The inverse of `name`.
+pub fn place_of_name(host: &str) -> usize {
+    (0..MAX_HOSTS).find(|place| name(*place) == host).expect("the name of a host")
+}
+
 pub fn address(place: usize) -> String {
     format!("10.19.0.{}", place + 55)
 }

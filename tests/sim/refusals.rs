@@ -2,7 +2,7 @@
 
 use crate::breakage::BREAKAGES;
 use crate::command::Command;
-use crate::host_files::{MAX_HOSTS, Variant, name};
+use crate::host_files::{Variant, place_of_name};
 use crate::invariants::Violation;
 use crate::previews::FRESH_HOST;
 use crate::random::Random;
@@ -54,7 +54,7 @@ impl Sequence<'_> {
                     }
                     // The user puts a new host in place of `NAME=ADDRESS`.
                     Printed::ReplaceWithNew(old) => {
-                        let host = (0..MAX_HOSTS).find(|place| name(*place) == *old).expect("a host");
+                        let host = place_of_name(old);
                         Command::Replace { host, with: Some(FRESH_HOST) }.request(inventory.clone(), 0)
                     }
                     other => Command::printed(other).request(inventory.clone(), 0),

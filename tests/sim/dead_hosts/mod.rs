@@ -6,7 +6,7 @@ mod table;
 use self::table::{Expected, Row, TABLE};
 use crate::command::Command;
 use crate::fault::Fault;
-use crate::host_files::{MAX_HOSTS, Variant, inventory_text, name};
+use crate::host_files::{MAX_HOSTS, Variant, inventory_text, name, place_of_name};
 use crate::machine::Time;
 use crate::random::Random;
 use crate::runner::Runner;
@@ -89,7 +89,7 @@ fn read_command(sequence: &Sequence<'_>, line: &str) -> Command {
     let mut words: Vec<&str> = line.split(' ').collect();
     match words[..] {
         ["replace", old, "--with", _] => {
-            let host = (0..MAX_HOSTS).find(|place| name(*place) == old).unwrap();
+            let host = place_of_name(old);
             Command::Replace { host, with: find_spare_host(sequence) }
         }
         ["backup", "put-back"] | ["undelete"] => Command::PutBack,
