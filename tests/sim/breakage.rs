@@ -9,8 +9,8 @@ use crate::site::Site;
 use etcd_ha::inventory::PeerScheme;
 use etcd_ha::operations::Data;
 
-/// A host that no inventory has.
-const SPARE: usize = MAX_HOSTS - 1;
+/// A host that no inventory has. Members that are added by hand get its address.
+pub const SPARE: usize = MAX_HOSTS - 1;
 
 #[derive(Clone, Copy)]
 pub enum Breakage {

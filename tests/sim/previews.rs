@@ -1,6 +1,6 @@
 //! Advice previews a command on the observation at hand. That has to accept and refuse what `--dry-run` does on the hosts.
 
-use crate::breakage::BREAKAGES;
+use crate::breakage::{BREAKAGES, SPARE};
 use crate::command::Command;
 use crate::controller::Sim;
 use crate::host_files::{MAX_HOSTS, Variant, name};
@@ -17,9 +17,6 @@ use etcd_ha::diagnosis::remedy::Remedy;
 use etcd_ha::engine::{Failure, RaisedBy};
 use etcd_ha::operations::{Evidence, Request, verify};
 
-/// A host that no inventory and no fault uses.
-pub const FRESH_HOST: usize = MAX_HOSTS - 1;
-
 /// Consecutive seeds go through all faults.
 pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
     let mut random = Random::new(seed);
@@ -34,9 +31,24 @@ pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<V
         for printed in list_commands(&name(broken_host), &name((broken_host + 1) % size)) {
             compare_verdicts(sequence, &printed, &Command::printed(&printed)).await;
         }
-        let move_to_fresh_host = Command::Replace { host: broken_host, with: Some(FRESH_HOST) };
+        let fresh_host = find_fresh_host(sequence).expect("one fault leaves a host unused");
+        let move_to_fresh_host = Command::Replace { host: broken_host, with: Some(fresh_host) };
         compare_verdicts(sequence, &Printed::ReplaceWithNew(name(broken_host)), &move_to_fresh_host).await;
     })
+}
+
+/// Returns the place of a host that is neither in the inventory nor in etcd's member list. Advice means such a host by
+/// `NAME=ADDRESS`.
+pub fn find_fresh_host(sequence: &Sequence<'_>) -> Option<usize> {
+    let inventory_hosts = sequence.hosts();
+    let site = sequence.site.borrow();
+    for place in (0..MAX_HOSTS).rev() {
+        let is_in_member_list = site.clusters.iter().any(|cluster| cluster.at(place).is_some());
+        if !inventory_hosts.contains(&place) && !is_in_member_list {
+            return Some(place);
+        }
+    }
+    None
 }
 
 fn list_commands(broken_host: &str, other_host: &str) -> Vec<Printed> {
@@ -99,4 +111,27 @@ async fn find_failure_of_dry_run(sequence: &Sequence<'_>, command: &Command) -> 
 fn is_fault_after_changes(failure: &Failure) -> bool {
     let follows_the_changes = failure.raised_by == RaisedBy::Planner || failure.task == "health";
     follows_the_changes && failure.exit() == ExitStatus::Unhealthy
+}
+
+/// A voter that was added by hand and never started blocks each join but that of its own host.
+#[test]
+fn beside_a_voter_that_never_started_a_member_can_move_only_to_that_voters_host() {
+    let voter_added = BREAKAGES.iter().position(|(fault, _)| *fault == "voter-added").unwrap();
+    for size in [3, 5] {
+        let (violation, _) = Runner::new().on_cluster(size, 1, false, async |sequence| {
+            sequence.pause(1000).await;
+            sequence.break_cluster(&[(voter_added, 1)]).await;
+
+            let to_fresh_host = Command::Replace { host: 1, with: find_fresh_host(sequence) };
+            let failure = find_failure_of_dry_run(sequence, &to_fresh_host).await.expect("a refusal");
+            assert!(failure.contains("all voters have to be up to add a member"), "{failure}");
+            compare_verdicts(sequence, &Printed::ReplaceWithNew(name(1)), &to_fresh_host).await;
+
+            let to_voters_host = Command::Replace { host: 1, with: Some(SPARE) };
+            assert_eq!(sequence.run(&to_voters_host, true).await, Some(ExitStatus::Done));
+            let voters = sequence.site.borrow().clusters[0].voters();
+            assert!(voters.len() == size && voters.contains(&SPARE) && !voters.contains(&1), "{voters:?}");
+        });
+        assert_eq!(violation.map(|violation| violation.what), None);
+    }
 }

@@ -1,10 +1,10 @@
 //! Breaks a cluster, previews commands that do not fit, and then previews what their refusals advise.
 
-use crate::breakage::BREAKAGES;
+use crate::breakage::{BREAKAGES, SPARE};
 use crate::command::Command;
 use crate::host_files::{Variant, place_of_name};
 use crate::invariants::Violation;
-use crate::previews::FRESH_HOST;
+use crate::previews::find_fresh_host;
 use crate::random::Random;
 use crate::runner::Runner;
 use crate::screens::Reader;
@@ -55,7 +55,9 @@ impl Sequence<'_> {
                     // The user puts a new host in place of `NAME=ADDRESS`.
                     Printed::ReplaceWithNew(old) => {
                         let host = place_of_name(old);
-                        Command::Replace { host, with: Some(FRESH_HOST) }.request(inventory.clone(), 0)
+                        // Two faults can use up all simulated hosts. The spare one at least has no data.
+                        let new_host = find_fresh_host(self).unwrap_or(SPARE);
+                        Command::Replace { host, with: Some(new_host) }.request(inventory.clone(), 0)
                     }
                     other => Command::printed(other).request(inventory.clone(), 0),
                 };
