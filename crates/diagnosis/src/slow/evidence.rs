@@ -57,7 +57,7 @@ impl PresentState {
         let is_silent = match error {
             CallError::Tcp(_) | CallError::Timeout { .. } | CallError::Broken { .. } => true,
             // A refused login to the host says nothing about its member.
-            CallError::Ssh(_) => matches!(host_failure, Some(HostAccess::Silent | HostAccess::Slow)),
+            CallError::Ssh(_) => host_failure.is_some_and(HostAccess::is_unresponsive),
             // sshd allows no tunnel, so the member was not asked.
             CallError::Forbidden(_) => false,
             // The member has answered.

@@ -10,7 +10,7 @@ use common::error::Explain as _;
 use common::text::{one_line, whole_seconds};
 use model::cluster::Reach;
 use model::cluster::health::{ClusterHealth, Verdict, quorum};
-use model::host::{HostAccess, HostFailure};
+use model::host::HostFailure;
 use std::collections::BTreeMap;
 use time::OffsetDateTime;
 
@@ -104,7 +104,7 @@ fn line(finding: &Finding, file: &str) -> String {
 /// Returns the name and the hint of the first host that has failed for another reason than being silent or slow.
 fn find_access_hint(failures_by_host: &BTreeMap<&str, HostFailure>) -> Option<String> {
     for (host, failure) in failures_by_host {
-        let has_answered = !matches!(failure.access, HostAccess::Silent | HostAccess::Slow);
+        let has_answered = !failure.access.is_unresponsive();
         if has_answered && let Some(hint) = &failure.hint {
             return Some(format!("{host}: {hint}"));
         }

@@ -17,6 +17,14 @@ pub enum HostAccess {
     Unreadable,
 }
 
+impl HostAccess {
+    /// Whether the host has given no answer in time, as opposed to a refusal or an error.
+    #[must_use]
+    pub fn is_unresponsive(self) -> bool {
+        matches!(self, Self::Silent | Self::Slow)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostFailure {
     pub access: HostAccess,
