@@ -144,13 +144,12 @@ impl Foreseen {
 
     /// In a cluster without a quorum, changes the facts of members in a crash loop to those after their next crash.
     fn foresee_crashes(cluster: &mut Cluster<'_>) {
-        let has_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
-        if has_quorum {
+        if cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {
             return;
         }
         let mut crashed = Vec::new();
         for (host, facts) in cluster.observed() {
-            if facts.unit.comes_up() && will_crash_again(host, facts, has_quorum) {
+            if facts.unit.comes_up() && will_crash_without_quorum(host, facts) {
                 // A process that had been ready is expected to come up again. `ready_at: 0` says that this one never was.
                 let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ready_at: 0, ..facts.unit.clone() };
                 crashed.push((host, HostFacts { unit, ..facts.clone() }));
@@ -165,7 +164,9 @@ impl Foreseen {
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
         let had_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
         let starts = |host: &Host, facts: &HostFacts| {
-            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !will_crash_again(host, facts, had_quorum)
+            let will_crash =
+                if had_quorum { facts.unit.fails_to_start() } else { will_crash_without_quorum(host, facts) };
+            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !will_crash
         };
         let runs =
             |(host, facts): &(&Host, &HostFacts)| facts.has_data() && (facts.unit.ready() || starts(host, facts));
@@ -311,14 +312,13 @@ impl Cluster<'_> {
     }
 }
 
-/// Whether the host's member is in a crash loop, even if it has a process at the moment.
+/// Whether the host's member, in a cluster without a quorum, is in a crash loop, even if it has a process at the moment.
 ///
 /// Without a quorum, a healthy member does not become ready either, but it listens for its peers. One that systemd has restarted and
 /// that does not listen yet counts as crashing, so that no preview promises a quorum that depends on it.
-fn will_crash_again(host: &Host, facts: &HostFacts, has_quorum: bool) -> bool {
+fn will_crash_without_quorum(host: &Host, facts: &HostFacts) -> bool {
     let listens_for_peers = facts.network.listening.contains(&host.peer_port);
-    let only_waits_for_quorum = !has_quorum && listens_for_peers;
-    facts.unit.fails_to_start() && !only_waits_for_quorum
+    facts.unit.fails_to_start() && !listens_for_peers
 }
 
 /// Returns the status of the leader, whose database a new member gets, or else that of the member with the largest database.
