@@ -102,6 +102,19 @@ fn a_beginning_that_only_timeouts_tell_is_given_as_an_estimate() {
 }
 
 #[test]
+fn an_election_moves_the_estimated_beginning_of_an_outage_by_a_few_seconds_at_most() {
+    let reports = vec![(1, 110, PeerTimeout("a".into()), 0), (2, 110, PeerTimeout("a".into()), 0)];
+    for (election_time, expected) in
+        [(105, "(at about 00:01:43 UTC"), (101, "(at about 00:01:41 UTC"), (90, "(at about 00:01:43 UTC")]
+    {
+        let evidence = hour(&[vec![(1, election_time, Elected, 0)], reports.clone(), start(0, 130)].concat());
+        let all = findings(&evidence, "x");
+        let outage = all.iter().find(|finding| finding.cause.kind() == "past-outage").expect("the outage of `a`");
+        assert!(outage.headline().contains(expected), "{election_time}: {}", outage.headline());
+    }
+}
+
+#[test]
 fn no_cause_gets_an_election_from_before_its_beginning() {
     let large = |is_write| Expensive { prefix: String::new(), client: None, is_write };
     for later_messages in [
