@@ -37,8 +37,8 @@ pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<V
     })
 }
 
-/// Returns the place of a host that is neither in the inventory nor in etcd's member list. Advice means such a host by
-/// `NAME=ADDRESS`.
+/// Returns the index of a simulated host that is neither in the inventory nor in etcd's member list. Such a host can fill the
+/// placeholder in a printed `replace --with NAME=ADDRESS`.
 pub fn find_fresh_host(sequence: &Sequence<'_>) -> Option<usize> {
     let inventory_hosts = sequence.hosts();
     let site = sequence.site.borrow();

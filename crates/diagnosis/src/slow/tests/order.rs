@@ -103,14 +103,19 @@ fn a_beginning_that_only_timeouts_tell_is_given_as_an_estimate() {
 
 #[test]
 fn an_election_moves_the_estimated_beginning_of_an_outage_by_a_few_seconds_at_most() {
-    let reports = vec![(1, 110, PeerTimeout("a".into()), 0), (2, 110, PeerTimeout("a".into()), 0)];
-    for (election_time, expected) in
-        [(105, "(at about 00:01:43 UTC"), (101, "(at about 00:01:41 UTC"), (90, "(at about 00:01:43 UTC")]
-    {
-        let evidence = hour(&[vec![(1, election_time, Elected, 0)], reports.clone(), start(0, 130)].concat());
+    // At 00:01:50, two peers report a timeout of `a`. That alone dates the outage to 00:01:43.
+    let timeouts = vec![(1, 110, PeerTimeout("a".into()), 0), (2, 110, PeerTimeout("a".into()), 0)];
+    let return_of_a = start(0, 130);
+    for (what, election_second, expected) in [
+        ("an election after the estimate", 105, "(at about 00:01:43 UTC"),
+        ("an election 2 s before the estimate", 101, "(at about 00:01:41 UTC"),
+        ("an election too early to belong to the outage", 90, "(at about 00:01:43 UTC"),
+    ] {
+        let election = vec![(1, election_second, Elected, 0)];
+        let evidence = hour(&[election, timeouts.clone(), return_of_a.clone()].concat());
         let all = findings(&evidence, "x");
         let outage = all.iter().find(|finding| finding.cause.kind() == "past-outage").expect("the outage of `a`");
-        assert!(outage.headline().contains(expected), "{election_time}: {}", outage.headline());
+        assert!(outage.headline().contains(expected), "{what}: {}", outage.headline());
     }
 }
 

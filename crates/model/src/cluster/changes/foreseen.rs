@@ -149,7 +149,7 @@ impl Foreseen {
         }
         let mut crashed = Vec::new();
         for (host, facts) in cluster.observed() {
-            if facts.unit.comes_up() && will_crash_without_quorum(host, facts) {
+            if facts.unit.comes_up() && is_crashing_without_quorum(host, facts) {
                 // A process that had been ready is expected to come up again. `ready_at: 0` says that this one never was.
                 let unit = UnitState { sub: "auto-restart".into(), main_pid: 0, ready_at: 0, ..facts.unit.clone() };
                 crashed.push((host, HostFacts { unit, ..facts.clone() }));
@@ -164,9 +164,9 @@ impl Foreseen {
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
         let had_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
         let starts = |host: &Host, facts: &HostFacts| {
-            let will_crash =
-                if had_quorum { facts.unit.fails_to_start() } else { will_crash_without_quorum(host, facts) };
-            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !will_crash
+            let is_crashing =
+                if had_quorum { facts.unit.fails_to_start() } else { is_crashing_without_quorum(host, facts) };
+            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && !is_crashing
         };
         let runs =
             |(host, facts): &(&Host, &HostFacts)| facts.has_data() && (facts.unit.ready() || starts(host, facts));
@@ -312,11 +312,11 @@ impl Cluster<'_> {
     }
 }
 
-/// Whether the host's member, in a cluster without a quorum, is in a crash loop, even if it has a process at the moment.
+/// Whether the host's member is in a crash loop, even if it has a process at the moment. Only for a cluster without a quorum.
 ///
-/// Without a quorum, a healthy member does not become ready either, but it listens for its peers. One that systemd has restarted and
-/// that does not listen yet counts as crashing, so that no preview promises a quorum that depends on it.
-fn will_crash_without_quorum(host: &Host, facts: &HostFacts) -> bool {
+/// In such a cluster no member finishes its start, so the unit's state is not enough. A healthy member listens for its peers. A
+/// restarted one that does not listen yet counts as crashing, so that no preview promises a quorum that depends on it.
+fn is_crashing_without_quorum(host: &Host, facts: &HostFacts) -> bool {
     let listens_for_peers = facts.network.listening.contains(&host.peer_port);
     facts.unit.fails_to_start() && !listens_for_peers
 }
