@@ -63,6 +63,11 @@ pub fn all_faults() -> Vec<(&'static str, Breakage)> {
     [&BREAKAGES[..], &LOGIN_FAULTS].concat()
 }
 
+/// Returns the index in `all_faults` of the fault with this name.
+pub fn index_of_fault(name: &str) -> usize {
+    all_faults().iter().position(|(fault, _)| *fault == name).expect("the name of a fault")
+}
+
 fn restore(_: usize) -> Command {
     Command::Restore {
         data: Data::Backup { name: Some("latest".to_owned()), again: true, other_cluster: false },

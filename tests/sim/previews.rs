@@ -1,6 +1,6 @@
 //! Advice previews a command on the observation at hand. That has to accept and refuse what `--dry-run` does on the hosts.
 
-use crate::breakage::{BREAKAGES, SPARE};
+use crate::breakage::{BREAKAGES, SPARE, index_of_fault};
 use crate::command::Command;
 use crate::controller::Sim;
 use crate::host_files::{MAX_HOSTS, Variant, name};
@@ -37,14 +37,14 @@ pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<V
     })
 }
 
-/// Returns the index of a simulated host that is neither in the inventory nor in etcd's member list. Such a host can fill the
-/// placeholder in a printed `replace --with NAME=ADDRESS`.
+/// Returns the index of a simulated host that is up, and neither in the inventory nor in etcd's member list. Such a host can fill
+/// the placeholder in a printed `replace --with NAME=ADDRESS`.
 pub fn find_fresh_host(sequence: &Sequence<'_>) -> Option<usize> {
     let inventory_hosts = sequence.hosts();
     let site = sequence.site.borrow();
     for place in (0..MAX_HOSTS).rev() {
         let is_in_member_list = site.clusters.iter().any(|cluster| cluster.at(place).is_some());
-        if !inventory_hosts.contains(&place) && !is_in_member_list {
+        if site.machines[place].up && !inventory_hosts.contains(&place) && !is_in_member_list {
             return Some(place);
         }
     }
@@ -116,7 +116,7 @@ fn is_fault_after_changes(failure: &Failure) -> bool {
 /// A voter that was added by hand and never started blocks each join but that of its own host.
 #[test]
 fn beside_a_voter_that_never_started_a_member_can_move_only_to_that_voters_host() {
-    let voter_added = BREAKAGES.iter().position(|(fault, _)| *fault == "voter-added").unwrap();
+    let voter_added = index_of_fault("voter-added");
     for size in [3, 5] {
         let (violation, _) = Runner::new().on_cluster(size, 1, false, async |sequence| {
             sequence.pause(1000).await;

@@ -1,6 +1,6 @@
 //! What `status`, `explain` and `repair --dry-run` print after each fault. `INSTA_UPDATE=always` writes the snapshots again.
 
-use crate::breakage::all_faults;
+use crate::breakage::{all_faults, index_of_fault};
 use crate::command::Command;
 use crate::controller::Sim;
 use crate::host_files::{Variant, place};
@@ -115,8 +115,7 @@ struct Screens {
 }
 
 fn screens(runner: &Runner, size: usize, names: &[&str]) -> Screens {
-    let number = |name: &&str| all_faults().iter().position(|(own, _)| own == name).unwrap();
-    let faults: Vec<(usize, usize)> = names.iter().map(number).zip((0..size).rev()).collect();
+    let faults: Vec<(usize, usize)> = names.iter().copied().map(index_of_fault).zip((0..size).rev()).collect();
     let mut screens = Screens::default();
     let (violation, _) = runner.on_cluster(size, 1, false, async |sequence| {
         sequence.pause(1000).await;

@@ -8,6 +8,7 @@ use crate::command::Command;
 use crate::fault::Fault;
 use crate::host_files::{MAX_HOSTS, Variant, inventory_text, name, place_of_name};
 use crate::machine::Time;
+use crate::previews::find_fresh_host;
 use crate::random::Random;
 use crate::runner::Runner;
 use crate::sequence::{Sequence, take_backup};
@@ -74,12 +75,6 @@ async fn run_expecting(sequence: &Sequence<'_>, command: &Command, expected: Exi
     require(sequence, exit == Some(expected), &format!("{command:?} ends with {exit:?}, not {expected:?}"));
 }
 
-/// Returns the place of a host that runs, and that the inventory lacks.
-fn find_spare_host(sequence: &Sequence<'_>) -> Option<usize> {
-    let used_hosts = sequence.hosts();
-    (0..MAX_HOSTS).find(|place| !used_hosts.contains(place) && sequence.site.borrow().machines[*place].up)
-}
-
 /// Reads the arguments of a command, and fills in its placeholders: a spare host for `NAME=ADDRESS`, and the dead hosts for `DEAD`.
 fn read_command(sequence: &Sequence<'_>, line: &str) -> Command {
     let mut dead_hosts = sequence.hosts();
@@ -90,7 +85,7 @@ fn read_command(sequence: &Sequence<'_>, line: &str) -> Command {
     match words[..] {
         ["replace", old, "--with", _] => {
             let host = place_of_name(old);
-            Command::Replace { host, with: find_spare_host(sequence) }
+            Command::Replace { host, with: find_fresh_host(sequence) }
         }
         ["backup", "put-back"] | ["undelete"] => Command::PutBack,
         ["start"] => Command::Playbook("start"),
