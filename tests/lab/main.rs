@@ -417,10 +417,12 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         released::a_cluster_of_0e1f788_is_managed,
         released::a_cluster_of_0d8ec60_is_managed,
         released::a_cluster_of_c458ed77_is_managed,
+        released::a_cluster_of_d37e848e_is_managed,
         released::releases_that_check_formats_refuse_a_compressed_backup,
         released::a_prefix_that_c458ed77_granted_is_replaced,
         released::a_deploy_over_0d8ec60_restarts_nothing,
-        released::a_deploy_over_c458ed77_restarts_nothing
+        released::a_deploy_over_c458ed77_restarts_nothing,
+        released::a_deploy_over_d37e848e_restarts_nothing
     ];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];

@@ -103,6 +103,10 @@ pub fn a_cluster_of_c458ed77_is_managed() {
     manage_after_a_restore_by("c458ed77");
 }
 
+pub fn a_cluster_of_d37e848e_is_managed() {
+    manage_after_a_restore_by("d37e848e");
+}
+
 pub fn a_prefix_that_c458ed77_granted_is_replaced() {
     let site = Site::up(1).with_release();
     run_released(&site, "c458ed77", "deploy");
@@ -118,6 +122,10 @@ pub fn a_deploy_over_0d8ec60_restarts_nothing() {
 
 pub fn a_deploy_over_c458ed77_restarts_nothing() {
     deploy_without_a_restart_over("c458ed77");
+}
+
+pub fn a_deploy_over_d37e848e_restarts_nothing() {
+    deploy_without_a_restart_over("d37e848e");
 }
 
 fn deploy_without_a_restart_over(commit: &str) {
