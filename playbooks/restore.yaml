@@ -20,7 +20,8 @@ plays:
 
   # The uploads took time, in which a lost quorum may have come back.
   - name: Check the hosts again
-    tasks: [check_restore]
+    tasks:
+      - check_restore: { credentials: true }
 
   - name: Look for writes since the copy
     hosts: controller

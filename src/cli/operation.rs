@@ -2,6 +2,7 @@
 
 mod confirm_plan;
 mod execution;
+mod failed_restore;
 mod plan_events;
 mod plan_summary;
 mod plan_text;
@@ -149,6 +150,7 @@ impl Operation {
         let mut host_options = FleetOptions::new(credentials, become_password, Patience::default().call, forks);
         host_options.direct = self.direct;
         host_options.may_borrow = matches!(options.intent, Intent::Certificates { .. });
+        host_options.may_lack_password = options.intent.works_without_password();
         host_options.frozen_pki = context.global.frozen_pki;
         host_options.purpose = match options.intent {
             _ if !options.rolling.dry_run => Purpose::Use,

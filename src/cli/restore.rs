@@ -41,13 +41,14 @@ pub(super) struct Restore {
 }
 
 impl Restore {
-    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+    pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
         let (inventory, without) = self.restoring.inventory("restore", &context)?;
         let data = match (self.discard_old, self.undo) {
             (true, _) => Data::Current,
             (_, true) => Data::Before { allow_outage: self.allow_outage },
             _ => Data::Backup { name: self.file, again: self.again, other_cluster: self.other_cluster },
         };
+        self.restoring.identity_flag = self.identity.flag();
         self.restoring.run("restore", &context, self.identity.applied_to(inventory), data, without)
     }
 }

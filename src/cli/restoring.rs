@@ -36,6 +36,9 @@ pub(super) struct Restoring {
     pub dry_run: bool,
     #[command(flatten)]
     take_over: TakeOverFlag,
+    /// See [`RunOptions::identity_flag`].
+    #[arg(skip)]
+    pub identity_flag: String,
 }
 
 impl Restoring {
@@ -88,6 +91,7 @@ impl Restoring {
             confirmation: if self.yes_restore.is_some() { Confirmation::Never } else { Confirmation::Name },
             on_success,
             as_inventory: self.as_inventory,
+            identity_flag: self.identity_flag,
             ..RunOptions::of(command, Intent::Restore { data, without })
         };
         let flags = TakeOverFlags { flag: self.take_over, allow_outage: false };

@@ -223,6 +223,7 @@ impl Site {
     pub fn run_step(&mut self, place: usize, step: &Step) -> Result<(), &'static str> {
         self.record(|| format!("node{:02}: {}", place + 1, name(step)));
         self.clear_facts(place);
+        crate::failed_steps::inject_failure(self, Some(place), || name(step))?;
         check_takeover(self, place, step);
         let now = self.now;
         let healthy = self.is_healthy(place);
@@ -451,7 +452,7 @@ impl Site {
 }
 
 /// The name of a step in the trace, without large values.
-fn name(step: &Step) -> String {
+pub fn name(step: &Step) -> String {
     let text = format!("{step:?}");
     if text.len() < 40 { text } else { text.split(['{', '"']).next().unwrap_or_default().to_owned() }
 }

@@ -31,6 +31,8 @@
 //!     replace. No command is refused, no state repeats, and only a choice loses writes.
 //! 29. Outside a rotation, all copies of the PKI folder with the same CA give the same plan.
 //! 30. No API server beside a pod sees an empty or unverified member, and none stays stopped.
+//! 31. A restore that stops a serving cluster and fails before the opening brings the old members back, and no others. If it cannot,
+//!     it says that clients are locked out. No other run undoes a restore by itself.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -21,6 +21,7 @@ mod edits;
 mod enumeration;
 mod evidence;
 mod facts;
+mod failed_steps;
 mod fault;
 mod folder;
 mod found;

@@ -29,7 +29,7 @@ use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
 use etcd_ha::host::facts::{PathProblems, Service, TlsFiles};
 use etcd_ha::operations::{
-    CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, TakeOver, next_pass,
+    CertificateAction, Data, Evidence, Halt, Intent, Next, NextPassFn, Pass, Request, Step, TakeOver, next_pass,
 };
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
@@ -277,6 +277,27 @@ fn a_state_without_a_way_out_is_detected() {
         runner.print = mutant;
         let (violation, trace) = play_state(&runner, &state);
         assert_eq!(violation.map(|violation| violation.invariant), Some(28), "{trace}");
+    }
+}
+
+#[test]
+fn an_outage_that_a_failed_restore_leaves_is_detected() {
+    fn without_undo(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        with_passes(next_pass(request, cluster, evidence), |pass| {
+            pass.scope.restore.iter_mut().for_each(|restore| restore.old_cluster = None)
+        })
+    }
+    fn starting_all(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        with_passes(next_pass(request, cluster, evidence), |pass| {
+            let old_cluster = pass.scope.restore.as_mut().and_then(|restore| restore.old_cluster.as_mut());
+            old_cluster.into_iter().for_each(|old_cluster| old_cluster.stopped_members.clear());
+        })
+    }
+    for mutant in [without_undo as NextPassFn, starting_all] {
+        let mut runner = Runner::new();
+        runner.next_pass = mutant;
+        let violation = crate::failed_steps::find_violation_beside_a_stopped_member(&runner);
+        assert_eq!(violation.map(|(violation, _)| violation.invariant), Some(31));
     }
 }
 

@@ -220,6 +220,7 @@ impl Sim<'_> {
             downgrade: false,
             frozen_pki: false,
             client_names: Vec::new(),
+            password_problem: None,
             lacks_ca_key: self.scope.inventory.pki.is_without_ca_key(),
             leaving: self.scope.leaving.as_deref(),
             rotation: folder.stage(),

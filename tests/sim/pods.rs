@@ -73,7 +73,8 @@ pub fn translate_step_for_pod(step: &Step) -> Vec<Step> {
             vec![Step::Pod(PodStep::CancelReturn), Step::Pod(PodStep::ParkApiServer), Step::Disable, Step::Stop]
         }
         Step::Restore(RestoreStep::StartKept) => vec![Step::Pod(PodStep::PlaceFormerManifest)],
-        Step::Restore(RestoreStep::KeepGeneration | RestoreStep::ActivateKept) | Step::Prune => Vec::new(),
+        Step::Restore(RestoreStep::KeepGeneration | RestoreStep::ActivateKept | RestoreStep::InstallKept(_))
+        | Step::Prune => Vec::new(),
         other => vec![other.clone()],
     }
 }

@@ -13,7 +13,7 @@ use etcd_ha::cluster::restore::Action;
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::next_record::Occasion;
 use etcd_ha::host::{HostFacts, HostRestore, RestoreRecord, Stage};
-use etcd_ha::tasks::HostTaskKind;
+use etcd_ha::tasks::{HostTaskKind, UndoMethod};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -34,6 +34,7 @@ pub struct Note {
     pub stage: Stage,
     /// The generation from before, and its name.
     generation: Option<(String, HostFiles)>,
+    has_failed: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -52,6 +53,7 @@ pub enum RestoreStep {
     /// Restores the snapshot from the connection, for a cluster with these members.
     Unpack(Founding),
     Write(Stage),
+    MarkFailed,
     KeepGeneration,
     RequireStopped,
     Fence(bool),
@@ -64,6 +66,8 @@ pub enum RestoreStep {
     ActivateKept,
     /// Starts the member of the kept generation, or deletes the unit if there was none.
     StartKept,
+    /// Installs the unit of the kept generation, enabled or not, and leaves the member stopped.
+    InstallKept(bool),
     DeleteFolder,
     DropNote,
     DropAllNotes,
@@ -96,14 +100,22 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
         }
         HostTaskKind::SwapData(_) => swap(),
         HostTaskKind::SwapBack(task) if task.staged => swap(),
-        HostTaskKind::SwapBack(_) if restore().action == Action::Cancel => own(&cancel),
-        HostTaskKind::SwapBack(_) if node.restore_stage() <= Some(Stage::Staged) => {
-            own(&[Write(Stage::Staging), DeleteFolder, Write(Stage::Undone)])
-        }
         HostTaskKind::SwapBack(_) => {
-            let data =
-                own(&[RequireStopped, MoveToNew, MoveFromOld, DropHistory, Fence(false), ActivateKept, StartKept]);
-            [data, vec![Step::Prune], own(&[Write(Stage::Undone)])].concat()
+            let swap_back = |last_step| {
+                let data = [RequireStopped, MoveToNew, MoveFromOld, DropHistory, Fence(false), ActivateKept, last_step];
+                [own(&data), vec![Step::Prune], own(&[Write(Stage::Undone)])].concat()
+            };
+            let steps = match UndoMethod::choose(restore(), node) {
+                UndoMethod::Cancel => own(&cancel),
+                UndoMethod::Unstage => own(&[Write(Stage::Staging), DeleteFolder, Write(Stage::Undone)]),
+                UndoMethod::KeepRunning => {
+                    [own(&[Write(Stage::Undoing)]), vec![Step::Enable, Step::Start], own(&[Write(Stage::Undone)])]
+                        .concat()
+                }
+                UndoMethod::SwapAndStart => swap_back(StartKept),
+                UndoMethod::SwapOnly { is_enabled } => swap_back(InstallKept(is_enabled)),
+            };
+            [own(if restore().old_cluster.is_some() { &[MarkFailed] } else { &[] }), steps].concat()
         }
         HostTaskKind::StartRestored(_) => return Some(start(node)),
         HostTaskKind::OpenFence(_) => [own(&[Write(Stage::Verified), Fence(false)]), vec![Step::Stop]].concat(),
@@ -127,6 +139,7 @@ impl Restores {
                 record: RestoreRecord::clone(&note.record),
                 stage: note.stage,
                 has_data: folder.is_some(),
+                has_failed: note.has_failed,
                 has_old: folder.is_some_and(|folder| folder.old.is_some()),
                 old_release: files.and_then(|(_, files)| files.generation.release()).unwrap_or_default().to_owned(),
                 old_environment: files
@@ -157,7 +170,8 @@ impl Site {
             RestoreStep::Reinstate if restores.last.is_none() => restores.last = restores.previous.take(),
             RestoreStep::Shift if restores.last.is_some() => restores.previous = restores.last.take(),
             RestoreStep::Begin(record) => {
-                restores.last = Some(Note { record: record.clone(), stage: Stage::Staging, generation: None });
+                restores.last =
+                    Some(Note { record: record.clone(), stage: Stage::Staging, generation: None, has_failed: false });
                 restores.folders.insert(record.cluster_id, Folder::default());
             }
             RestoreStep::Unpack(founding) => {
@@ -171,6 +185,7 @@ impl Site {
                     self.start_faults_at(Trigger::Stopped);
                 }
             }
+            RestoreStep::MarkFailed => restores.note()?.has_failed = true,
             RestoreStep::KeepGeneration if restores.note()?.stage == Stage::Staged => {
                 restores.note()?.generation = active
             }
@@ -204,6 +219,15 @@ impl Site {
                 if machine.unit.enabled {
                     machine.install_unit();
                     self.start_member(place);
+                } else {
+                    machine.disk.unit = None;
+                    machine.reload();
+                }
+            }
+            RestoreStep::InstallKept(is_enabled) => {
+                machine.unit.enabled = *is_enabled;
+                if active.is_some() {
+                    machine.install_unit();
                 } else {
                     machine.disk.unit = None;
                     machine.reload();

@@ -6,6 +6,7 @@ use crate::controller::Sim;
 use crate::copies::check_nothing_is_undone;
 use crate::dependent::{check_dependents, install_dependents};
 use crate::evidence::snapshot_of;
+use crate::failed_steps::check_automatic_undo;
 use crate::fault::{Fault, Trigger};
 use crate::host_files::{MAX_HOSTS, Variant, inventory_text, place};
 use crate::invariants::Violation;
@@ -244,6 +245,7 @@ impl<'a> Sequence<'a> {
                 .unwrap_or_default();
             let advice = site.controller.advice.clone();
             site.record(|| advice);
+            site.controller.failed_restore.clone_from(&outcome.failed_restore);
         }
         if !agrees && site.controller.steps > 0 {
             site.invariants.report(12, "the run changed a host, although the user said no".to_owned());
@@ -252,6 +254,7 @@ impl<'a> Sequence<'a> {
             site.ledger.end_deploy();
         }
         check_nothing_is_undone(&mut site, command, before);
+        check_automatic_undo(&mut site, command, before, &hosts);
         if !was_quiet_since(&site, before) {
             return false;
         }

@@ -60,6 +60,8 @@ pub struct Site {
     /// Whether each pair of hosts can reach each other.
     pub peers: Vec<Vec<bool>>,
     pub faults: Vec<(Trigger, Fault)>,
+    /// Set while the steps of a run are listed, or one of them is made to fail.
+    pub injection: Option<crate::failed_steps::Injection>,
     /// The number of lost disks.
     pub disks_lost: usize,
     /// When a fault last started or ended.
@@ -124,6 +126,8 @@ pub struct Controller {
     pub harm: Option<String>,
     /// Its last failure, with the hint.
     pub advice: String,
+    /// What it has said about a restore that failed after the stop.
+    pub failed_restore: Option<etcd_ha::operations::FailedRestore>,
     /// The number of changes that it made.
     pub changes: usize,
     /// The cluster that has acknowledged the keys of a put-back.
@@ -144,6 +148,7 @@ impl Site {
             login_faults: Default::default(),
             peers: Vec::new(),
             faults: Vec::new(),
+            injection: None,
             disks_lost: 0,
             last_fault: None,
             faults_seen: 0,

@@ -238,6 +238,9 @@ impl World for Sim<'_> {
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
         self.call(1).await;
+        let injected =
+            crate::failed_steps::inject_failure(&mut self.site.borrow_mut(), None, || task.name().to_owned());
+        injected.map_err(|problem| self.lost(0, problem))?;
         match task {
             ControllerTaskKind::FetchRelease(_) => {
                 self.site.borrow_mut().fetched.insert(self.scope.inventory.version.to_string());

@@ -150,7 +150,8 @@ mod tests {
         let record = RestoreRecord { cluster_id: CLUSTER.0, ..serde_json::from_str(RECORD).unwrap() };
         let old_environment =
             BASE64.encode(b"ETCD_NAME=a\n# From the inventory's settings.\nETCD_LOG_LEVEL=warn\nHA_CLUSTER=a\n");
-        HostRestore { record, stage, has_data: true, has_old: true, old_release: "3.5.12".into(), old_environment }
+        let old_release = "3.5.12".into();
+        HostRestore { record, stage, has_data: true, has_old: true, has_failed: false, old_release, old_environment }
     }
 
     fn second(stage: Stage, undoes: bool) -> Vec<HostRestore> {

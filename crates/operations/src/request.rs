@@ -138,6 +138,12 @@ impl Intent {
         }
     }
 
+    /// Whether the run goes on if `auth.password` cannot be read. The way back from a restore must not depend on a secret store.
+    #[must_use]
+    pub fn works_without_password(&self) -> bool {
+        matches!(self, Self::Restore { data: Data::Before { .. } | Data::Current, .. })
+    }
+
     /// Whether all members are to serve afterwards.
     #[must_use]
     pub fn ends_in_service(&self) -> bool {

@@ -5,12 +5,12 @@ use crate::cli::context::Context;
 use crate::cli::inventory_file::rewrite;
 use crate::cli::operation::result::{message, notes_on_new_cluster};
 use crate::cli::operation::run_options::{RunOptions, RunSummary};
-use crate::cli::operation::{plan_events, plan_text};
+use crate::cli::operation::{failed_restore, plan_events, plan_text};
 use crate::cli::terminal::confirm::{is_yes, name_question};
 use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::backup::Notice;
 use etcd_ha::cluster::endpoints;
-use etcd_ha::cluster::health::Verdict;
+use etcd_ha::cluster::health::{AccessDenial, ClusterHealth, Verdict};
 use etcd_ha::diagnosis::finding::after_refusal;
 use etcd_ha::operations::Intent;
 use etcd_ha::operations::Planned;
@@ -138,6 +138,14 @@ impl Execution<'_> {
             }
         };
         let run = &outcome.run;
+        if let Some(failed) = &outcome.failed_restore {
+            notes.extend(failed_restore::list_next_steps(failed, self.request, self.options));
+            return Conclusion {
+                exit: run.exit(),
+                message: failed_restore::describe_result(cluster, failed, run),
+                notes,
+            };
+        }
         let mut exit = match run.exit() {
             ExitStatus::Done if self.options.detailed_exitcode && outcome.dry && !run.plan.is_empty() => {
                 ExitStatus::Pending
@@ -174,7 +182,10 @@ impl Execution<'_> {
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
             }
         }
-        if let Some(health) = finished.health.as_ref().filter(|health| !health.refusals().is_empty()) {
+        if let Some(health) = &finished.health
+            && !health.refusals().is_empty()
+            && !self.is_denied_for_missing_password(health)
+        {
             notes.extend(health.refusal_lines());
             let promises_status = matches!(self.request.intent, Intent::Deploy { .. } | Intent::Repair);
             if exit == ExitStatus::Done && (promises_status || health.denial().is_some()) {
@@ -189,6 +200,14 @@ impl Execution<'_> {
         notes.extend(after_refusal(&finished.findings, &inventory.shell_path()));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
         Conclusion { exit, message, notes }
+    }
+
+    /// Whether etcd keeps this machine out only because the run has gone on without its password. The user was told that at the start.
+    fn is_denied_for_missing_password(&self, health: &ClusterHealth) -> bool {
+        let Request { intent, inventory, .. } = self.request;
+        // A password that was sent and refused is another kind of denial.
+        let has_sent_no_password = health.denial() == Some(AccessDenial::Rights);
+        intent.works_without_password() && inventory.auth.is_some() && has_sent_no_password
     }
 
     /// The endpoints after a change of the members, and where they go.

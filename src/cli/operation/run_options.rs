@@ -28,6 +28,8 @@ pub(crate) struct RunOptions<'a> {
     pub may_disable_auth: bool,
     pub discards_writes: bool,
     pub as_inventory: bool,
+    /// The flag `--identity` after a space, for a printed command. Empty if it was not given.
+    pub identity_flag: String,
     /// Exit with 10 if a dry run finds changes.
     pub detailed_exitcode: bool,
     /// For playbooks that copy files to the hosts.
@@ -79,6 +81,7 @@ impl RunOptions<'_> {
             may_disable_auth: false,
             discards_writes: false,
             as_inventory: false,
+            identity_flag: String::new(),
             detailed_exitcode: false,
             provisioning: None,
             confirmation: Confirmation::ByInventory,

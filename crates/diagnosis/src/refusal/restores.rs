@@ -1,9 +1,9 @@
 //! Why the cluster's data must not be replaced or deleted.
 
-use super::steps::Joint::{Also, Sentence};
+use super::steps::Joint::{Also, Or, Sentence};
 use super::steps::Refusal;
 use crate::cause::Cause;
-use crate::command::Command;
+use crate::command::{Command, Source};
 use crate::remedy::CHECK_CREDENTIALS;
 use common::error::ExitStatus;
 use common::text::human_bytes;
@@ -42,6 +42,10 @@ pub enum RestoreObstacle {
     SilentHosts { hosts: Vec<String>, problems: Vec<String> },
     #[error("{restore} was interrupted, and the latest backup is `{backup}` now")]
     LatestChanged { restore: String, backup: String },
+    #[error("{restore} has failed, and the latest backup is `{backup}` now")]
+    LatestChangedSinceFailure { restore: String, failed_backup: String, backup: String },
+    #[error("{why}")]
+    NoPassword { why: String, can_undo: bool },
     #[error("{restore} is complete")]
     Complete { restore: String },
     #[error("`{backup}` is a backup of another cluster: {why}")]
@@ -120,6 +124,15 @@ impl From<RestoreObstacle> for Refusal {
                 ),
             ),
             RestoreObstacle::LatestChanged { .. } => refusal.text(Also, "name the one to restore"),
+            RestoreObstacle::LatestChangedSinceFailure { failed_backup, .. } => {
+                let retry = Command::Restore(Source::Backup(failed_backup), Vec::new());
+                let refusal = refusal.text(Also, "that backup may have the data that the restore was to replace");
+                refusal.command(retry, " tries the first one again").text(Or, "name the one to restore")
+            }
+            RestoreObstacle::NoPassword { can_undo, .. } => {
+                let refusal = refusal.text(Also, "make the password readable on this machine, and run this again");
+                if can_undo { refusal.run(Or, "run ", Command::UNDO, ", which needs no password") } else { refusal }
+            }
             RestoreObstacle::Complete { .. } => {
                 refusal.text(Also, "`--again` restores the same backup once more, and discards all writes since then")
             }

@@ -1,6 +1,7 @@
 //! How a run reaches its hosts, and what it works on.
 
 use crate::fleet::Purpose;
+use crate::fleet::controller::passwords::OwnPasswordCache;
 use crate::host::Password;
 use model::cluster::SnapshotPlace;
 use model::cluster::restore::Restore;
@@ -21,6 +22,9 @@ pub struct FleetOptions {
     /// Whether a member's own certificate stands in for an admin certificate that is lost. Without this, it does so only if
     /// its host has this cluster's name.
     pub may_borrow: bool,
+    /// Whether the members are called without a login if `auth.password` cannot be read.
+    pub may_lack_password: bool,
+    pub own_password: OwnPasswordCache,
     /// Whether the PKI folder must not be written.
     pub frozen_pki: bool,
     pub purpose: Purpose,
@@ -65,6 +69,8 @@ impl FleetOptions {
             cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
             direct: false,
             may_borrow: false,
+            may_lack_password: false,
+            own_password: OwnPasswordCache::default(),
             frozen_pki: false,
             purpose: Purpose::Use,
             deploy_limit: Vec::new(),

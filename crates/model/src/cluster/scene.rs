@@ -281,6 +281,7 @@ impl Scene {
                 wals: Fact::requested(needs.snapshots, "snapshots", self.wals.clone()),
                 frozen_pki: false,
                 client_names: Vec::new(),
+                password_problem: None,
                 lacks_ca_key: self.inventory.pki.is_without_ca_key(),
                 downgrade: self.downgrade,
                 leaving: self.leaving.as_deref(),

@@ -92,6 +92,8 @@ pub struct Local<'a> {
     pub rotation: Option<pki::Stage>,
     /// The names of the clients whose certificates the PKI folder has.
     pub client_names: Vec<String>,
+    /// Why the inventory's `auth.password` cannot be read.
+    pub password_problem: Option<String>,
     /// When the run began.
     pub begun: OffsetDateTime,
 }

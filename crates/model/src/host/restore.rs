@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! /etc/etcd/restore/{record,stage}      the restore, and how far this host has come
+//! /etc/etcd/restore/failed              exists if the restore's own run has begun to undo it
 //! /etc/etcd/restore/generation/         a copy of the generation from before
 //! /etc/etcd/restore.previous/           the same of the restore before, which counts again if this one stops no member
 //! /etc/etcd/fence                       makes etcd listen for clients only where none of them looks
@@ -132,6 +133,9 @@ pub struct HostRestore {
     pub has_data: bool,
     /// Whether they have the data from before.
     pub has_old: bool,
+    /// Whether the restore has failed, so that its own run began to undo it.
+    #[serde(default)]
+    pub has_failed: bool,
     /// The name of the release from before. Empty until the member is stopped, and on a new host.
     pub old_release: String,
     /// The environment file from before, in Base64.

@@ -46,6 +46,8 @@ pub struct Run {
     pub passes: usize,
     /// The versions of all passes, also of those that did not begin.
     pub versions: Vec<Version>,
+    /// The exit status, if what the run did after its failures decides it.
+    pub decided_exit: Option<ExitStatus>,
 }
 
 impl Run {
@@ -61,6 +63,9 @@ impl Run {
     /// The exit status of the most serious failure.
     #[must_use]
     pub fn exit(&self) -> ExitStatus {
+        if let Some(exit) = self.decided_exit {
+            return exit;
+        }
         let otherwise = if self.stopped_in.is_some() { ExitStatus::Interrupted } else { ExitStatus::Done };
         // A repair goes on after a remedy that is refused, so that refusal is not its result.
         let is_given_up = self

@@ -17,7 +17,7 @@ pub(crate) mod pass;
 mod pods;
 mod put_back;
 pub(crate) mod repair;
-mod restore;
+pub(crate) mod restore;
 mod rollback;
 mod single_playbook;
 pub(crate) mod take_over;

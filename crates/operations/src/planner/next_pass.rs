@@ -9,7 +9,7 @@ use super::guards::adopted::check_request_on_adopted_cluster;
 use super::guards::clients::{protect_clients_of_leaving_members, warn_of_patroni_before_upgrade};
 use super::guards::credentials::{
     keep_certificates_if_pki_is_unfit, refuse_change_of_frozen_pki, refuse_deploy_without_login,
-    refuse_restarts_with_expired_ca, require_etcd_login, withhold_refused_password,
+    refuse_restarts_with_expired_ca, require_etcd_login, require_password_for_restore, withhold_refused_password,
 };
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
@@ -88,6 +88,7 @@ fn plan_request(
 
     // Check the request.
     require_known_version(&inventory.version)?;
+    require_password_for_restore(intent, cluster, remarks)?;
     refuse_edits_that_hide_members(&inventory.cluster, cluster)?;
     require_one_cluster(intent, cluster)?;
     let restriction = check_request_on_adopted_cluster(request, cluster, evidence, remarks)?;

@@ -1,5 +1,6 @@
 //! The pass that replaces the data of all members: with a backup, with that of a survivor, or with that from before a restore.
 
+pub(crate) mod failure;
 mod from_backup;
 mod inventory;
 mod left_out;

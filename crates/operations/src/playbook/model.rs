@@ -60,10 +60,7 @@ impl Playbook {
     /// Whether a play has such a task for hosts.
     #[must_use]
     pub fn has_task(&self, is_wanted: fn(&HostTaskKind) -> bool) -> bool {
-        self.plays.iter().any(|play| match &play.tasks {
-            Tasks::Hosts { tasks, .. } => tasks.iter().any(|named| is_wanted(&named.task)),
-            Tasks::Controller(_) => false,
-        })
+        self.plays.iter().any(|play| play.has_task(is_wanted))
     }
 
     /// Whether no task on a host follows the first `reboot`.
@@ -167,6 +164,12 @@ pub struct NamedTask<T> {
 }
 
 impl Play {
+    /// Whether the play has such a task for hosts.
+    pub(crate) fn has_task(&self, is_wanted: fn(&HostTaskKind) -> bool) -> bool {
+        let Tasks::Hosts { tasks, .. } = &self.tasks else { return false };
+        tasks.iter().any(|named| is_wanted(&named.task))
+    }
+
     pub(crate) fn checks_health(&self) -> bool {
         let Tasks::Controller(tasks) = &self.tasks else { return false };
         tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Health(_)))

@@ -3,6 +3,7 @@
 use crate::engine::{Plan, Run};
 use crate::planner::evidence::Origin;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::restore::failure::FailedRestore;
 use common::error::{Error, ExitStatus, Explain};
 use hosts::fleet::TaskError;
 use std::collections::BTreeMap;
@@ -20,6 +21,8 @@ pub struct Outcome {
     pub not_recorded: Option<Error>,
     /// The copy of a member's data that the next pass needs, and a dry run must not make.
     pub copy: Option<Origin>,
+    /// How the outage has ended, if a restore has failed after it stopped a serving cluster.
+    pub failed_restore: Option<FailedRestore>,
 }
 
 #[derive(Debug)]

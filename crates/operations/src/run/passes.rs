@@ -1,5 +1,7 @@
 //! Runs a request: previews it, asks, locks the hosts, and runs one pass after the other.
 
+mod failed_restore;
+
 use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::site::{Site, User};
@@ -299,6 +301,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 self.site.world().forget(host, true).await;
             }
         } else if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
+            Box::pin(self.end_outage_of_failed_restore(&pass, outcome)).await;
             return Ok(false);
         }
         if !outcome.dry {

@@ -45,6 +45,16 @@ impl HostTaskKind {
         Self::WaitHealthy(wait_healthy::WaitHealthy)
     }
 
+    /// Stops the member before its data is swapped.
+    pub(crate) fn stop_for_swap() -> Self {
+        Self::StopForSwap(super::restore::stop_for_swap::StopForSwap {})
+    }
+
+    /// Returns to the data from before a restore, as it is.
+    pub(crate) fn swap_back() -> Self {
+        Self::SwapBack(super::restore::swap_back::SwapBack { staged: false })
+    }
+
     /// Stops the rollback timer. With `always`, even if the member does not run with its last change.
     pub(crate) fn confirm(always: bool) -> Self {
         Self::Confirm(confirm::Confirm { always })
@@ -52,6 +62,11 @@ impl HostTaskKind {
 }
 
 impl super::ControllerTaskKind {
+    /// Lets the hosts that a restore has left out start again.
+    pub(crate) fn readmit_left_out() -> Self {
+        Self::ReadmitLeftOut(super::restore::readmit_left_out::ReadmitLeftOut {})
+    }
+
     /// The check with which most playbooks end.
     pub(crate) fn health() -> Self {
         Self::Health(super::check::health::Health::default())

@@ -38,7 +38,9 @@ pub use install::rollback::{BUSY, GRACE, roll_back, roll_back_now_script, timer_
 pub use membership::unretired;
 pub(crate) use membership::{prepare_join::PrepareJoin, return_manifest::ReturnManifest};
 pub(crate) use restore::discard_old_data::DiscardOldData;
+pub(crate) use restore::open_fence::is_closed_to_clients;
 pub use restore::restoring::restoring_script;
+pub use restore::swap_back::UndoMethod;
 pub use restore::swap_data::swap_data_script;
 pub(crate) use service::await_members::{AwaitMembers, is_quorum_possible_without, list_hosts_that_stay_down};
 pub(crate) use service::compact::Compact;
@@ -109,7 +111,7 @@ tasks! {
         backup::check_backup_job::CheckBackupJob,
         /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it. The same goes for the time marks of `backup.rewind`.
         backup::schedule_backups::ScheduleBackups,
-        /// Restore: check that the host can take part.
+        /// Restore: check that the host can take part. With `credentials`, also that this machine can call the members.
         restore::check_restore::CheckRestore,
         /// Restore: upload the snapshot, and restore it beside the member's data.
         restore::stage_data::StageData,

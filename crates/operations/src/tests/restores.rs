@@ -7,7 +7,8 @@ use model::host::{HostRestore, Stage};
 fn at(stage: Stage, scene: Scene) -> Scene {
     let record = decide(&Scene::deployed(), backup("a.db"), None).0.unwrap().remove(0).scope.restore.unwrap().record;
     let (old_release, old_environment) = Default::default();
-    let restore = HostRestore { record, stage, has_data: true, has_old: true, old_release, old_environment };
+    let restore =
+        HostRestore { record, stage, has_data: true, has_old: true, has_failed: false, old_release, old_environment };
     scene.facts_of_all(|facts| facts.restores.last = Some(restore.clone()))
 }
 
@@ -79,5 +80,72 @@ fn each_kind_of_restore_asks_the_members_that_it_leaves_out_before_all_else() {
         evidence.refusing.extend([other]);
         let passes = next_pass(&request, &scene.cluster(), &evidence).passes;
         assert!(matches!(passes, Err(Halt::Refused(error)) if line(&error).contains("would go on serving")));
+    }
+}
+
+#[test]
+fn a_run_undoes_only_its_own_new_restore_of_a_serving_cluster() {
+    let restore = |data| Intent::Restore { data, without: Vec::new() };
+    let interrupted = || at(Stage::Stopped, Scene::deployed());
+    let without_data = interrupted().facts(|facts| facts.restores.last = None);
+    let behind_fence = at(Stage::Verified, Scene::deployed()).facts(|facts| facts.restores.fenced = true);
+    let continuation = Data::Backup { name: None, again: false, other_cluster: false };
+    for (what, scene, data, undoes) in [
+        ("a healthy cluster", Scene::deployed(), of_backup(false), true),
+        ("one member is down", scene(&[Leads, Follows, Down], 3), of_backup(false), true),
+        ("an earlier run has only staged the data", at(Stage::Staged, Scene::deployed()), of_backup(false), true),
+        ("after a complete restore", at(Stage::Done, Scene::deployed()), of_backup(true), true),
+        ("no quorum", scene(&[Down, Down, Down], 3), of_backup(false), false),
+        ("new hosts", Scene::fresh(), of_backup(false), false),
+        ("the same command continues", interrupted(), of_backup(false), false),
+        ("`--continue`", interrupted(), continuation, false),
+        ("`--again` gives a restore up", without_data, of_backup(true), false),
+        ("a member is closed to clients", behind_fence, of_backup(true), false),
+        ("`--undo`", interrupted(), Data::Before { allow_outage: true }, false),
+    ] {
+        let pass = decide(&scene, restore(data), None).0.unwrap().remove(0);
+        assert_eq!(pass.scope.restore.unwrap().old_cluster.is_some(), undoes, "{what}");
+    }
+}
+
+#[test]
+fn latest_must_not_change_its_meaning_after_a_failed_restore() {
+    let undone = |states: &[State], has_failed, sha256: &str| {
+        at(Stage::Undone, scene(states, 3)).facts_of_all(|facts| {
+            let restore = facts.restores.last.as_mut().unwrap();
+            (restore.has_failed, restore.record.sha256) = (has_failed, sha256.to_owned());
+        })
+    };
+    let serving = [Leads, Follows, Follows];
+    for (what, scene, name, is_refused) in [
+        ("a newer backup", undone(&serving, true, "other"), "latest", true),
+        ("the same backup", undone(&serving, true, ""), "latest", false),
+        ("by its name", undone(&serving, true, "other"), "b.db", false),
+        ("the user has undone the restore", undone(&serving, false, "other"), "latest", false),
+        ("the cluster is down by now", undone(&[Down, Down, Down], true, "other"), "latest", false),
+    ] {
+        let said = said(&scene, backup(name));
+        assert_eq!(said.contains("has failed, and the latest backup is"), is_refused, "{what}: {said}");
+    }
+}
+
+#[test]
+fn an_unreadable_password_refuses_all_but_the_way_back() {
+    let scene = at(Stage::Swapped, Scene::deployed());
+    let mut cluster = scene.cluster();
+    cluster.local.password_problem = Some("`auth.password`: cannot read `pw`".to_owned());
+    for (data, is_refused) in [
+        (of_backup(false), true),
+        (Data::Backup { name: None, again: false, other_cluster: false }, true),
+        (Data::Survivor { from: None }, true),
+        (Data::Before { allow_outage: false }, false),
+        (Data::Current, false),
+    ] {
+        let request = request(&scene, Intent::Restore { data: data.clone(), without: Vec::new() });
+        let next = next_pass(&request, &cluster, &Evidence::default());
+        let names_password = |text: String| text.contains("`auth.password`: cannot read `pw`");
+        let is_refused_for_password = matches!(&next.passes, Err(Halt::Refused(error)) if names_password(line(error)));
+        assert_eq!(is_refused_for_password, is_refused, "{data:?}");
+        assert_eq!(names_password(format!("{:?}", next.remarks)), !is_refused, "{data:?}");
     }
 }

@@ -180,6 +180,28 @@ fn an_undo_retires_a_retired_member_again() {
     });
 }
 
+#[test]
+fn an_undo_can_leave_a_member_stopped_or_running() {
+    Sandbox::in_each_shell(|sandbox| {
+        let driver = RestoreDriver::new(sandbox);
+        let run = |host: &FakeHost, calls| driver.run_script(host, &driver.assemble_calls(calls)).expect_success();
+        let serving = create_serving_host(&driver);
+        let swapped = driver.run_due_steps(&serving, &[StageData, Stop, Swap, Start, StopForUndo]);
+        for (calls, is_enabled) in [("swap_back keep_unit_stopped", true), ("swap_back keep_unit_disabled", false)] {
+            let undone = run(&swapped, calls);
+            assert_eq!((undone.systemd.running_generation.as_deref(), undone.systemd.is_enabled), (None, is_enabled));
+            assert_eq!(read_data(&undone, "data/member"), Some(OLD_DATA));
+            assert!(!undone.disk.has(SWAP_BLOCK) && !undone.disk.has("config/fence"), "{calls}");
+        }
+
+        let mut not_stopped = driver.run_due_steps(&serving, &[StageData, Stop]);
+        not_stopped.systemd.running_generation = Some("old-1".to_owned());
+        let undone = run(&not_stopped, "keep_running");
+        assert_serves_old_data(&undone);
+        assert!(!undone.disk.has(SWAP_BLOCK) && undone.disk.has("config/previous"));
+    });
+}
+
 #[track_caller]
 fn assert_serves_old_data(host: &FakeHost) {
     assert_eq!(host.systemd.running_generation.as_deref(), Some("old-1"));

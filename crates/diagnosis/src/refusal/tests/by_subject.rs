@@ -79,6 +79,13 @@ fn restores() {
         RestoreObstacle::NotGone { name: "node02".into(), service: "SERVICE".into() },
         RestoreObstacle::SilentHosts { hosts: vec!["HOSTS".into()], problems: vec!["PROBLEMS".into()] },
         RestoreObstacle::LatestChanged { restore: "restore 1".into(), backup: "prod-1.db.gz".into() },
+        RestoreObstacle::LatestChangedSinceFailure {
+            restore: "restore 1".into(),
+            failed_backup: "prod-1.db.gz".into(),
+            backup: "prod-2.db.gz".into(),
+        },
+        RestoreObstacle::NoPassword { why: "WHY".into(), can_undo: false },
+        RestoreObstacle::NoPassword { why: "WHY".into(), can_undo: true },
         RestoreObstacle::Complete { restore: "restore 1".into() },
         RestoreObstacle::OtherCluster { backup: "prod-1.db.gz".into(), why: "WHY".into() },
         RestoreObstacle::EarlierCa,

@@ -30,6 +30,8 @@ pub struct MemberCredentials {
     facts_cache: Arc<FactsCache>,
     /// Whether a host's certificate may be used even if the host does not have this cluster's name.
     may_borrow_from_any_host: bool,
+    /// Whether the certificate alone has to do if `auth.password` cannot be read.
+    may_lack_password: bool,
     borrowed: Mutex<BorrowedAccess>,
     has_tried_to_sign_admin: AtomicBool,
     /// Whether the run calls the members without SSH.
@@ -60,6 +62,7 @@ impl MemberCredentials {
             connections: connections.clone(),
             facts_cache: facts_cache.clone(),
             may_borrow_from_any_host: options.may_borrow,
+            may_lack_password: options.may_lack_password,
             borrowed: Mutex::new(BorrowedAccess::NotAsked),
             withheld_key_error: OnceLock::new(),
             has_tried_to_sign_admin: AtomicBool::new(false),
@@ -186,7 +189,12 @@ impl MemberCredentials {
 
     /// Adds the inventory's etcd user and password, if it has any.
     async fn add_login(&self, access: Access) -> Result<Access, TaskError> {
-        Ok(Access { login: self.controller.login().await?.cloned(), ..access })
+        match self.controller.login().await {
+            Ok(login) => Ok(Access { login: login.cloned(), ..access }),
+            // The planner tells the user why the password is missing.
+            Err(_) if self.may_lack_password => Ok(access),
+            Err(error) => Err(error),
+        }
     }
 
     /// Extends an error of the PKI folder if a member's key could have replaced the folder, but its host has withheld the key

@@ -89,8 +89,8 @@ impl Controller {
     pub async fn login(&self) -> Result<Option<&Login>, TaskError> {
         let read = async || {
             let Some((user, source)) = self.inventory.auth.clone() else { return Ok::<_, TaskError>(None) };
-            let text = blocking(move || storage::read_secret(&source)).await??;
-            Ok(Some(Login { user, password: text.lines().next().unwrap_or_default().to_owned().into() }))
+            let password = self.options.own_password.get_or_read(&source).await?;
+            Ok(Some(Login { user, password }))
         };
         Ok(self.login.get_or_try_init(read).await?.as_ref())
     }

@@ -1,10 +1,51 @@
-//! Reads the passwords of declared clients.
+//! Reads the passwords of the inventory's own user, and of declared clients.
 
 use crate::fleet::TaskError;
+use crate::fleet::error::blocking;
 use crate::fleet::users::Passwords;
-use common::error::ExitStatus;
+use common::error::{ExitStatus, line};
+use common::storage::SecretSource;
 use model::inventory::{DeclaredClient, UserSettings};
+use std::fmt;
+use std::sync::Arc;
+use tokio::sync::Mutex;
 use zeroize::Zeroizing;
+
+/// The password of the inventory's `auth`, or why it cannot be read.
+type PasswordOrProblem = Result<Zeroizing<String>, String>;
+
+/// Keeps the outcome of reading `auth.password` for a whole run. Its command therefore runs once, even if it fails, and a password
+/// that the run has before it stops the members is still there afterwards. Clones share the outcome.
+#[derive(Clone, Default)]
+pub struct OwnPasswordCache(Arc<Mutex<Option<(SecretSource, PasswordOrProblem)>>>);
+
+impl OwnPasswordCache {
+    /// Returns the first line of `source`.
+    pub(super) async fn get_or_read(&self, source: &SecretSource) -> Result<Zeroizing<String>, TaskError> {
+        let mut cached = self.0.lock().await;
+        let outcome = match &*cached {
+            Some((cached_source, outcome)) if cached_source == source => outcome.clone(),
+            _ => {
+                let source_to_read = source.clone();
+                blocking(move || read_own_password(&source_to_read)).await?
+            }
+        };
+        *cached = Some((source.clone(), outcome.clone()));
+        outcome.map_err(|problem| TaskError::Problems { problems: vec![problem], hint: None, exit: ExitStatus::Failed })
+    }
+}
+
+impl fmt::Debug for OwnPasswordCache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OwnPasswordCache").finish_non_exhaustive()
+    }
+}
+
+fn read_own_password(source: &SecretSource) -> PasswordOrProblem {
+    let text = storage::read_secret(source).map_err(|error| format!("`auth.password`: {}", line(&error)))?;
+    let first_line = text.lines().next().unwrap_or_default();
+    Ok(Zeroizing::new(first_line.to_owned()))
+}
 
 /// Reads the client's password, which is the first line of its source. `None` if the client has no source.
 ///

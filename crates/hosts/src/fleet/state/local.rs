@@ -2,6 +2,7 @@
 
 use crate::fleet::certificates::local_pki::inspect_pki_folder;
 use crate::fleet::{Connections, Controller, FactsCache, Fleet, TaskError, read_all_wals};
+use common::error::line;
 use etcd::snapshot::{Manifest, SnapshotStore};
 use etcd::wal::Wal;
 use model::cluster::{Fact, Local, Needs, Reason, SnapshotPlace};
@@ -24,6 +25,7 @@ impl Fleet {
             rotation: pki::Stage::read(&self.inventory.pki)?,
             // A folder that cannot be read is reported where its certificates are needed.
             client_names: pki::client_names(&self.inventory.pki).unwrap_or_default(),
+            password_problem: self.controller.login().await.err().map(|error| line(&error)),
             ..requested_files
         })
     }
@@ -68,6 +70,7 @@ impl Fleet {
             backup_job: Fact::Unknown(Reason::NotRequested("backup_job")),
             rotation: None,
             client_names: Vec::new(),
+            password_problem: None,
             begun: self.started,
         }
     }

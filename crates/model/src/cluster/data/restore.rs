@@ -3,6 +3,8 @@
 use crate::cluster::health::quorum;
 use crate::host::{HostFacts, OtherHost, RestoreRecord, Stage};
 use crate::inventory::Host;
+use etcd::identity::ClusterId;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// What the user wants to do with a restore.
@@ -30,6 +32,20 @@ pub struct Restore {
     pub to_disable: Vec<Host>,
     /// The hosts that an undo would readmit, but cannot reach.
     pub stay_retired: Vec<OtherHost>,
+    /// The cluster that this run has found serving, and brings back if its restore fails. `None` if the run undoes nothing by itself.
+    pub old_cluster: Option<OldCluster>,
+}
+
+/// A cluster that served clients when a restore began. Its members are given by the names of their hosts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OldCluster {
+    pub id: ClusterId,
+    /// How many voters have to run.
+    pub quorum: usize,
+    pub running_voters: Vec<String>,
+    pub serving_members: Vec<String>,
+    /// The members that did not run, each with whether a boot would have started it.
+    pub stopped_members: BTreeMap<String, bool>,
 }
 
 impl Restore {
@@ -44,6 +60,7 @@ impl Restore {
             left_out: Vec::new(),
             to_disable: Vec::new(),
             stay_retired: Vec::new(),
+            old_cluster: None,
         }
     }
 
@@ -60,13 +77,19 @@ pub struct LastRestore<'a> {
     pub record: &'a RestoreRecord,
     /// The stages of the hosts that know of it.
     stages: Vec<Stage>,
+    /// Whether it has failed, so that its own run began to undo it.
+    pub has_failed: bool,
 }
 
 impl<'a> LastRestore<'a> {
     pub fn on(hosts: impl Iterator<Item = &'a HostFacts>) -> Option<Self> {
         let all: Vec<_> = hosts.filter_map(|facts| facts.restores.last.as_ref()).collect();
         let record = all.iter().map(|host| &host.record).max_by_key(|record| (record.number, record.begun))?;
-        Some(Self { record, stages: all.iter().filter(|host| host.record == *record).map(|host| host.stage).collect() })
+        let on_hosts = || all.iter().filter(|host| host.record == *record);
+        let stages = on_hosts().map(|host| host.stage).collect();
+        // Until a host's stage shows the undo, the restore can still be continued, and succeed.
+        let has_failed = on_hosts().any(|host| host.has_failed && host.stage >= Stage::Undoing);
+        Some(Self { record, stages, has_failed })
     }
 
     /// Whether some host has come this far.

@@ -7,7 +7,7 @@ use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request};
 use crate::tasks::require_unfrozen;
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{CertificateObstacle, RestoreObstacle};
 use hosts::fleet::TaskError;
 use model::cluster::health::AccessDenial;
 use model::cluster::{Cluster, Fact, LocalPki};
@@ -47,6 +47,25 @@ pub(crate) fn ask_for_pki_folder<'c>(cluster: &'c Cluster<'_>, evidence: &Eviden
 pub(crate) fn refuse_restarts_with_expired_ca(intent: &Intent, cluster: &Cluster<'_>) -> Result<(), Halt> {
     if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
         cluster.require_valid_ca()?;
+    }
+    Ok(())
+}
+
+/// Refuses a restore or a recovery if `auth.password` cannot be read, since this machine could not ask the restored members.
+/// An undo only gets a warning.
+pub(crate) fn require_password_for_restore(
+    intent: &Intent,
+    cluster: &Cluster<'_>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let Some(why) = cluster.local.password_problem.clone() else { return Ok(()) };
+    if intent.works_without_password() {
+        remarks.push(Remark::Warning(format!("{why}; this run goes on without the password")));
+        return Ok(());
+    }
+    if matches!(intent, Intent::Restore { .. }) {
+        let can_undo = cluster.unfinished_restore().is_some();
+        return Err(refused(RestoreObstacle::NoPassword { why, can_undo }));
     }
     Ok(())
 }

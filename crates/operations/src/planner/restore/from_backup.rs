@@ -1,6 +1,7 @@
 //! The restore of a backup.
 
 use super::build_restore_pass;
+use super::failure::describe_serving_cluster;
 use super::inventory::{choose_inventory_for_data, choose_inventory_for_restore};
 use super::record::{NewRestore, prepare_new_restore};
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
@@ -150,6 +151,9 @@ fn prepare_restore_of_backup(
     let new_restore = NewRestore { snapshot, inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     restore.supersedes = given_up_restore.is_some();
+    if !restore.supersedes {
+        restore.old_cluster = describe_serving_cluster(cluster, &restore.record);
+    }
     Ok(restore)
 }
 
@@ -172,8 +176,8 @@ fn check_backup_may_be_restored(
     evidence.require_proof()
 }
 
-/// Refuses `restore latest` if an interrupted restore has staged another backup than `latest` means now. The members were not
-/// stopped, so they may since have backed up the very data that the user wants to get rid of.
+/// Refuses `restore latest` if an interrupted or failed restore was of another backup than `latest` means now. The old members
+/// still serve, so they may since have backed up the very data that the user wants to get rid of.
 fn refuse_changed_latest_backup(
     cluster: &Cluster<'_>,
     wanted: &RequestedBackup<'_>,
@@ -187,6 +191,15 @@ fn refuse_changed_latest_backup(
     if last_restore.is_only_staged() && is_other_backup {
         return Err(refused(RestoreObstacle::LatestChanged {
             restore: last_restore.record.to_string(),
+            backup: snapshot.name.clone(),
+        }));
+    }
+    // The mark of a failure stays for months, and must not be in the way once the cluster is down.
+    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    if last_restore.has_failed && is_other_backup && has_quorum {
+        return Err(refused(RestoreObstacle::LatestChangedSinceFailure {
+            restore: last_restore.record.to_string(),
+            failed_backup: last_restore.record.source.clone(),
             backup: snapshot.name.clone(),
         }));
     }

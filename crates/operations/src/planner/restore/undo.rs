@@ -6,9 +6,9 @@ use super::{LOSS_SINCE_RESTORE, build_empty_pass, build_restore_pass};
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
-use crate::playbook::Playbook;
+use crate::playbook::{Play, Playbook, Tasks};
 use crate::request::Request;
-use crate::tasks::DiscardOldData;
+use crate::tasks::{ControllerTaskKind, DiscardOldData};
 use diagnosis::undo::{Undo, former_inventory, undo};
 use model::cluster::Cluster;
 use model::cluster::gate::why_keep_old_data;
@@ -34,6 +34,35 @@ pub(super) fn plan_undo(
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
     let undo_method = undo(cluster, allow_outage)?;
+    let mut pass = plan_pass_for_undo(request, cluster, evidence, undo_method, gone_hosts, remarks)?;
+    skip_snapshot_without_login(cluster, &mut pass, remarks);
+    Ok(pass)
+}
+
+/// Takes the last snapshot out of an undo if only the unreadable password would allow it. The hosts keep the restored data anyway.
+fn skip_snapshot_without_login(cluster: &Cluster<'_>, pass: &mut Pass, remarks: &mut Vec<Remark>) {
+    let is_denied = cluster.members.as_ref().is_some_and(|health| health.denial().is_some());
+    if cluster.local.password_problem.is_none() || !is_denied {
+        return;
+    }
+    let takes_snapshot = |play: &Play| match &play.tasks {
+        Tasks::Controller(tasks) => tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Snapshot(_))),
+        Tasks::Hosts { .. } => false,
+    };
+    pass.playbook.plays.retain(|play| !takes_snapshot(play));
+    let warning = "without the password, no last snapshot is taken; the present data stays on the hosts";
+    remarks.push(Remark::Warning(warning.to_owned()));
+}
+
+fn plan_pass_for_undo(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    undo_method: Undo,
+    gone_hosts: &[Host],
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
+    let has_restore_failed = cluster.last_restore().is_some_and(|restore| restore.has_failed);
     match undo_method {
         // Nothing is left to undo.
         Undo::Done => Ok(build_empty_pass("restore-undo", &request.inventory)),
@@ -46,6 +75,11 @@ pub(super) fn plan_undo(
         Undo::Resume(record) => {
             let inventory = Arc::new(former_inventory(cluster, &record.version));
             build_restore_pass(Restore::of(Action::Restore, record), &inventory, LOSS_SINCE_RESTORE)
+        }
+        // The restore's own run has begun the undo, but has not completed it on all hosts.
+        Undo::SwapBack { record, .. } if has_restore_failed => {
+            let loss = "This finishes the undo of a failed restore. No client has used the restored data, so no write is lost.";
+            build_restore_pass(Restore::of(Action::Undo, record), &request.inventory, loss)
         }
         // Each host uses its old data folder again.
         Undo::SwapBack { record, lowers: lowers_revision } => {

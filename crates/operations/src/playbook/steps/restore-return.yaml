@@ -18,6 +18,10 @@ plays:
     tasks:
       - snapshot: { before: restore }
 
+  - name: Check the hosts again
+    tasks:
+      - check_restore: { credentials: true }
+
   - name: Note the hosts that are left out
     hosts: controller
     tasks:

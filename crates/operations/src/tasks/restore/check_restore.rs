@@ -15,13 +15,17 @@ use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
-use model::cluster::{Cluster, HostNode};
+use model::cluster::{Cluster, HostNode, Needs};
 use model::host::{Stage, decode};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CheckRestore {}
+pub struct CheckRestore {
+    /// Also fail if this machine lacks the credentials with which it will call the restored members.
+    #[serde(default)]
+    pub credentials: bool,
+}
 
 /// The request was made before the hosts were locked.
 fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
@@ -93,6 +97,10 @@ fn check_files_from_before(node: &HostNode<'_>) -> Result<(), TaskError> {
 }
 
 impl HostTask for CheckRestore {
+    fn needs(&self) -> Needs {
+        Needs { members: self.credentials, ..Needs::default() }
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (cluster, name) = (node.cluster, &node.host.name);
         let restore = request(cluster)?;

@@ -1,26 +1,31 @@
 //! `open_fence`: stops a verified member, so that its next start listens for clients.
 
 use super::restoring::{request, run};
-use crate::tasks::service::pod::has_temporary_manifest;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::desired::config::fence_address;
-use model::host::Stage;
+use model::host::{HostFacts, Manifest, Stage};
+use model::inventory::Host;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OpenFence {}
 
+/// Whether the member runs behind the fence, or would start there.
+pub(crate) fn is_closed_to_clients(host: &Host, facts: &HostFacts) -> bool {
+    let fence = fence_address(host).url();
+    let mut variables = facts.process.iter().flat_map(|process| &process.variables);
+    let runs_behind_fence = variables.any(|line| line.ends_with(&fence));
+    let has_temporary_manifest = facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Temporary);
+    facts.restores.fenced || runs_behind_fence || has_temporary_manifest
+}
+
 impl HostTask for OpenFence {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         request(node.cluster)?;
-        let fence = fence_address(node.host).url();
-        let runs_fenced =
-            node.facts.process.iter().flat_map(|process| &process.variables).any(|line| line.ends_with(&fence))
-                || has_temporary_manifest(node);
-        if node.restore_stage() >= Some(Stage::Verified) && !node.facts.restores.fenced && !runs_fenced {
+        if node.restore_stage() >= Some(Stage::Verified) && !is_closed_to_clients(node.host, node.facts) {
             return Ok(Decision::Nothing);
         }
         Ok(Decision::one(Change::Stop, "open etcd to clients, once all members have the same data as the backup"))

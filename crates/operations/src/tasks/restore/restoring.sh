@@ -130,8 +130,30 @@ swap_back() {
   write restore/stage undone
 }
 
-# Returns to the generation from before, and starts the member if there was one.
-start_former_generation() {
+# Takes back what `take_down` has done to a member that it could not stop.
+keep_running() {
+  write restore/stage undoing
+  unblock_start
+  systemctl enable --quiet "$UNIT"
+  systemctl start --no-block "$UNIT"
+  write restore/stage undone
+}
+
+# The counterparts of `start_former_generation` for a member that did not run before the restore.
+keep_pod_parked() { sync .; }
+keep_unit_stopped() { return_to_former_generation lift_only_swap_block; }
+keep_unit_disabled() { return_to_former_generation disable_and_lift_swap_block; }
+
+# The block of `etcd-ha stop` stays.
+lift_only_swap_block() { rm -f "$SWAP_BLOCK"; sync "${SWAP_BLOCK%/*}"; systemctl daemon-reload; }
+disable_and_lift_swap_block() { systemctl disable --quiet "$UNIT"; lift_only_swap_block; }
+
+start_former_generation() { return_to_former_generation unblock_and_start; }
+unblock_and_start() { unblock_start; reload; systemctl start --no-block "$UNIT"; }
+
+# return_to_former_generation FUNCTION: activates the generation from before. If there was one, enables its unit, and calls FUNCTION.
+return_to_former_generation() {
+  after_enabling=$1
   set -- restore/generation/*
   if [ -f "$1/ssl/ca.pem" ] && [ -f active/ssl/ca.pem ] && [ ! -d "$1/drop-ins" ] && [ "$(trust "$1")" != "$(trust active)" ]; then
     with_present_trust "$1"
@@ -153,9 +175,7 @@ start_former_generation() {
     unblock_start
   elif [ -e active/etcd.service ] || [ -d active/drop-ins ]; then
     install_unit ''
-    unblock_start
-    reload
-    systemctl start --no-block "$UNIT"
+    "$after_enabling"
   else
     rm -f "$UNIT_FILE"
     unblock_start

@@ -1,6 +1,7 @@
 //! `stop_for_swap`: stops and disables the member before its data is swapped, in either direction.
 
 use super::restoring::{request, run};
+use super::swap_back::UndoMethod;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use model::cluster::restore::Action;
@@ -15,7 +16,9 @@ pub struct StopForSwap {}
 impl HostTask for StopForSwap {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let may_run = !node.facts.unit.stopped() || node.facts.unit.is_enabled();
-        let due = match (request(node.cluster)?.action, node.restore_stage()) {
+        let restore = request(node.cluster)?;
+        let due = match (restore.action, node.restore_stage()) {
+            (Action::Undo, _) if UndoMethod::choose(restore, node) == UndoMethod::KeepRunning => false,
             (Action::Undo, Some(Stage::Undoing)) => may_run,
             (Action::Undo, stage) => (Some(Stage::Stopped)..Some(Stage::Undoing)).contains(&stage),
             (_, Some(Stage::Stopped)) => may_run,

@@ -4,9 +4,11 @@ use super::restoring::{request, run};
 use super::swap_data::SwapData;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use model::cluster::restore::Action;
+use model::cluster::bootstrap::wal_head;
+use model::cluster::restore::{Action, Restore};
 use model::cluster::{Change, HostNode, Needs};
 use model::host::Stage;
+use model::inventory::Host;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -15,6 +17,68 @@ pub struct SwapBack {
     /// Whether the data from before was restored anew, with a higher revision, and waits beside the member's.
     #[serde(default)]
     pub staged: bool,
+}
+
+/// What a host does to return to the state from before a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UndoMethod {
+    /// No host has stopped its member, so nothing is left of the restore.
+    Cancel,
+    /// This host has not stopped its member, and deletes the staged data.
+    Unstage,
+    /// The stop has failed, and the old member still runs. Only its unit is enabled and unblocked again.
+    KeepRunning,
+    SwapAndStart,
+    /// The member did not run before the restore. `is_enabled` says whether a boot would have started it.
+    SwapOnly {
+        is_enabled: bool,
+    },
+}
+
+impl UndoMethod {
+    /// Chooses the method for a host that has the record of `restore`.
+    #[must_use]
+    pub fn choose(restore: &Restore, node: &HostNode<'_>) -> Self {
+        if restore.action == Action::Cancel {
+            return Self::Cancel;
+        }
+        if node.restore_stage() <= Some(Stage::Staged) {
+            return Self::Unstage;
+        }
+        let Some(old_cluster) = &restore.old_cluster else { return Self::SwapAndStart };
+        if let Some(&is_enabled) = old_cluster.stopped_members.get(&node.host.name) {
+            return Self::SwapOnly { is_enabled };
+        }
+        let facts = node.facts;
+        let has_old_data = wal_head(facts).is_some_and(|wal| wal.cluster == old_cluster.id);
+        let still_runs = facts.unit.ready() && has_old_data && !facts.restores.fenced;
+        // A pod may run for a moment after its manifest was parked, so it is always started anew.
+        if still_runs && !node.host.is_pod() { Self::KeepRunning } else { Self::SwapAndStart }
+    }
+
+    /// Returns the calls of `restoring.sh` for this method.
+    fn build_calls(self, restore: &Restore, host: &Host) -> String {
+        let call = match self {
+            Self::Cancel => "cancel",
+            Self::Unstage => "unstage",
+            Self::KeepRunning => "keep_running",
+            Self::SwapAndStart if host.is_pod() => "swap_back start_former_member",
+            Self::SwapAndStart => "swap_back",
+            Self::SwapOnly { .. } if host.is_pod() => "swap_back keep_pod_parked",
+            Self::SwapOnly { is_enabled: true } => "swap_back keep_unit_stopped",
+            Self::SwapOnly { is_enabled: false } => "swap_back keep_unit_disabled",
+        };
+        let mut calls = String::new();
+        if restore.old_cluster.is_some() {
+            calls += "write restore/failed yes\n";
+        }
+        let swaps_data = matches!(self, Self::SwapAndStart | Self::SwapOnly { .. });
+        if swaps_data && host.is_pod() {
+            let former_id = restore.record.former.cluster_id.unwrap_or_default();
+            calls += &format!("note_cluster_id {former_id:x}\n");
+        }
+        calls + call
+    }
 }
 
 impl HostTask for SwapBack {
@@ -40,15 +104,8 @@ impl HostTask for SwapBack {
         if self.staged {
             return SwapData {}.apply(node, context).await;
         }
-        let call = match request(node.cluster)?.action {
-            Action::Cancel => "cancel",
-            _ if node.restore_stage() <= Some(Stage::Staged) => "unstage",
-            _ if node.host.is_pod() => {
-                let former_id = request(node.cluster)?.record.former.cluster_id.unwrap_or_default();
-                &format!("note_cluster_id {former_id:x}\nswap_back start_former_member")
-            }
-            _ => "swap_back",
-        };
-        run(node, context, "undo the restore", call).await
+        let restore = request(node.cluster)?;
+        let calls = UndoMethod::choose(restore, node).build_calls(restore, node.host);
+        run(node, context, "undo the restore", &calls).await
     }
 }

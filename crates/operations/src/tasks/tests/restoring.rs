@@ -43,6 +43,7 @@ fn at(stages: &[Stage]) -> Scene {
                 stage,
                 has_data: true,
                 has_old: false,
+                has_failed: false,
                 old_release: String::new(),
                 old_environment: String::new(),
             }),
