@@ -4,6 +4,7 @@ pub mod alerts;
 pub mod backups;
 pub mod buckets;
 pub mod compression;
+pub mod failed_restore;
 pub mod hashes;
 pub mod restore;
 pub mod retention;
