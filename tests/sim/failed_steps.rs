@@ -15,6 +15,8 @@ use std::cell::RefCell;
 const OUTAGE_IS_ENDED: u8 = 31;
 const SETTLING_TIME: u64 = 10_000;
 const HOSTS: [usize; 3] = [0, 1, 2];
+/// A step has five failures, so a sample with this stride has all of their kinds.
+const SAMPLE_STRIDE: usize = 7;
 const OLD_CLUSTER: usize = 0;
 const RESTORE: &str = "restore -i prod.yaml latest";
 const UNDO: &str = "restore -i prod.yaml --undo";
@@ -225,10 +227,14 @@ fn judge_failed_restore(site: &Site, work: Work, failure: &StepFailure, exit: Ex
 }
 
 /// Runs the commands that the failed run has printed, or else that run's own command again. Returns whether all have succeeded.
-async fn follow_printed_commands(sequence: &Sequence<'_>, command: &Command) -> bool {
+/// A restore that is complete but for the units which depend on etcd cannot be repeated, so `start` finishes it.
+async fn follow_printed_commands(sequence: &Sequence<'_>, command: &Command, failure: &StepFailure) -> bool {
+    let is_complete = HOSTS.iter().all(|place| find_stage(&sequence.site.borrow(), *place) == Some(Stage::Done));
+    let has_only_dependents_left = is_complete && failure.step == "StartDependents";
     let failed_restore = sequence.site.borrow().controller.failed_restore.clone();
     let mut commands = Vec::new();
     match &failed_restore {
+        None if has_only_dependents_left => commands.push(Command::Playbook("start")),
         None => commands.push(command.clone()),
         Some(failed) if failed.end != RestoreEnd::Undone => commands.push(Command::printed(&failed.finish)),
         Some(failed) => {
@@ -259,7 +265,7 @@ async fn play_failure(sequence: &Sequence<'_>, installation: Installation, work:
         site.injection = None;
         site.restore_hosts();
     }
-    let has_succeeded = exit == ExitStatus::Done || follow_printed_commands(sequence, &command).await;
+    let has_succeeded = exit == ExitStatus::Done || follow_printed_commands(sequence, &command, failure).await;
     sequence.pause(SETTLING_TIME).await;
     let mut site = sequence.site.borrow_mut();
     let is_back = |place: &usize| {
@@ -271,13 +277,9 @@ async fn play_failure(sequence: &Sequence<'_>, installation: Installation, work:
     }
 }
 
-/// Plays every `stride`-th failure. Returns the first violation, with its case and its trace.
-fn find_violation(
-    runner: &Runner,
-    installation: Installation,
-    work: Work,
-    stride: usize,
-) -> Option<(Violation, String)> {
+/// Plays every `stride`-th failure. Returns the violations, each with its case and its trace.
+fn find_violations(runner: &Runner, installation: Installation, work: Work, stride: usize) -> Vec<(Violation, String)> {
+    let mut violations = Vec::new();
     for (seed, failure) in (1..).zip(list_failures(runner, installation, work)).step_by(stride) {
         let play = |with_trace| {
             runner.on_cluster(3, seed, with_trace, async |sequence| {
@@ -285,27 +287,29 @@ fn find_violation(
             })
         };
         if let (Some(violation), _) = play(false) {
-            return Some((violation, format!("{}\n{installation:?}, {work:?}, {failure:?}", play(true).1)));
+            violations.push((violation, format!("{}{installation:?}, {work:?}, {failure:?}", play(true).1)));
         }
     }
-    None
+    violations
 }
 
 /// Lets the mutants try a sample of the failures.
-pub fn find_violation_beside_a_stopped_member(runner: &Runner) -> Option<(Violation, String)> {
-    find_violation(runner, Installation::Ours, Work::RestoreBesideStoppedMember, 7)
+pub fn find_violation_beside_a_stopped_member(runner: &Runner) -> Option<Violation> {
+    let violations = find_violations(runner, Installation::Ours, Work::RestoreBesideStoppedMember, SAMPLE_STRIDE);
+    violations.into_iter().map(|(violation, _)| violation).next()
 }
 
 fn fail_each_step(work: Work) {
     let is_full_tier = std::env::var("ETCD_HA_SIM_STATES").is_ok_and(|states| states == "full");
-    // A step has five failures, so a sample with this stride has all of their kinds.
-    let stride = if is_full_tier { 1 } else { 7 };
+    let stride = if is_full_tier { 1 } else { SAMPLE_STRIDE };
     let runner = Runner::new();
+    let mut report = String::new();
     for installation in [Installation::Ours, Installation::Adopted, Installation::Pods] {
-        if let Some((violation, trace)) = find_violation(&runner, installation, work, stride) {
-            panic!("{trace}\n{violation:?}");
+        for (violation, trace) in find_violations(&runner, installation, work, stride) {
+            report += &format!("{trace}\n{violation:?}\n");
         }
     }
+    assert!(report.is_empty(), "{report}");
 }
 
 #[test]

@@ -297,7 +297,7 @@ fn an_outage_that_a_failed_restore_leaves_is_detected() {
         let mut runner = Runner::new();
         runner.next_pass = mutant;
         let violation = crate::failed_steps::find_violation_beside_a_stopped_member(&runner);
-        assert_eq!(violation.map(|(violation, _)| violation.invariant), Some(31));
+        assert_eq!(violation.map(|violation| violation.invariant), Some(31));
     }
 }
 

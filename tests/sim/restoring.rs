@@ -108,10 +108,12 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
             let steps = match UndoMethod::choose(restore(), node) {
                 UndoMethod::Cancel => own(&cancel),
                 UndoMethod::Unstage => own(&[Write(Stage::Staging), DeleteFolder, Write(Stage::Undone)]),
-                UndoMethod::KeepRunning => {
-                    [own(&[Write(Stage::Undoing)]), vec![Step::Enable, Step::Start], own(&[Write(Stage::Undone)])]
-                        .concat()
-                }
+                UndoMethod::KeepRunning => [
+                    own(&[Write(Stage::Undoing)]),
+                    vec![Step::Enable, Step::Start, Step::Prune],
+                    own(&[Write(Stage::Undone)]),
+                ]
+                .concat(),
                 UndoMethod::SwapAndStart => swap_back(StartKept),
                 UndoMethod::SwapOnly { is_enabled } => swap_back(InstallKept(is_enabled)),
             };

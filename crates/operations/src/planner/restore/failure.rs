@@ -129,8 +129,7 @@ impl<'a> Outage<'a> {
         Scope { restore: Some(undo), ..Scope::of(inventory) }
     }
 
-    /// Plans the passes that return the reachable hosts to the old data. The hosts on which the restore has failed come in a pass of
-    /// their own, so that clients do not wait for a host that hangs. Empty if the old members could get no quorum: the user can
+    /// Plans the passes that return the reachable hosts to the old data. Empty if the old members could get no quorum: the user can
     /// then still choose to continue the restore.
     pub fn plan_undo(&self, cluster: &Cluster<'_>, scope: &Scope) -> Vec<Pass> {
         let has_old_data = |facts: &HostFacts| {
@@ -140,15 +139,32 @@ impl<'a> Outage<'a> {
         if !self.have_old_quorum(cluster, has_old_data) {
             return Vec::new();
         }
-        let reachable_hosts = cluster.observed().map(|(host, _)| host.name.clone());
-        let (failed_hosts, sound_hosts): (Vec<String>, Vec<String>) =
-            reachable_hosts.partition(|name| self.failed_hosts.contains(name));
         let mut passes = Vec::new();
-        for hosts in [sound_hosts, failed_hosts] {
+        for hosts in self.group_hosts_for_undo(cluster) {
             let tasks = [HostTaskKind::stop_for_swap(), HostTaskKind::swap_back()];
-            passes.extend(self.build_pass_on_hosts("Return to the old data", tasks, hosts, scope));
+            passes.extend(self.build_pass_on_hosts("Undo the failed restore", tasks, hosts, scope));
         }
         passes
+    }
+
+    /// Returns the reachable hosts in the groups in which they are undone. Hosts that have failed or whose process is frozen may take
+    /// minutes, so they come second if the others are a quorum.
+    fn group_hosts_for_undo(&self, cluster: &Cluster<'_>) -> Vec<Vec<String>> {
+        let mut sound_hosts = Vec::new();
+        let mut doubtful_hosts = Vec::new();
+        for (host, facts) in cluster.observed() {
+            if self.failed_hosts.contains(&host.name) || facts.runtime.is_halted() {
+                doubtful_hosts.push(host.name.clone());
+            } else {
+                sound_hosts.push(host.name.clone());
+            }
+        }
+        let sound_voters = sound_hosts.iter().filter(|name| self.old_cluster.running_voters.contains(name)).count();
+        if sound_voters >= self.old_cluster.quorum {
+            vec![sound_hosts, doubtful_hosts]
+        } else {
+            vec![[sound_hosts, doubtful_hosts].concat()]
+        }
     }
 
     /// Plans the wait for the old members that were started again. `None` if they are too few to become healthy.

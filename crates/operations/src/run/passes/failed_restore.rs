@@ -68,12 +68,6 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         scope: &Scope,
         outcome: &mut Outcome,
     ) -> Result<(), TaskError> {
-        let message = if undo_passes.is_empty() {
-            "the restore has failed, and too few hosts with the old data can be reached to undo it"
-        } else {
-            "the restore has failed before any client had access, so it is being undone"
-        };
-        self.emit(Event::Warning { host: None, message: message.to_owned() });
         if undo_passes.is_empty() {
             return Ok(());
         }

@@ -136,6 +136,7 @@ keep_running() {
   unblock_start
   systemctl enable --quiet "$UNIT"
   systemctl start --no-block "$UNIT"
+  prune
   write restore/stage undone
 }
 
