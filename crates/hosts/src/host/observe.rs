@@ -145,6 +145,8 @@ fn is_this_machine(system: &System) -> bool {
 }
 
 #[cfg(test)]
+mod control_group_tests;
+#[cfg(test)]
 mod drop_in_tests;
 #[cfg(test)]
 mod layout1_tests;

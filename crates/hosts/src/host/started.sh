@@ -7,6 +7,18 @@ started_version() {
 }
 # is_running PID: a process loses its arguments first when it ends, and its folder in /proc last.
 is_running() { grep -qsa . "/proc/$1/cmdline"; }
+# find_control_group PID: sets `control_group` to the group into which systemd or a container runtime has put the process. cgroups v1
+# has a line for each controller, and most of them say `/`. A host with v2 may have an unused hierarchy `name=systemd`.
+find_control_group() {
+  named_group='' unified_group=''
+  {
+    while IFS=: read -r _ controllers group_path; do
+      if [ "$group_path" = / ]; then continue; fi
+      case $controllers in name=systemd) named_group=$group_path;; '') unified_group=$group_path;; esac
+    done <"/proc/$1/cgroup"
+  } 2>/dev/null || :
+  control_group=${named_group:-${unified_group:-/}}
+}
 # started PID: prints how a process of etcd was started. It may have a root folder of its own. Fails if the process ends meanwhile.
 started() {
   v started-pid "$1"

@@ -57,7 +57,8 @@ running() {
     esac
   done
   if [ -z "$database" ] || [ -z "$log" ]; then return 0; fi
-  group=$(sed -n -e 's/^[0-9]*:name=systemd://p' -e 's/^0:://p' "/proc/$1/cgroup" | head -n 1)
+  find_control_group "$1"
+  group=$control_group
   case $group in */user@*) service='';; *.service) service=${group##*/};; *) service='';; esac
   # Before `||`, the shell would go on after a failure inside `member`.
   set +e; found=$(set -e; member "$1" "$database" "$log" "$group" "$service"); status=$?; set -e

@@ -85,6 +85,27 @@ fn a_running_member_is_described() {
 }
 
 #[test]
+fn the_unit_is_found_in_each_layout_of_control_groups() {
+    const UNIT: &str = "/system.slice/etcd.service";
+    for (layout, lines) in [
+        ("v1", format!("11:cpuset:/\n4:memory:{UNIT}\n1:name=systemd:{UNIT}\n")),
+        ("hybrid", format!("11:cpuset:/\n1:name=systemd:{UNIT}\n0::{UNIT}\n")),
+        ("v2", format!("0::{UNIT}\n")),
+        ("v2 with a hierarchy for old containers", format!("1:name=systemd:/\n0::{UNIT}\n")),
+    ] {
+        let etcd = Etcd::start();
+        fs::write(etcd.folder.path().join("cgroup"), lines).unwrap();
+        let functions = [STARTED, UNTRUSTED, WAL_HEAD, include_str!("survey.sh"), STAND_INS].concat();
+        let functions = functions.replace("/proc/$1/cgroup", &format!("{}/cgroup", etcd.path()));
+        let script = format!("LAST=\n{functions}\nmember() {{ echo \"$5\"; }}\nrunning {}", etcd.process.id());
+        for shell in shells(&SHELLS) {
+            let output = command(shell).args(["-ec", &script]).output().unwrap();
+            assert!(output.stdout.ends_with(b"\netcd.service\n"), "{layout}, in {shell}: {output:?}");
+        }
+    }
+}
+
+#[test]
 fn a_member_that_ends_is_left_to_its_unit() {
     for shell in shells(&SHELLS) {
         for last in ["hostname", "started-pid", "started-arguments", "started-version", "data", "group"] {

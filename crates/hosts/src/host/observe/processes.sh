@@ -110,20 +110,29 @@ is_lock_holder() {
   return 1
 }
 
+# is_in_member_unit PID: whether any hierarchy of control groups has the process in the member's unit.
+is_in_member_unit() {
+  while IFS=: read -r _ _ group_path; do
+    case $group_path/ in */"$UNIT"/*) return 0;; esac
+  done <"/proc/$1/cgroup"
+  return 1
+} 2>/dev/null
+
 # report_if_other_etcd PID: reports a process outside the member's unit that has the member's database open. While the member has no
 # process, it also reports any other process that is called `etcd`.
 report_if_other_etcd() {
-  process_name='' control_group=''
+  if [ "$1" = "$pid" ]; then return 0; fi
+  process_name=''
   { read -r process_name <"/proc/$1/comm"; } 2>/dev/null || :
   # Whatever the name of its program, etcd locks its database.
   if [ "$process_name" != etcd ] && ! is_lock_holder "$1"; then return 0; fi
-  { read -r control_group <"/proc/$1/cgroup"; } 2>/dev/null || :
-  # systemd may have started the member meanwhile.
-  case $control_group in */"$UNIT") return 0;; esac
+  # The unit's main process may be a script, and systemd may have started the member meanwhile.
+  if is_in_member_unit "$1"; then return 0; fi
+  find_control_group "$1"
   if has_database_open "/proc/$1"; then
-    v other-etcd "$1|data|${control_group##*:}"
+    v other-etcd "$1|data|$control_group"
   elif [ "$process_name" = etcd ] && [ "$pid" = 0 ]; then
-    v other-etcd "$1||${control_group##*:}"
+    v other-etcd "$1||$control_group"
   fi
 }
 
