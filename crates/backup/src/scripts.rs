@@ -1,7 +1,7 @@
 //! The scripts that handle backups, with their inputs.
 
 use hosts::host::{AS_USER, UNTRUSTED, VISIBLE};
-use model::host::RECEIVE;
+use model::host::{ENTER, RECEIVE};
 
 common::scripts! {
     /// Functions for the folders in which a member has kept backups.
@@ -9,10 +9,10 @@ common::scripts! {
     /// Adds the folders with backups to the host's list.
     NoteFoldersScript in MemberFoldersScript {} = [include_str!("catalog/member_folders/note.sh")];
     /// Functions that read a member's write-ahead log. The caller appends a call.
-    DownloadLogScript { account, wal, marks } = [UNTRUSTED, AS_USER, include_str!("rewind/download.sh")];
+    DownloadLogScript { account, wal, marks } = [ENTER, UNTRUSTED, AS_USER, include_str!("rewind/download.sh")];
     /// Functions that turn a copy of a member's data into a snapshot. The caller appends a call.
     SalvageScript { account, unit, etcd, member, data, wal, copy, quota, logger, limit } =
-        [AS_USER, include_str!("take/salvage.sh")];
+        [ENTER, AS_USER, include_str!("take/salvage.sh")];
     /// Prints the size and the name of each file in a folder.
     ListBackupsScript { folder } = [
         VISIBLE,

@@ -11,7 +11,7 @@ list() {
 }
 
 # send NAME: on a terminal, errors would become a part of the file.
-send() { as_user "$ACCOUNT" nice cat "$WAL/$1" 2>/dev/null; }
+send() { if is_root "$ACCOUNT"; then read_file "$WAL/$1"; else as_user "$ACCOUNT" nice cat "$WAL/$1"; fi 2>/dev/null; }
 beginning() { as_user "$ACCOUNT" head -c 65536 "$WAL/$1" | base64 -w 0; }
 marks() { as_user "$ACCOUNT" timeout 10 tail -qc 1900000 "$MARKS.old" "$MARKS" 2>/dev/null || :; }
 

@@ -52,14 +52,17 @@ impl<'a> MemberFiles<'a> {
         let release = facts.generation().and_then(Generation::release_folder);
         let found = facts.service.started.as_ref().and_then(|started| started.program.as_deref());
         let mut etcd = release.map(|release| format!("{release}/etcd")).or(found.map(str::to_owned));
+        let mut user = facts.data_user(host);
         if host.is_pod() {
             etcd = Some(format!("{}/bin/etcd", layout.pod_folder()));
+            // systemd runs no unit as a user without an account, which a pod may have.
+            "root".clone_into(&mut user);
         }
         Self {
             host,
             member: format!("{}/member", host.paths.data),
             etcd: etcd.unwrap_or_else(|| format!("{}/bin/etcd", layout.active())),
-            user: facts.data_user(host),
+            user,
             is_installed_by_others: facts.installation().is_foreign(),
             wal: layout.wal,
         }

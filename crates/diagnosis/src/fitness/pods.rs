@@ -3,8 +3,9 @@
 use super::{Objection, Subject};
 use crate::cause::Cause;
 use common::shell::quote;
-use model::host::{HostFacts, Manifest, StaticPod};
+use model::host::{HostFacts, HostLayout, Manifest, StaticPod};
 use model::inventory::Host;
+use semver::Version;
 
 /// The flags that a temporary manifest replaces.
 const REWRITTEN_FLAGS: [&str; 4] =
@@ -102,6 +103,30 @@ fn find_obstacle_to_start(host: &Host, facts: &HostFacts, pod: &StaticPod) -> Op
     None
 }
 
+/// Returns the version of the release from which a restore takes `etcdutl`, if no program of the member's pod can restore.
+#[must_use]
+pub fn find_release_needed_to_restore(facts: &HostFacts) -> Option<&Version> {
+    let pod = facts.managed_pod()?;
+    let version = facts.version_of_pod()?;
+    (pod.lacks_etcdutl && !StaticPod::can_restore_without_etcdutl(version)).then_some(version)
+}
+
+/// Warns if a restore would depend on a release that the host does not have yet.
+#[must_use]
+pub fn warn_of_missing_etcdutl(host: &Host, facts: &HostFacts) -> Option<Objection> {
+    let version = find_release_needed_to_restore(facts)?;
+    if facts.releases.get(&version.to_string()).is_some_and(|release| release.whole) {
+        return None;
+    }
+    let message = format!("its pod's image has no `etcdutl`, so `restore` and `recover` need the release {version}");
+    let hint = format!(
+        "make sure that this machine can get that release in an outage, see `release` in the inventory; or put `etcdutl` {version} \
+         into {}/bin on that host",
+        HostLayout::of(host).pod_folder()
+    );
+    Some(Objection::warning(Subject::Commands, message).hint(hint))
+}
+
 /// Returns what `check` reports about the manifests of a pod, whether or not etcd-ha may change it.
 pub(super) fn list_warnings_about_pod(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let Some(pod) = &facts.service.pod else { return Vec::new() };
@@ -109,6 +134,7 @@ pub(super) fn list_warnings_about_pod(host: &Host, facts: &HostFacts) -> Vec<Obj
     if host.is_pod() {
         warnings.extend(find_obstacle_to_start(host, facts, pod));
     }
+    warnings.extend(warn_of_missing_etcdutl(host, facts));
     if pod.would_found_empty_cluster() {
         let hint =
             format!("run `{}` on one host at a time. {KEEP_PROTECTION}", build_command_to_forbid_new_cluster(pod));
@@ -123,6 +149,30 @@ pub(super) fn list_warnings_about_pod(host: &Host, facts: &HostFacts) -> Vec<Obj
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_image_that_cannot_restore_needs_the_release() {
+        let scene = model::cluster::scene::Scene::deployed();
+        let host = &scene.inventory.hosts[0];
+        for (version, lacks_etcdutl, has_release, warns) in [
+            ("3.6.4", true, false, true),
+            ("3.7.1", true, false, true),
+            ("3.6.4", true, true, false),
+            ("3.6.4", false, false, false),
+            ("3.5.21", true, false, false),
+        ] {
+            let mut facts = HostFacts::of(b"");
+            facts.service.unit_owner = model::host::facts::UnitOwner::Kubelet;
+            let pod = StaticPod { version: version.parse().ok(), lacks_etcdutl, ..StaticPod::default() };
+            facts.service.pod = Some(Box::new(pod));
+            if has_release {
+                let release = model::host::Release { archive_sha256: String::new(), whole: true };
+                facts.releases.insert(version.to_owned(), release);
+            }
+            let warning = warn_of_missing_etcdutl(host, &facts);
+            assert_eq!(warning.is_some(), warns, "{version}, {lacks_etcdutl}, {has_release}");
+        }
+    }
 
     #[test]
     fn the_printed_command_adds_the_flag_once() {

@@ -4,6 +4,7 @@ use super::layout::{FOUND, LAYOUT1_MARK, USER};
 use crate::host::facts::UnitOwner;
 use crate::host::{HostFacts, StaticPod, digest_of};
 use crate::inventory::Host;
+use semver::Version;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Installation {
@@ -74,12 +75,20 @@ impl HostFacts {
         self.service.pod.as_deref()
     }
 
+    /// The version of etcd in that pod: what its process says, or else the tag of its image.
+    #[must_use]
+    pub fn version_of_pod(&self) -> Option<&Version> {
+        let pod = self.managed_pod()?;
+        let running = self.service.started.as_ref().and_then(|started| started.version.as_ref());
+        running.or(pod.version.as_ref())
+    }
+
     /// The user who can work with the member's data now, by name or number. Before a takeover, that is the old unit's.
+    /// For a pod, the owner of the data folder says nothing: hardening guides give only that folder to `etcd`.
     #[must_use]
     pub fn data_user(&self, host: &Host) -> String {
-        if self.managed_pod().is_some() {
-            let folder_owner = self.files.get(&host.paths.data).and_then(|data| data.owner.split(':').next());
-            return folder_owner.unwrap_or("root").to_owned();
+        if let Some(pod) = self.managed_pod() {
+            return pod.user();
         }
         let owns_folder =
             self.files.get(&host.paths.data).is_some_and(|data| data.owner.starts_with(&format!("{USER}:")));
@@ -120,6 +129,22 @@ impl HostFacts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_data_of_a_pod_is_used_as_the_pods_user_whoever_owns_the_folder() {
+        let scene = crate::cluster::scene::Scene::deployed();
+        let host = &scene.inventory.hosts[0];
+        for owner in ["root", "etcd", "UNKNOWN"] {
+            for (user_id, user) in [(0, "root"), (1234, "1234:0")] {
+                let folder = format!("stat {0}|directory|700|{owner}|{owner}|60|0|'{0}'", host.paths.data);
+                let mut facts = HostFacts::of(folder.as_bytes());
+                assert!(facts.files.contains_key(&host.paths.data));
+                facts.service.unit_owner = UnitOwner::Kubelet;
+                facts.service.pod = Some(Box::new(StaticPod { user_id, ..StaticPod::default() }));
+                assert_eq!(facts.data_user(host), user, "a folder of {owner}");
+            }
+        }
+    }
 
     #[test]
     fn a_foreign_unit_counts_more_than_a_retirement() {

@@ -30,6 +30,12 @@ pub struct StaticPod {
     pub flags: Vec<String>,
     /// The version in the tag of the image.
     pub version: Option<Version>,
+    /// The manifest's `runAsUser`, or 0.
+    pub user_id: u32,
+    /// The manifest's `runAsGroup`, or 0.
+    pub group_id: u32,
+    /// Whether it is known that neither the image nor the user provides `etcdutl`.
+    pub lacks_etcdutl: bool,
 }
 
 /// Where kubeadm's manifest for etcd is.
@@ -78,8 +84,29 @@ impl StaticPod {
             ("kubelet", _) => self.kubelet_runs = true,
             ("flags", _) => self.flags = decode(value).lines().map(str::to_owned).collect(),
             ("image", _) => self.version = parse_version_of_image(value),
+            ("run-as", _) => {
+                let lines = decode(value);
+                self.user_id = find_innermost_number(&lines, "runAsUser").unwrap_or_default();
+                self.group_id = find_innermost_number(&lines, "runAsGroup").unwrap_or_default();
+            }
+            ("lacks", "etcdutl") => self.lacks_etcdutl = true,
             _ => {}
         }
+    }
+
+    /// Whether an image of this version can restore a snapshot with `etcdctl`. Later versions leave that to `etcdutl`.
+    #[must_use]
+    pub fn can_restore_without_etcdutl(version: &Version) -> bool {
+        (version.major, version.minor) < (3, 6)
+    }
+
+    /// The user that the pod runs as: `root`, or `UID:GID`. It comes from the manifest, and so is the same while the pod is down.
+    #[must_use]
+    pub fn user(&self) -> String {
+        if self.user_id == 0 {
+            return "root".to_owned();
+        }
+        format!("{}:{}", self.user_id, self.group_id)
     }
 
     /// The value of one of etcd's flags in the manifest. The last one counts.
@@ -133,6 +160,23 @@ impl StaticPod {
     }
 }
 
+/// Returns the number after `key` in lines of a manifest. The container's value overrides the pod's, and is indented further.
+fn find_innermost_number(lines: &str, key: &str) -> Option<u32> {
+    let mut innermost: Option<(usize, u32)> = None;
+    for line in lines.lines() {
+        let without_comment = line.split('#').next().unwrap_or_default();
+        let Some((_, after_key)) = without_comment.split_once(key) else { continue };
+        let value = after_key.trim_start_matches(['"', '\'', ':', ' ']);
+        let digits: String = value.chars().take_while(char::is_ascii_digit).collect();
+        let Ok(number) = digits.parse() else { continue };
+        let indentation = line.len() - line.trim_start().len();
+        if innermost.is_none_or(|(deepest, _)| indentation > deepest) {
+            innermost = Some((indentation, number));
+        }
+    }
+    innermost.map(|(_, number)| number)
+}
+
 /// Returns `3.6.5` for `registry.example/etcd:3.6.5-0`. A digest may follow the tag.
 fn parse_version_of_image(image: &str) -> Option<Version> {
     let without_digest = image.split('@').next()?;
@@ -161,6 +205,24 @@ mod tests {
             ("registry.example/etcd:latest", None),
         ] {
             assert_eq!(parse_version_of_image(image).map(|version| version.to_string()).as_deref(), version, "{image}");
+        }
+    }
+
+    #[test]
+    fn the_manifest_names_the_user() {
+        for (lines, user) in [
+            ("", "root"),
+            ("    runAsUser: 0\n    runAsGroup: 5\n", "root"),
+            ("    runAsUser: 1234\n", "1234:0"),
+            ("    runAsGroup: 99\n    runAsUser: 1234 # etcd\r\n", "1234:99"),
+            ("      runAsUser: 7\n    runAsUser: 1234\n", "7:0"),
+            ("    runAsUser: 1234\n      runAsUser: 0\n", "root"),
+            ("  securityContext: { runAsUser: 1234, \"runAsGroup\": 99 }\n", "1234:99"),
+            ("    # runAsUser: 1234\n", "root"),
+        ] {
+            let mut pod = StaticPod::default();
+            pod.read_fact("run-as", &data_encoding::BASE64.encode(lines.as_bytes()));
+            assert_eq!(pod.user(), user, "{lines}");
         }
     }
 

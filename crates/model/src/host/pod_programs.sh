@@ -2,12 +2,18 @@
 # inputs: POD_FOLDER
 # Keeps a copy of the programs of etcd's pod in POD_FOLDER/bin, so that they can run while the pod is down.
 
+# is_copied FOLDER PROGRAM: whether the working folder has that program with the same size and time.
+is_copied() { [ "$(stat -L -c '%s %Y' "$1/$2")" = "$(stat -c '%s %Y' "$2" 2>/dev/null || echo none)" ]; }
+
 # copy_programs_from FOLDER: copies etcd, etcdctl and etcdutl into the working folder, unless their sizes and times are the same there.
 copy_programs_from() {
   for program in etcdutl etcdctl etcd; do
-    # Older images have no etcdutl.
-    if [ "$program" = etcdutl ] && [ ! -e "$1/etcdutl" ] && [ -e "$1/etcd" ]; then rm -f etcdutl; continue; fi
-    if [ "$(stat -L -c '%s %Y' "$1/$program")" = "$(stat -c '%s %Y' "$program" 2>/dev/null || echo none)" ]; then continue; fi
+    # Some images have no etcdutl. One that the user has put here stays until the image changes.
+    if [ "$program" = etcdutl ] && [ ! -e "$1/etcdutl" ] && [ -e "$1/etcd" ]; then
+      if [ -e etcd ] && ! is_copied "$1" etcd; then rm -f etcdutl; fi
+      continue
+    fi
+    if is_copied "$1" "$program"; then continue; fi
     install -p -m 755 "$1/$program" ".$program.$$" || { rm -f ".$program.$$"; return 1; }
     sync ".$program.$$"
     mv -T ".$program.$$" "$program"

@@ -135,7 +135,7 @@ pub fn answer_call(call: &ProgramCall, host: &mut FakeHost, top: &Path) -> Strin
         "systemctl" if call.is_step() => host.systemd.apply_command(&arguments, &host.disk, &host.quirks),
         "systemctl" => return print_text(&host.systemd.answer_query(&arguments, &host.disk, &host.quirks)),
         "journalctl" => return print_text(read_journal(&arguments, host)),
-        "etcdctl" | "etcdutl" if call.has_argument("restore") => return restore_snapshot(call, host, top),
+        "etcdctl" | "etcdutl" if call.has_argument("restore") => return restore_snapshot(call, host),
         "etcdctl" if host.has(Quirk::MemberIsHealthy) => return "echo is healthy".into(),
         "etcdctl" => return "echo is unhealthy; exit 1".into(),
         _ => return run_wrapped_program(call, host),
@@ -206,20 +206,21 @@ pub fn write_cpu_time(top: &Path, ticks: u32) {
 }
 
 /// Acts as `etcdutl snapshot restore`: the database and the log get the snapshot's text. Returns the shell code that ends the stand-in.
-fn restore_snapshot(call: &ProgramCall, host: &FakeHost, top: &Path) -> String {
+fn restore_snapshot(call: &ProgramCall, host: &FakeHost) -> String {
     if host.has(Quirk::SnapshotRestoreFails) {
         return r"printf '%s\n' first second third 'no space left' >&2; exit 1".into();
     }
     let path_after = |word: &str| {
         let position = call.arguments.iter().position(|argument| argument == word)?;
-        Some(top.join(call.arguments[position + 1].trim_start_matches('/')))
+        Some(call.arguments[position + 1].clone())
     };
     let snapshot = path_after("restore").unwrap();
-    let member_folder = path_after("--data-dir").unwrap().join("member");
-    let wal_folder = path_after("--wal-dir").unwrap_or(member_folder.join("wal"));
+    let member_folder = path_after("--data-dir").unwrap() + "/member";
+    let wal_folder = path_after("--wal-dir").unwrap_or(format!("{member_folder}/wal"));
+    // The paths depend on the caller's working folder and descriptors.
+    let mut code = String::new();
     for folder in [member_folder, wal_folder] {
-        fs::create_dir_all(&folder).unwrap();
-        fs::copy(&snapshot, folder.join("content")).unwrap();
+        code += &format!(r#""$wrapped_programs/mkdir" -p {folder} && cat {snapshot} >{folder}/content && "#);
     }
-    "exit 0".into()
+    code + "exit 0"
 }

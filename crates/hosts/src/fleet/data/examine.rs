@@ -134,9 +134,11 @@ async fn is_database_unreadable(connections: &Connections, host: &Host) -> Resul
 
 /// Has etcd's own tool check the member's database file on the host, and returns the errors that it prints.
 async fn run_database_check(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<String, TaskError> {
+    let layout = HostLayout::of(host);
+    let programs = if host.is_pod() { layout.pod_folder() } else { layout.active() };
     let text = ExamineDatabaseScript {
         account: &facts.data_user(host),
-        bin: &format!("{}/bin", HostLayout::of(host).active()),
+        bin: &format!("{programs}/bin"),
         database: &format!("{}/member/snap/db", host.paths.data),
         limit: &DATABASE_CHECK_LIMIT.as_secs(),
     }

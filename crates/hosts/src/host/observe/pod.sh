@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2154,SC2034
+# inputs: INSTALL
 # Facts about a member in a static pod of kubeadm.
 
 # Reports where the manifests of etcd and of the API server are.
@@ -28,6 +29,12 @@ report_pod_options() {
   v pod-flags "$(print_manifest_values '- *--' | sed 's/^/--/' | base64 -w 0)"
   v pod-volumes "$(print_manifest_values path: | base64 -w 0)"
   v pod-image "$(print_etcd_image)"
+  v pod-run-as "$(grep -E 'runAs(User|Group)' "$original" | base64 -w 0)"
+}
+
+# report_missing_etcdutl FOLDER: reports if the pod's programs in that folder have no etcdutl, and the user has provided none.
+report_missing_etcdutl() {
+  if [ -e "$1/etcd" ] && [ ! -e "$1/etcdutl" ] && [ ! -e "$INSTALL/pod/bin/etcdutl" ]; then v pod-lacks etcdutl; fi
 }
 
 # Prints the paths of the logs of etcd's containers, the newest first.
@@ -62,7 +69,9 @@ report_static_pod() {
     adopted_pid=$pod_pid
     printf '%s\n' "$start_facts"
     (pid=$pod_pid; report_incoming_snapshot; report_start_of_pod)
-  elif [ -e "$MANIFESTS/etcd.yaml" ]; then
-    report_pod_log "$(list_pod_logs | sed -n 1p)"
+    if running_program=$(readlink "/proc/$pod_pid/exe"); then report_missing_etcdutl "/proc/$pod_pid/root${running_program%/*}"; fi
+  else
+    report_missing_etcdutl "$INSTALL/pod/bin"
+    if [ -e "$MANIFESTS/etcd.yaml" ]; then report_pod_log "$(list_pod_logs | sed -n 1p)"; fi
   fi
 } 2>/dev/null

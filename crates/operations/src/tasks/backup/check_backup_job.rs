@@ -3,6 +3,7 @@
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use common::shell::quote;
+use diagnosis::fitness::pods::warn_of_missing_etcdutl;
 use hosts::fleet::TaskError;
 use model::cluster::{HostNode, Needs};
 use model::host::install_hint;
@@ -61,5 +62,10 @@ impl HostTask for CheckBackupJob {
         } else {
             Err(TaskError::Problems { problems, hint, exit: ExitStatus::Failed })
         }
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        let Some(warning) = warn_of_missing_etcdutl(node.host, node.facts) else { return Vec::new() };
+        vec![format!("{}; {}", warning.message, warning.hint.unwrap_or_default())]
     }
 }

@@ -7,6 +7,7 @@ pub(super) mod finish_restore;
 pub(super) mod forget_left_out;
 pub(super) mod leave_out;
 pub(super) mod open_fence;
+mod pod_programs;
 pub(super) mod readmit_left_out;
 pub(super) mod restoring;
 pub(super) mod stage_data;

@@ -2,7 +2,8 @@
 # inputs: ACCOUNT ASIDE DATA LEADS OUR_ACCOUNT TAKE_DATA UNIT UNIT_FILE WAL
 # The steps of a restore on one host. Each can be interrupted and repeated. The working folder is the one with the generations.
 #
-# etcd's user controls the data folders, so everything in there is done with its rights.
+# etcd's user controls the data folders, so everything in there is done with its rights. If that user is root, another user may still
+# own a data folder. So each step first changes into the folder in which it works, and uses no path through the data folder.
 
 require_own
 as_etcd() { as_user "$ACCOUNT" "$@"; }
@@ -17,13 +18,41 @@ drop_record() { rm -f "$1/stage"; rm -rf "$1"; }
 # write FILE TEXT: in one step, and durably.
 write() { printf '%s\n' "$2" >.restore.new; sync .restore.new; mv -T .restore.new "$1"; sync . restore; }
 
-# on_data SCRIPT: runs in each data folder. $1 is the name of etcd's data in there, and $2 the folder of this restore.
+# enter_aside DATA_FOLDER: changes into the folder of this restore.
+enter_aside() { enter "$1/$ASIDE"; }
+
+# enter_staging DATA_FOLDER: the same, for steps that follow the names in there.
+enter_staging() {
+  enter_aside "$1"
+  if is_root "$ACCOUNT"; then require_own; fi
+}
+
+# on_data SCRIPT [ENTER]: runs in each data folder, or where the function ENTER leads from there. $1 is the name of etcd's data in the
+# data folder, and $2 that of the folder of this restore.
 on_data() {
   for data in ${WAL:+"$WAL/wal"} "$DATA/member"; do
-    as_etcd sh -ec 'umask 077; cd "$3"; SYNC_FLAG=$4; sync() { command sync $SYNC_FLAG "$@"; }; '"$1" \
-      sh "${data##*/}" "$ASIDE" "${data%/*}" "${SYNC_FLAG:-}"
+    (
+      "${2:-enter}" "${data%/*}"
+      as_etcd sh -ec 'umask 077; SYNC_FLAG=$3; sync() { command sync $SYNC_FLAG "$@"; }; '"$1" sh "${data##*/}" "$ASIDE" "${SYNC_FLAG:-}"
+    )
   done
 }
+
+# restore_snapshot TOOL SHA256 OPTION...: turns the snapshot on stdin into `work/data` in the folders of this restore.
+restore_snapshot() (
+  tool=$1 expected_digest=$2
+  shift 2
+  if [ -n "$WAL" ]; then
+    enter_staging "$WAL"
+    exec 7<.
+    set -- "$@" --wal-dir /dev/fd/7/work/data/wal
+  fi
+  enter_staging "$DATA"
+  if [ "$(as_etcd tee work/snapshot | sha256sum)" != "$expected_digest  -" ]; then echo "the snapshot arrived incomplete" >&2; exit 1; fi
+  if ! said=$(as_etcd env -i nice "$tool" snapshot restore work/snapshot --data-dir work/data "$@" 2>&1); then
+    printf '%s\n' "$said" | tail -n 3 >&2; exit 1
+  fi
+)
 
 # stage_data RECORD ABANDONED RELEASE SHA256 OPTION...: restores the snapshot on stdin beside the member's data.
 stage_data() {
@@ -34,17 +63,14 @@ stage_data() {
   write restore/record "$1"
   write restore/folder "$ASIDE"
   write restore/stage staging
-  tool=$3/etcdutl work=$DATA/$ASIDE/work
+  tool=$3/etcdutl
   if [ ! -e "$tool" ]; then tool=$3/etcdctl; fi
-  on_data 'rm -rf "$2"; mkdir "$2" "$2/work"'
-  trap 'on_data "rm -rf \"\$2/work\""' EXIT
-  if [ "$(as_etcd tee "$work/snapshot" | sha256sum)" != "$4  -" ]; then echo "the snapshot arrived incomplete" >&2; exit 1; fi
-  shift 4
-  if [ -n "$WAL" ]; then set -- "$@" --wal-dir "$WAL/$ASIDE/work/data/wal"; fi
-  if ! said=$(as_etcd env -i nice "$tool" snapshot restore "$work/snapshot" --data-dir "$work/data" "$@" 2>&1); then
-    printf '%s\n' "$said" | tail -n 3 >&2; exit 1
-  fi
-  on_data 'mv -T "$2/work/data/$1" "$2/new"; rm -rf "$2/work"; find "$2" -exec sync ${SYNC_FLAG:+-d} {} +; sync .'
+  on_data 'rm -rf "$2"; mkdir "$2"'
+  on_data 'mkdir work' enter_staging
+  trap 'on_data "rm -rf work" enter_aside' EXIT
+  shift 3
+  restore_snapshot "$tool" "$@"
+  on_data 'mv -T "work/data/$1" new; rm -rf work; find . -exec sync ${SYNC_FLAG:+-d} {} +; sync ..' enter_staging
   write restore/stage staged
 }
 
@@ -81,7 +107,7 @@ swap_data() {
   require_stopped
   take_data
   write fence "ETCD_LISTEN_CLIENT_URLS=$1"
-  on_data 'cd "$2"; if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; fi; sync . ..'
+  on_data 'if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; fi; sync . ..' enter_aside
   drop_history
   if [ -e "$RETIRED" ]; then write restore/retired yes; unretire; fi
 }
@@ -123,7 +149,7 @@ swap_back() {
   require_stopped
   take_data
   if [ -e restore/retired ]; then retire earlier 'an earlier command'; fi
-  on_data 'cd "$2"; if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..'
+  on_data 'if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..' enter_aside
   drop_history
   rm -f fence
   "${1:-start_former_generation}"

@@ -5,17 +5,33 @@
 
 # create_owned_folder PATH: creates a missing folder for etcd's user, who may not be allowed to write to the folder above.
 create_owned_folder() (
+  if is_root "$owner"; then enter "$1" 700; exit 0; fi
   if [ -e "$1" ] || as_user "$owner" mkdir -p "$1" 2>/dev/null; then exit 0; fi
-  enter "${1%/*}/" 755 && only_ours . && mkdir "./${1##*/}" && chown "$owner:$(id -g "$owner")" "./${1##*/}"
+  enter "${1%/*}/" 755 && only_ours . && mkdir "./${1##*/}" && chown "$owner_ids" "./${1##*/}"
 )
+
+# in_data_folder COMMAND...: runs in the folder of `data_path`, as etcd's user. If that is root, another user may own the folders.
+in_data_folder() (
+  if is_root "$owner"; then enter "${data_path%/*}"; exec "$@"; fi
+  as_user "$owner" sh -c 'cd "$0" && exec "$@"' "${data_path%/*}" "$@"
+)
+
+# save_input NAME: writes the input to a new file in the folder of `data_path`.
+save_input() {
+  if is_root "$owner"; then
+    in_data_folder sh -ec 'rm -f "$1"; dd of="$1" conv=excl bs=1M status=none' sh "$1"
+  else
+    # The user opens the file again, and so gets no file that only root may read.
+    in_data_folder sh -c 'cat /proc/self/fd/0 >"$1"' sh "$1"
+  fi
+}
 
 # Copies each deleted file to its old folder, under a name that etcd ignores.
 copy_deleted_files() {
   for folder in "$DATA" "$DATA/member/snap" "$WAL"; do create_owned_folder "$folder" || return 1; done
   for deleted_file in $deleted_files; do
     set_data_path "${deleted_file#*:}"
-    # The user opens the file again, and so gets no file that only root may read.
-    as_user "$owner" sh -c 'cat /proc/self/fd/0 >"$1"' sh "$data_path.saved" <"/proc/$ETCD_PID/fd/${deleted_file%:*}" || return 1
+    save_input "${data_path##*/}.saved" <"/proc/$ETCD_PID/fd/${deleted_file%:*}" || return 1
     sync "$data_path.saved" "${data_path%/*}" || return 1
   done
 }
@@ -29,7 +45,7 @@ lift_own_block() {
 abandon_copies() {
   for deleted_file in $deleted_files; do
     set_data_path "${deleted_file#*:}"
-    as_user "$owner" rm -f "$data_path.saved" || :
+    in_data_folder rm -f "${data_path##*/}.saved" || :
   done
   lift_own_block
   if [ -z "$was_stopped" ]; then kill -CONT "$ETCD_PID"; fi
@@ -39,13 +55,15 @@ abandon_copies() {
 rename_copies() {
   for deleted_file in $deleted_files; do
     set_data_path "${deleted_file#*:}"
-    as_user "$owner" mv -T "$data_path.saved" "$data_path"
+    in_data_folder mv -T "${data_path##*/}.saved" "${data_path##*/}"
     sync "${data_path%/*}" "$DATA/member" "$DATA"
   done
 }
 
 if ! is_member_process "$ETCD_PID"; then echo "process $ETCD_PID has ended, or is not part of $UNIT" >&2; exit 1; fi
-owner=$(stat -c %U "/proc/$ETCD_PID")
+owner=$(stat -c %U "/proc/$ETCD_PID") owner_ids=$(stat -c %u:%g "/proc/$ETCD_PID")
+# The user of a pod needs no account.
+if ! id -u "$owner" >/dev/null 2>&1; then owner=$owner_ids; fi
 was_blocked=
 if is_start_blocked; then was_blocked=yes; fi
 was_stopped=$(grep '^State:.T' "/proc/$ETCD_PID/status") || :
