@@ -40,6 +40,82 @@ pub fn backed_up<'a>(site: &'a Site, inventory: &Inventory) -> Members<'a> {
     members
 }
 
+/// Commands that put an obstacle on a host and remove it again, and the words that name the obstacle.
+type Obstacle = (usize, &'static str, &'static str, &'static str);
+
+/// With the obstacles in place, the command is refused, names each of them with its host, and leaves every member running.
+#[track_caller]
+fn assert_refused_for(site: &Site, command: &str, obstacles: &[Obstacle]) {
+    let pids = site.pids();
+    for (host, set_up, ..) in obstacles {
+        site.lab.read(&node(*host), set_up);
+    }
+    let ran = site.run(command);
+    // The lab could not delete an immutable file.
+    for (host, _, clean_up, _) in obstacles {
+        site.lab.read(&node(*host), clean_up);
+    }
+    let ran = ran.exits(4);
+    for (host, _, _, words) in obstacles {
+        assert!(ran.line_with(words).contains(&node(*host)), "{}", ran.report());
+    }
+    assert_eq!(site.pids(), pids);
+}
+
+pub fn data_that_cannot_be_moved_stops_no_member() {
+    const MOUNTED: Obstacle = (
+        1,
+        "mount --bind /var/lib/etcd/member /var/lib/etcd/member",
+        "umount -l /var/lib/etcd/member",
+        "`/var/lib/etcd/member` cannot be moved: a file system is mounted",
+    );
+    const APPEND_ONLY: Obstacle =
+        (2, "chattr +a /srv/wal/wal", "chattr -a /srv/wal/wal", "`/srv/wal/wal` cannot be moved: it is immutable or");
+    const READ_ONLY_UNITS: Obstacle = (
+        3,
+        "mount --bind -o ro /etc/systemd/system /etc/systemd/system",
+        "umount -l /etc/systemd/system",
+        "`/etc/systemd/system` cannot be changed: its file system is read-only",
+    );
+    const IMMUTABLE: Obstacle = (
+        1,
+        "chattr +i /var/lib/etcd/member",
+        "chattr -i /var/lib/etcd/member",
+        "`/var/lib/etcd/member` cannot be moved: it is immutable",
+    );
+    const WRONG_OWNER: Obstacle = (
+        2,
+        "chown root /srv/wal/restore-*",
+        "chown etcd /srv/wal/restore-*",
+        "user `etcd` may not change `/srv/wal/restore-",
+    );
+    const NO_PROGRAM: Obstacle =
+        (3, "mv /usr/bin/ln /usr/bin/ln.away", "mv /usr/bin/ln.away /usr/bin/ln", "the command `ln` is missing");
+
+    let site = Site::up(3).with_release();
+    let mut inventory = site.inventory(1..=3);
+    inventory.hosts[1].2 = "paths: { wal: /srv/wal }".to_owned();
+    let members = backed_up(&site, &inventory);
+    let writer = members.writer("during");
+    for command in ["restore latest --dry-run", RESTORE] {
+        assert_refused_for(&site, command, &[MOUNTED, APPEND_ONLY, READ_ONLY_UNITS]);
+    }
+
+    // Each host has the staged data when a run begins the last snapshot.
+    kill_after(&site, RESTORE, "snapshot: changed");
+    assert_refused_for(&site, RESTORE, &[IMMUTABLE, WRONG_OWNER, NO_PROGRAM]);
+    writer.stop();
+    assert_eq!(value(&members), "later");
+
+    site.run(RESTORE).exits(0).is_healthy(3);
+    assert_eq!(value(&members), "saved");
+    let writer = members.writer("restored");
+    assert_refused_for(&site, UNDO, &[IMMUTABLE, APPEND_ONLY]);
+    writer.stop();
+    site.run(UNDO).exits(0).is_healthy(3);
+    assert_eq!(value(&members), "later");
+}
+
 pub fn a_restore_goes_on_after_a_kill_at_each_step() {
     let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);

@@ -101,6 +101,9 @@ common::scripts! {
     RestoringScript in MemberScript { account, our_account, take_data, data, wal, aside, leads } =
         [AS_USER, include_str!("restore/restoring.sh")];
 
+    /// Tests for what the steps of a restore need. The calls follow it.
+    RestorePrerequisitesScript {} = [ENTER, AS_USER, include_str!("restore/prerequisites.sh")];
+
     /// Keeps a member that takes no part in a restore from starting.
     LeaveOutScript in MemberScript { backup, successors, kind, cause } = [include_str!("restore/leave_out.sh")];
 

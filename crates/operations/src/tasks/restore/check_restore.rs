@@ -1,5 +1,6 @@
 //! `check_restore`: checks that a restore, or its undo, can go through on all hosts and harms no other cluster.
 
+use super::prerequisites;
 use super::restoring::request;
 use crate::tasks::check::preflight::{refuse, require_space};
 use crate::tasks::service::pod::require_startable_pod;
@@ -10,7 +11,7 @@ use diagnosis::fitness::foreign::{foreign, occupant};
 use diagnosis::fitness::kept_files::object_to_start;
 use diagnosis::fitness::overrides::{find_overridden_options, object_to_override};
 use diagnosis::fitness::setting_files::unusable_files;
-use diagnosis::fitness::{DATA_SPACE, unfit};
+use diagnosis::fitness::{DATA_SPACE, Subject, unfit};
 use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
@@ -70,9 +71,19 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     require_space(node, needed, true)
 }
 
+/// Refuses a host on which a step after the stop would fail.
+fn require_prerequisites(node: &HostNode<'_>) -> Result<(), TaskError> {
+    refuse(prerequisites::find_objection(node).into_iter().collect(), ExitStatus::Refused)
+}
+
 /// Refuses a host on which etcd-ha's own unit could not run the restored member.
 fn require_host_fit_for_unit(node: &HostNode<'_>) -> Result<(), TaskError> {
-    refuse(unfit(node), ExitStatus::Failed)?;
+    let objections = unfit(node);
+    if !objections.is_empty() && objections.iter().all(|objection| objection.subject == Subject::Writing) {
+        // The probe can tell why a folder cannot be written.
+        require_prerequisites(node)?;
+    }
+    refuse(objections, ExitStatus::Failed)?;
     refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
     refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
     // Drop-ins may override options. A tuning setting must not hold the restore up, unlike an address or a folder.
@@ -99,6 +110,10 @@ fn check_files_from_before(node: &HostNode<'_>) -> Result<(), TaskError> {
 impl HostTask for CheckRestore {
     fn needs(&self) -> Needs {
         Needs { members: self.credentials, ..Needs::default() }
+    }
+
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        prerequisites::build_probe(node)
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
@@ -133,6 +148,7 @@ impl HostTask for CheckRestore {
                 version: restore.record.version.to_string(),
             }));
         }
+        require_prerequisites(node)?;
         Ok(Decision::Nothing)
     }
 

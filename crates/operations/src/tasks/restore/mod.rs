@@ -8,6 +8,7 @@ pub(super) mod forget_left_out;
 pub(super) mod leave_out;
 pub(super) mod open_fence;
 mod pod_programs;
+mod prerequisites;
 pub(super) mod readmit_left_out;
 pub(super) mod restoring;
 pub(super) mod stage_data;

@@ -20,13 +20,17 @@ pub(crate) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskErro
     cluster.local.restore.ok_or_else(|| TaskError::problem(ExitStatus::Usage, "there is nothing to restore", hint))
 }
 
+/// Whether the swap gives the data of another unit's member to our user.
+pub(super) fn is_takeover(node: &HostNode<'_>) -> bool {
+    node.facts.installation().has_other_unit() && !node.host.is_pod()
+}
+
 /// A script that calls functions of `restoring.sh`.
 pub fn restoring_script(node: &HostNode<'_>, calls: &str) -> String {
     let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
     let leads = status.is_some_and(|status| status.leader == Some(status.member));
     let entries = format!("member wal {RESTORE_DATA}*");
-    let is_takeover = node.facts.installation().has_other_unit() && !node.host.is_pod();
-    let take_data = is_takeover.then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
+    let take_data = is_takeover(node).then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
     let script = RestoringScript {
         account: &node.facts.data_user(node.host),
         our_account: &USER,
