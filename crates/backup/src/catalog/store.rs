@@ -26,8 +26,8 @@ use tokio::sync::{Mutex, mpsc};
 
 /// The pauses before further attempts of a transfer, in seconds. A server has a minute to restart.
 const RETRIES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
-/// The maximum size of a manifest in bytes.
-const MAX_MANIFEST: u64 = 4096;
+/// The maximum size of a manifest in bytes. Earlier releases have written more than they could read, if many certificates were revoked.
+const MAX_MANIFEST: u64 = 16 << 10;
 
 pub(crate) struct Store<'a> {
     pub(super) catalog: Catalog<'a>,

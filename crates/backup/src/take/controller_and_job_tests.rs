@@ -9,7 +9,7 @@ use crate::snapshot::{LocalFile, open_snapshot};
 use crate::testing::{history, minute};
 use crate::workspace::Workspace;
 use common::testing::{SHELLS, run_in, shells};
-use etcd::snapshot::manifest::{Manifest, manifest_name};
+use etcd::snapshot::manifest::{Manifest, Proof, manifest_name};
 use etcd::snapshot::timestamp;
 use hosts::fleet::TaskError;
 use model::desired::sha256;
@@ -130,6 +130,41 @@ async fn both_write_the_same_names_manifests_and_files() {
         for shell in shells(&SHELLS) {
             run_job(shell, home.path(), &format!("COMPRESS={}; take", encoding.compress));
             check_stored_backup(home.path(), encoding);
+        }
+    }
+}
+
+#[tokio::test]
+async fn earlier_releases_can_read_a_manifest_however_many_certificates_are_revoked() {
+    const READ_BY_EARLIER_RELEASES: usize = 4096;
+    // A list has about 350 bytes, and 35 more for each certificate.
+    for revoked in [0, 20, 54, 55, 64, 70, 2000] {
+        let list = vec![7; 350 + 35 * revoked];
+        let home = tempfile::tempdir().unwrap();
+        let mut of_controller = take_by_controller(home.path(), &ENCODINGS[1]).await;
+        of_controller.revoked = data_encoding::BASE64.encode(&list);
+        let mut texts = vec![of_controller.to_json()];
+        fs::create_dir(home.path().join("ssl")).unwrap();
+        fs::write(home.path().join("ssl/crl.der"), &list).unwrap();
+        for shell in shells(&SHELLS) {
+            fs::remove_dir_all(home.path().join("backups")).unwrap();
+            run_job(shell, home.path(), "COMPRESS=true; take; cp \"$name.json\" ../of-job");
+            texts.push(fs::read_to_string(home.path().join("of-job")).unwrap());
+        }
+        for text in texts {
+            let mut manifest: Manifest = serde_json::from_str(&text).unwrap();
+            assert!(text.len() <= READ_BY_EARLIER_RELEASES, "{revoked}: {text}");
+            assert_eq!(manifest.revocation_list() == list, !manifest.revoked_omitted, "{revoked}: {text}");
+            assert!(revoked > 54 || !manifest.revoked_omitted, "{revoked}: {text}");
+            let confirmed_by = vec!["a-host-with-a-long-name.example.org".to_owned(); 5];
+            manifest.set_proof(Proof::Verified {
+                revision: i64::MAX,
+                compacted: i64::MAX,
+                hash: 1,
+                keys: 1,
+                confirmed_by,
+            });
+            assert!(manifest.to_json().len() <= READ_BY_EARLIER_RELEASES, "{revoked}: {manifest:?}");
         }
     }
 }

@@ -14,6 +14,9 @@ pub const ENCRYPTED: &str = ".age";
 /// What follows `.db` in the names of compressed snapshots.
 pub const COMPRESSED: &str = ".gz";
 
+/// The number of bytes that earlier releases read of a manifest. A longer one is damaged to them.
+pub const MAX_SIZE: usize = 4096;
+
 /// Whether a file has the name of a compressed snapshot, encrypted or not.
 #[must_use]
 pub fn is_compressed(file: &str) -> bool {
@@ -47,6 +50,9 @@ pub struct Manifest {
     /// The members' revocation list, in base64.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub revoked: String,
+    /// Whether the list is left out, since it does not fit into [`MAX_SIZE`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub revoked_omitted: bool,
     /// The member that it was taken from.
     pub member: String,
     #[serde(with = "time::serde::rfc3339")]
@@ -109,6 +115,7 @@ impl Manifest {
             cluster_id,
             ca: None,
             revoked: String::new(),
+            revoked_omitted: false,
             member: member.to_owned(),
             taken: OffsetDateTime::now_utc(),
             size: contents.size,
@@ -151,9 +158,17 @@ impl Manifest {
         Ok(serde_json::from_value(json.into()).ok().filter(|manifest: &Self| manifest_name(&manifest.file) == name))
     }
 
-    /// The text of the file, without the fields that have no value.
+    /// The text of the file, without the fields that have no value, and without a revocation list that does not fit.
     #[must_use]
     pub fn to_json(&self) -> String {
+        let text = self.to_whole_json();
+        if text.len() <= MAX_SIZE || self.revoked.is_empty() {
+            return text;
+        }
+        Self { revoked: String::new(), revoked_omitted: true, ..self.clone() }.to_whole_json()
+    }
+
+    fn to_whole_json(&self) -> String {
         let mut json = json!(self);
         if let Some(fields) = json.as_object_mut() {
             fields.retain(|_, value| !value.is_null());

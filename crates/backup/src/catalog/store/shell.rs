@@ -14,7 +14,7 @@ use storage::StorageError;
 use tokio::io::AsyncWriteExt as _;
 
 /// The number of files that one script reads. In Base64, they stay below its maximum output.
-const AT_ONCE: usize = 500;
+const AT_ONCE: usize = 180;
 
 /// Lists the files in a host's folder, with their sizes in bytes. Empty if the folder does not exist.
 pub(super) async fn list(connection: &Connection, folder: &str) -> Result<BTreeMap<String, u64>, TaskError> {

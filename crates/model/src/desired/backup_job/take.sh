@@ -42,6 +42,12 @@ compress_snapshot() {
   mv "$private/gz" "$private/db"
 }
 
+# Prints the manifest's field with the revocation list. Earlier releases read only 4,096 bytes of a manifest, with its later proof.
+revocation_field() {
+  revocations=$(if [ -f "$ACTIVE/ssl/crl.der" ]; then base64 -w 0 <"$ACTIVE/ssl/crl.der"; fi)
+  if [ "${#revocations}" -gt 3000 ]; then echo '"revoked_omitted": true'; else printf '"revoked": "%s"\n' "$revocations"; fi
+}
+
 take() {
   compare
   plan_space
@@ -59,7 +65,7 @@ take() {
   "cluster": "$CLUSTER",
   "cluster_id": "$cluster_id",
   "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
-  "revoked": "$(if [ -f "$ACTIVE/ssl/crl.der" ]; then base64 -w 0 <"$ACTIVE/ssl/crl.der"; fi)",
+  $(revocation_field),
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
   "revision": $revision,
