@@ -212,6 +212,7 @@ impl Operation {
             message: conclusion.message,
             notes: conclusion.notes,
             pki_changed,
+            not_compared: ended.map(|(_, finished)| finished.uncompared).unwrap_or_default(),
             seconds: started.elapsed().as_secs_f64(),
         });
         reporter.finish();

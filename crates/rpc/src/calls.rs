@@ -13,7 +13,7 @@ use semver::Version;
 use std::time::Duration;
 
 /// The minimum time limit for [`MemberClient::hash_kv`]: a member reads all of its data for the hash.
-const HASH_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const HASH_LIMIT: Duration = Duration::from_secs(30);
 
 /// The duration in seconds of the lease that [`MemberClient::disarm_nospace`] requests.
 const TEST_LEASE: i64 = 10;

@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 /// A request that client ports and peer ports answer. In TLS 1.3 the server verifies the client certificate after the
 /// handshake, so only an answer shows that it was accepted.
@@ -77,6 +78,19 @@ where
         Err(error) => Admission::Refused(describe(&error)),
     };
     Ok(Handshake { chain, version, admission })
+}
+
+/// Opens a TLS connection over `stream` with the certificate of `access`, whatever certificate the server has.
+pub(super) async fn connect_unverified<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: S,
+    address: &str,
+    access: Option<&Access>,
+) -> Result<TlsStream<S>, CallError> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let recorder = Arc::new(Recorder { provider, chain: OnceLock::new() });
+    let config = config(&recorder, access).map_err(|error| CallError::Tls(error.to_string()))?;
+    let name = ServerName::try_from(address.to_owned()).map_err(|error| CallError::Tls(error.to_string()))?;
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|error| CallError::Tls(describe(&error)))
 }
 
 fn config(recorder: &Arc<Recorder>, access: Option<&Access>) -> Result<ClientConfig, Error> {

@@ -10,6 +10,7 @@ pub mod handshake;
 mod http;
 mod keys;
 mod member_list;
+pub mod peer;
 mod report;
 mod space;
 mod writes;

@@ -165,10 +165,13 @@ impl Execution<'_> {
         let health = health.filter(|(healthy, _)| *healthy > 0 || !run.founded);
         let unhealthy = finished.health.as_ref().filter(|health| health.verdict != Verdict::Healthy);
         let problem = unhealthy.and_then(|health| health.problems.last());
-        let message = match outcome.copy {
+        let mut message = match outcome.copy {
             Some(_) => format!("{cluster}: changes are pending; nothing was changed"),
             None => message(run, self.options, outcome.dry, exit, cluster, health, problem),
         };
+        if !finished.uncompared.is_empty() {
+            message += &format!("; the data of {} was not compared with the backup", finished.uncompared.join(", "));
+        }
         if exit == ExitStatus::Done && !outcome.dry {
             if run.founded && health.is_some() {
                 notes.extend(notes_on_new_cluster(inventory));

@@ -37,6 +37,11 @@ common::scripts! {
     AppendNoteScript { file, folder, note } = [ORIGIN, ENTER, include_str!("records/note.sh")];
     /// Replaces the list of the hosts that a restore left out.
     WriteLeftOutScript { config, list } = [ENTER, include_str!("health/left_out.sh")];
+    /// Records that the restored member was not compared with the backup.
+    MarkUncomparedScript { config } =
+        [ENTER, "enter_config \"$CONFIG\"\nrequire_own\n: >restore/uncompared\nsync restore/uncompared restore\n"];
+    /// Prints a line if the host has that record.
+    ReadUncomparedScript { config } = ["if [ -e \"$CONFIG/restore/uncompared\" ]; then echo yes; fi\n"];
     /// Appends lines to the record of the PKI.
     AppendPkiRecordScript { config, added } = [ENTER, include_str!("certificates/pki_record.sh")];
     /// Asks a member for a linearizable read.

@@ -5,7 +5,7 @@ mod pki_folder;
 mod rewinds;
 
 use super::existing;
-use super::outcome::Outcome;
+use super::outcome::{Outcome, Planned};
 use super::probe::Probe;
 use super::site::Site;
 use crate::advice::search::advise;
@@ -18,10 +18,11 @@ use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
 use hosts::fleet::{
-    Fleet, FleetOptions, PkiRecordScope, TaskError, list_recorded_clients, reboot_controller_if_requested,
-    store_first_specs, update_pki_records,
+    Fleet, FleetOptions, PkiRecordScope, TaskError, list_recorded_clients, read_uncompared_members,
+    reboot_controller_if_requested, store_first_specs, update_pki_records,
 };
 use model::cluster::health::{ClusterHealth, Verdict};
+use model::cluster::restore::Action;
 use model::inventory::Inventory;
 use release::Arch;
 use report::{Activity, Event, Waits};
@@ -64,6 +65,8 @@ pub struct Finished {
     pub folder_changes: Vec<String>,
     /// The clients that `connect` has given endpoints.
     pub clients: Vec<pki::Connected>,
+    /// After a restore, the hosts whose members have opened without a comparison with the backup.
+    pub uncompared: Vec<String>,
 }
 
 impl<'a> Remote<'a> {
@@ -112,6 +115,14 @@ impl<'a> Remote<'a> {
                         format!("not all hosts have recorded their deployed settings: {}", line(&error)),
                     );
                 }
+            }
+            let restores =
+                |planned: &Planned| matches!(planned.pass.step, Step::Restore { action: Action::Restore, .. });
+            if !dry && run.exit() == ExitStatus::Done && outcome.passes.last().is_some_and(restores) {
+                finished.uncompared = match fleets.iter().find_map(|fleet| fleet.controller.uncompared.get()) {
+                    Some(hosts) => hosts.clone(),
+                    None => Box::pin(read_uncompared_members(&fleet)).await,
+                };
             }
             if run.exit() == ExitStatus::Refused {
                 finished.findings = self.findings(request).await;

@@ -33,6 +33,7 @@ fn failed(error: &str, hint: &str) -> Outcome {
 fn end(exit: ExitStatus, message: &str, notes: &[&str]) -> Event {
     Event::RunFinished {
         pki_changed: false,
+        not_compared: Vec::new(),
         command: "deploy".to_owned(),
         cluster: "prod".to_owned(),
         exit,

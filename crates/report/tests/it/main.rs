@@ -88,6 +88,7 @@ fn changed(changes: &[&str]) -> Outcome {
 fn run_finished(exit: ExitStatus, message: &str, notes: &[&str], seconds: f64) -> Event {
     Event::RunFinished {
         pki_changed: false,
+        not_compared: Vec::new(),
         command: "deploy".into(),
         cluster: "prod".into(),
         exit,

@@ -162,6 +162,7 @@ fn events_have_hops_and_a_recap() {
         task("b", Outcome::Failed { error: "no".into(), hint: None }),
         Event::RunFinished {
             pki_changed: true,
+            not_compared: Vec::new(),
             command,
             cluster,
             exit: ExitStatus::Failed,

@@ -109,6 +109,11 @@ pub(crate) async fn load_peer_access(
     download_peer_key_pair(&connection, &paths).await
 }
 
+/// Reads the certificate and key with which a member calls its peers, without the PKI folder. `None` if they are not available.
+pub(crate) async fn download_active_peer_access(connection: &Connection, facts: &HostFacts) -> Option<Access> {
+    download_peer_key_pair(connection, &locate_active_peer_key_pair(facts)?).await
+}
+
 /// Whether `certificate` is the peer certificate in a generation (one version of the member's configuration files) on the host.
 /// Looks at `staged_generation` if one is given, and otherwise at the active generation.
 fn has_peer_certificate(facts: &HostFacts, staged_generation: Option<&str>, certificate: &str) -> bool {

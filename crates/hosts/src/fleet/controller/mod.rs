@@ -42,6 +42,8 @@ pub struct Controller {
     client_passwords: OnceCell<Passwords>,
     /// The snapshot that this run has taken.
     pub snapshot: OnceLock<PathBuf>,
+    /// The hosts whose restored members this run could not compare with the backup. Not set if the run has compared none.
+    pub uncompared: OnceLock<Vec<String>>,
     /// The host that is this machine, and the script that reboots it if the run succeeds.
     pub own_reboot: OnceLock<(Host, String)>,
 }
@@ -67,6 +69,7 @@ impl Controller {
             login: OnceCell::new(),
             client_passwords: OnceCell::new(),
             snapshot: OnceLock::new(),
+            uncompared: OnceLock::new(),
             own_reboot: OnceLock::new(),
         }
     }

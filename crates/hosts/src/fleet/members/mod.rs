@@ -6,5 +6,6 @@ pub mod endpoints;
 pub mod handshakes;
 pub mod leader;
 pub mod member_list;
+pub mod peer_hash;
 mod relayed;
 mod status;

@@ -5,3 +5,4 @@ pub mod host_log;
 mod last_inventory;
 pub mod recorder;
 pub mod revert_check;
+pub mod uncompared;
