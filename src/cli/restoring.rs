@@ -79,11 +79,11 @@ impl Restoring {
         without: Vec<Host>,
     ) -> Result<ExitStatus, Error> {
         self.operation.yes = self.yes_restore.is_some();
-        let hosts = inventory.hosts.len();
+        let written = inventory.clone();
         let on_success = Box::new(move |summary: &RunSummary| {
             let last = summary.outcome.passes.last().filter(|_| summary.outcome.run.changes > 0);
             let restore = last.and_then(|planned| planned.pass.scope.restore.as_ref());
-            Ok(restore.map(|restore| notes(restore, hosts)).unwrap_or_default())
+            Ok(restore.map(|restore| notes(restore, &written)).unwrap_or_default())
         });
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
@@ -100,7 +100,7 @@ impl Restoring {
 }
 
 /// What the user has to know afterwards.
-fn notes(Restore { action, record, .. }: &Restore, hosts: usize) -> Vec<String> {
+fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory) -> Vec<String> {
     if *action == Action::Cancel {
         return vec![format!(
             "{record} had stopped no member: only its staged files were deleted, and the data is unchanged"
@@ -108,11 +108,14 @@ fn notes(Restore { action, record, .. }: &Restore, hosts: usize) -> Vec<String> 
     }
     let former = "the members have their former version and settings; `etcd-ha plan` compares them with the inventory";
     if *action == Action::Undo {
-        return vec![
+        let mut notes = vec![
             "if clients saw the restored data, restart those that watch keys: the revision has gone back".to_owned(),
             "or raise it again: `etcd-ha start` starts members that the restore disabled; then take a backup, and restore it".to_owned(),
             former.to_owned(),
         ];
+        let logins = record.former.remembered.logins_after_swap_back(inventory);
+        notes.extend(logins.map(|logins| format!("if clients saw the restored data: {logins}")));
+        return notes;
     }
     let watches = match record.bump {
         0 => format!("etcd {} cannot bump the revision: restart all clients that watch keys", record.version),
@@ -123,7 +126,7 @@ fn notes(Restore { action, record, .. }: &Restore, hosts: usize) -> Vec<String> 
         0 => "old data stays on the hosts, if they had any, until `etcd-ha restore --discard-old`",
         _ => "`etcd-ha restore --undo` returns to the old data, `etcd-ha restore --discard-old` deletes it",
     };
-    let lost =
-        (record.members > hosts).then(|| "`etcd-ha deploy --prune` removes the members that were left out".to_owned());
-    [watches, old.to_owned()].into_iter().chain(lost).collect()
+    let lost = (record.members > inventory.hosts.len())
+        .then(|| "`etcd-ha deploy --prune` removes the members that were left out".to_owned());
+    record.former.remembered.describe().into_iter().chain([watches, old.to_owned()]).chain(lost).collect()
 }

@@ -53,10 +53,17 @@ impl etcd_ha::operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        // No simulated client is recorded, no member refuses a login, and the source has every release, so these take no time.
+        // No simulated client is recorded, no member refuses a login or has v2 keys, and the source has every release, so these take
+        // no time.
         if !matches!(
             need,
-            Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth | Need::OwnWrites(_) | Need::Release(_)
+            Need::Clients
+                | Need::Connections(_)
+                | Need::Quorum
+                | Need::Auth
+                | Need::OwnWrites(_)
+                | Need::Release(_)
+                | Need::V2KeysOn(..)
         ) {
             self.call(20).await;
         }
@@ -109,6 +116,7 @@ impl etcd_ha::operations::Site for Sim<'_> {
             }
             Need::Release(candidates) => evidence.assume_preferred_release(candidates),
             Need::V2Keys => evidence.v2_keys = Some(None),
+            Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::FailedDeploys => {
                 evidence.failed_deploys = Some(self.site.borrow().failed_deploy.into_iter().collect())

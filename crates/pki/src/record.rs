@@ -7,6 +7,8 @@
 //! begun ID DIGEST        a rotation to the CA file with this SHA-256
 //! finished ID
 //! aborted ID
+//! since TIME             the first deploy, in seconds since the epoch
+//! lost                   a restore has brought a cluster here whose record was on other hosts
 //! ```
 //!
 //! Lines are only added, so two records merge into their union.
@@ -64,6 +66,8 @@ impl Record {
             ["endpoints", ..] => EndpointsLine::parse(line).is_some(),
             ["begun", id, digest] => is_digest(id) && is_digest(digest),
             ["finished" | "aborted", id] => is_digest(id),
+            ["since", time] => time.parse::<i64>().is_ok(),
+            ["lost"] => true,
             _ => false,
         };
         self.0.extend(is_valid.then(|| line.to_owned()));
@@ -137,6 +141,32 @@ impl Record {
         }
         self.0.extend(lines);
         self
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn note_beginning(&mut self, now: OffsetDateTime) {
+        self.0.insert(format!("since {}", now.unix_timestamp()));
+    }
+
+    /// Whether the record is known to be younger than `time`.
+    #[must_use]
+    pub fn begins_after(&self, time: OffsetDateTime) -> bool {
+        let beginning = self.after("since").filter_map(|since| since.parse::<i64>().ok()).min();
+        beginning.is_some_and(|beginning| beginning > time.unix_timestamp())
+    }
+
+    pub fn note_loss(&mut self) {
+        self.0.insert("lost".to_owned());
+    }
+
+    /// Whether an earlier record was lost. Each rotation in this one is later than that loss.
+    #[must_use]
+    pub fn has_loss(&self) -> bool {
+        self.0.contains("lost")
     }
 
     /// The lines that `other` lacks.

@@ -1,11 +1,14 @@
 //! `etcd-ha certs revoke`
 
 use super::change::Change;
+use crate::cli::backups::tell;
 use crate::cli::context::Context;
 use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use etcd_ha::backup::Notice;
 use etcd_ha::files::is_client_of_etcd_ha;
+use etcd_ha::host::LOST_CERTIFICATES;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::CertificateAction;
 use pki::{ClientName, PkiError};
@@ -23,10 +26,18 @@ impl Revoke {
         let (inventory, name) = (self.change.operation.target.load()?, self.name);
         match pki::require_known(&inventory.pki, &name) {
             // Another copy of the folder may have issued it.
-            Err(PkiError::NothingToRevoke { .. })
-                if briefly(context, self.change.operation.query(), &inventory, async |hosts| {
-                    hosts.know_client(&name).await
-                }) == Some(true) => {}
+            Err(error @ PkiError::NothingToRevoke { .. }) => {
+                let answers = briefly(context, self.change.operation.query(), &inventory, async |hosts| {
+                    (hosts.know_client(&name).await, hosts.may_have_unrecorded_clients().await)
+                });
+                let (is_recorded, is_record_lost) = answers.unwrap_or_default();
+                if !is_recorded {
+                    if is_record_lost {
+                        tell(context, Notice::Warning(LOST_CERTIFICATES.to_owned()));
+                    }
+                    return Err(error.into());
+                }
+            }
             known => known?,
         }
         let has_password = pki::client_files(&inventory.pki, &name).certificate.with_extension("yaml").exists();

@@ -1,9 +1,12 @@
 //! Real clients, configured with nothing but the output of `etcd-ha connect`.
 
+pub mod remembered;
+
 use crate::alerts;
 use crate::fixture::programs;
 use crate::members::{Members, node};
-use crate::site::{Site, shell};
+use crate::restore::RESTORE;
+use crate::site::{Inventory, Site, shell};
 use crate::waiting::eventually;
 use serde_json::Value;
 use std::fs;
@@ -207,6 +210,35 @@ fn enable_authentication_under_patroni(site: Site) {
     site.run("connect patroni --role").exits(4).says(&["`etcd-ha etcdctl user delete patroni`"]);
     site.run("deploy").exits(0).is_unchanged(3);
     assert_undisturbed(&site);
+}
+
+pub fn patroni_with_a_password_has_a_primary_after_a_restore() {
+    let site = Site::up_from(3, "clients").with_release();
+    install_newest_patroni(&site);
+    site.write_file("password", "of-patroni");
+    let sections = "auth: { enabled: true }\nclients:\n  patroni: { kind: patroni, password: { file: password } }\n";
+    site.write(&Inventory { sections: sections.to_owned(), ..site.inventory(1..=3) });
+    site.run("deploy").exits(0);
+    site.run("connect patroni").exits(0);
+    let section = fs::read_to_string(site.path("lab.pki/clients/patroni.yaml")).unwrap();
+    // A token hangs if the cluster had a longer past at the login than the restored one will have.
+    site.run("connect client --name app --prefix /app/").exits(0);
+    for number in 0..60 {
+        site.run_with(&format!("etcdctl -i lab.yaml --client app put /app/count {number}")).exits(0);
+    }
+    copy_files(&site, 1, &section, "postgres");
+    start_patroni(&site, 1, &section);
+    start_inserts(&site);
+    site.run("backup").exits(0);
+
+    let restored = site.run(RESTORE).exits(0);
+    let result = &restored.stderr[restored.position("3 of 3 members")..];
+    assert!(result.contains(remembered::RESTART_CLIENTS) && result.contains("known: `patroni`\n"), "{result}");
+    site.lab.read("node01", "systemctl restart patroni");
+    wait_for_two_cycles(&site);
+    assert_eq!(sql(&site, "insert into rows values (now()); select pg_is_in_recovery()"), "f");
+    let leader = site.run_with("etcdctl -i lab.yaml get /service/main/leader --print-value-only").exits(0);
+    assert_eq!(leader.stdout.trim(), "node01");
 }
 
 pub fn prometheus_has_data_for_the_dashboard() {

@@ -47,7 +47,7 @@ common::scripts! {
     /// Asks a member for a linearizable read.
     AskQuorumScript { account, config, etcdctl, endpoint, confirmed } = [UNTRUSTED, AS_USER, include_str!("health/quorum.sh")];
     /// Prints the changes of etcd's v2 store. Most clusters have none, and then the output has nothing that sudo must not log.
-    V2KeysScript { data, wal, most } = [
+    V2KeysScript { snap, wal, most } = [
         UNTRUSTED,
         SUDO_LOG,
         "v2_changes() {\n",

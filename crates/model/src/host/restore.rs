@@ -4,12 +4,14 @@
 //! /etc/etcd/restore/{record,stage}      the restore, and how far this host has come
 //! /etc/etcd/restore/failed              exists if the restore's own run has begun to undo it
 //! /etc/etcd/restore/generation/         a copy of the generation from before
+//! /etc/etcd/restore/uncompared          marks a member that was not compared with the backup
 //! /etc/etcd/restore.previous/           the same of the restore before, which counts again if this one stops no member
 //! /etc/etcd/fence                       makes etcd listen for clients only where none of them looks
 //! /var/lib/etcd/restore-ID/{new,old}    the restored data before the swap, and the old data after it
 //! ```
 
 use super::other_host::OtherHost;
+use super::remembered::Remembered;
 use common::error::{NewerFormat, StoredFormat};
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -77,6 +79,8 @@ pub struct Former {
     /// For a recovery: the term and the index at which each host's log ended before the survivor was copied.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub logs: BTreeMap<String, (u64, u64)>,
+    #[serde(default, skip_serializing_if = "Remembered::is_empty")]
+    pub remembered: Remembered,
 }
 
 impl RestoreRecord {

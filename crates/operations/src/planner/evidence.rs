@@ -89,6 +89,8 @@ pub enum Need {
         dry: bool,
     },
     V2Keys,
+    /// On these hosts: in their members' data, or in the data that the restore with this folder has put aside.
+    V2KeysOn(Vec<Host>, Option<String>),
     /// Which of these releases to take from the user's source.
     Release(Candidates),
     Clients,
@@ -103,6 +105,9 @@ pub enum Need {
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
 }
+
+/// The v2 keys on a host, if it has any, or why the search has failed.
+pub type V2Search = Result<Option<V2Keys>, String>;
 
 /// What a run has done and found out so far.
 ///
@@ -130,6 +135,8 @@ pub struct Evidence {
     pub proven: bool,
     /// How the proven snapshot compares with the cluster.
     pub stakes: Option<backup::Stakes>,
+    /// When the proven backup was taken, if the cluster had a CA of this PKI folder then.
+    pub backup_with_own_ca: Option<time::OffsetDateTime>,
     /// The hash of a member with the snapshot's data, by the revision after the bump.
     pub hashes: BTreeMap<Option<i64>, u32>,
     /// The hosts whose members are part of a quorum, as root finds out there.
@@ -142,10 +149,14 @@ pub struct Evidence {
     pub put_back: Option<Option<Arc<PutBack>>>,
     /// The keys in etcd's v2 store, if there are any.
     pub v2_keys: Option<Option<V2Keys>>,
+    /// The same for each host, or why it could not be searched.
+    pub v2_keys_by_host: BTreeMap<(String, Option<String>), V2Search>,
     /// The release to take, by its candidates.
     pub releases: BTreeMap<Candidates, Version>,
     /// The clients that `connect` has given endpoints.
     pub clients: Option<Vec<Connected>>,
+    /// Those of them whose password is in this machine's PKI folder.
+    pub clients_with_password: Vec<pki::ClientName>,
     /// The clients that are connected to each member, by host.
     pub connections: Option<BTreeMap<String, BTreeSet<ClientConnection>>>,
     /// True also if a place for backups could not be searched.
@@ -180,7 +191,7 @@ impl Evidence {
 
     /// Keeps a snapshot, without what was known of another one.
     pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
-        (self.proven, self.stakes, self.hashes) = Default::default();
+        (self.proven, self.stakes, self.backup_with_own_ca, self.hashes) = Default::default();
         self.snapshot = Some((origin, snapshot));
     }
 
@@ -338,6 +349,18 @@ impl Evidence {
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
         or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
+    }
+
+    /// Returns the result of the search for v2 keys on each of `hosts`. See [`Need::V2KeysOn`].
+    pub(crate) fn ask_for_v2_keys_on(&self, hosts: &[&Host], old_folder: Option<&str>) -> Result<Vec<&V2Search>, Halt> {
+        let folder = old_folder.map(str::to_owned);
+        let known = hosts.iter().map(|host| self.v2_keys_by_host.get(&(host.name.clone(), folder.clone()))).collect();
+        or_ask(known, || Need::V2KeysOn(hosts.iter().copied().cloned().collect(), folder))
+    }
+
+    /// Answers [`Need::V2KeysOn`] without a search.
+    pub fn assume_no_v2_keys(&mut self, hosts: Vec<Host>, old_folder: Option<&String>) {
+        self.v2_keys_by_host.extend(hosts.into_iter().map(|host| ((host.name, old_folder.cloned()), Ok(None))));
     }
 
     pub(crate) fn ask_for_available_release(&self, candidates: &Candidates) -> Result<Version, Halt> {

@@ -6,14 +6,16 @@ mod inventory;
 mod left_out;
 pub(super) mod record;
 mod recover;
+mod remembered;
 mod side_effects;
 mod undo;
 
 use self::from_backup::{RequestedBackup, plan_restore_of_backup};
 use self::left_out::{add_left_out_hosts, check_hosts_declared_gone, require_no_running_member};
 use self::recover::plan_recovery;
+use self::remembered::{announce_and_record, announce_before_copy};
 use self::undo::{plan_discarding_of_old_data, plan_undo};
-use super::evidence::{Evidence, Halt, Origin, refused};
+use super::evidence::{Evidence, Halt, Need, Origin, refused};
 use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
 use crate::playbook::Playbook;
@@ -68,8 +70,19 @@ pub(super) fn plan_restore(
     }
     check_hosts_declared_gone(cluster, evidence, gone_hosts, remarks)?;
 
-    let mut pass = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks)?;
+    let planned = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks);
+    // The preview of an advised command shows no warnings.
+    let shows_warnings = !evidence.is_for_advice;
+    if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))))) = &planned
+        && shows_warnings
+    {
+        announce_before_copy(cluster, evidence, origin, remarks)?;
+    }
+    let mut pass = planned?;
     if let Some(restore) = &mut pass.scope.restore {
+        if shows_warnings {
+            announce_and_record(cluster, evidence, &pass.scope.inventory, restore, remarks)?;
+        }
         add_left_out_hosts(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
         // An undo or a cancellation leaves the inventory's file as it is.
         if restore.action == Action::Restore {

@@ -106,7 +106,8 @@ impl<'a> Remote<'a> {
                 finished.health = fleet.health_cache.get_health_for_end_of_run().await.ok();
             }
             if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
-                self.record_pki(PkiRecordScope::Clients).await;
+                let scope = if run.founded { PkiRecordScope::ClientsOfNewCluster } else { PkiRecordScope::Clients };
+                self.record_pki(scope).await;
                 if matches!(&request.intent, Intent::Deploy { playbook, .. } if playbook.stages_config())
                     && let Err(error) = Box::pin(store_first_specs(&fleet, &request.limit, run.changes > 0)).await
                 {

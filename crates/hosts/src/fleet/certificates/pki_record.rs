@@ -7,16 +7,19 @@ use etcd::snapshot::Manifest;
 use futures::future::join_all;
 use model::cluster::bootstrap::Found;
 use model::desired::sha256;
-use model::host::{HostFacts, Installation};
+use model::host::{HostFacts, Installation, has_lost_certificates};
 use model::inventory::{Host, Inventory};
 use pki::{Connected, Pki, PkiError, Record, Rotation};
 use std::sync::Arc;
+use time::OffsetDateTime;
 
 /// What the hosts are to record about the PKI folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PkiRecordScope {
     /// The client certificates that were issued.
     Clients,
+    /// Also that the record begins now, since the cluster is new.
+    ClientsOfNewCluster,
     /// Also the CA rotation that is under way.
     ClientsAndRotation,
 }
@@ -167,8 +170,17 @@ pub async fn update_pki_records(
         return Ok(0);
     }
     let record_of_hosts = merge_pki_records(inventory, facts_cache).await;
+    let begins = scope == PkiRecordScope::ClientsOfNewCluster && record_of_hosts.is_empty();
     let mut complete_record =
         record_of_hosts.merged(&Record::of_clients(&inventory.pki)?).with_endpoints_of_folder(&inventory.pki)?;
+    // A cluster without certificates has no record.
+    if begins && !complete_record.is_empty() {
+        complete_record.note_beginning(OffsetDateTime::now_utc());
+    }
+    // The record of a restore does not last.
+    if hosts.iter().any(|(_, facts)| has_lost_certificates(facts)) {
+        complete_record.note_loss();
+    }
     // If `scope` asks for it, the record also names the CA rotation that is under way.
     if let Some(rotation) = Rotation::read(&inventory.pki)?
         && scope == PkiRecordScope::ClientsAndRotation

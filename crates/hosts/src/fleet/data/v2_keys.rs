@@ -50,7 +50,28 @@ impl fmt::Display for V2Keys {
 /// # Errors
 /// The host cannot be reached.
 pub async fn find_v2_keys(connections: &Connections, host: &Host) -> Result<Option<V2Keys>, TaskError> {
-    let script = V2KeysScript { data: &host.paths.data, wal: &HostLayout::of(host).wal, most: &MAX_PATHS }.text();
+    search(connections, host, &format!("{}/member/snap", host.paths.data), &HostLayout::of(host).wal).await
+}
+
+/// The same for the data that a restore has put aside. `folder` is the name of that restore's folder.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn find_old_v2_keys(
+    connections: &Connections,
+    host: &Host,
+    folder: &str,
+) -> Result<Option<V2Keys>, TaskError> {
+    let member = format!("{}/{folder}/old", host.paths.data);
+    let wal = match &host.paths.wal {
+        Some(parent) => format!("{parent}/{folder}/old"),
+        None => format!("{member}/wal"),
+    };
+    search(connections, host, &format!("{member}/snap"), &wal).await
+}
+
+async fn search(connections: &Connections, host: &Host, snap: &str, wal: &str) -> Result<Option<V2Keys>, TaskError> {
+    let script = V2KeysScript { snap: &snap, wal: &wal, most: &MAX_PATHS }.text();
     let connection = connections.get(host).await?;
     let output = connection.run(Script::read_only("look for v2 keys", &script)).await?;
     Ok(V2Keys::read(&String::from_utf8_lossy(&output)))

@@ -1,10 +1,10 @@
 # shellcheck shell=sh
-# inputs: DATA MOST WAL
+# inputs: MOST SNAP WAL
 # Prints what the newest raft snapshot and the log have of etcd's v2 store, in their order: `set PATH` or `delete PATH`. The keys of
 # users are below /1. It works whether or not the member serves the v2 API.
 export LC_ALL=C
 snapshot=
-for file in "$DATA"/member/snap/*.snap; do if is_numbered "$file"; then snapshot=$file; fi; done
+for file in "$SNAP"/*.snap; do if is_numbered "$file"; then snapshot=$file; fi; done
 first=0
 if [ -n "$snapshot" ]; then
   grep -ao '"Path":"/1/[^"]*"' "$snapshot" | sed 's/^"Path":"\(.*\)"$/set \1/' | head -n "$MOST" || :

@@ -7,8 +7,18 @@ use crate::request::{CertificateAction, Request};
 use diagnosis::refusal::CertificateObstacle;
 use model::cluster::Cluster;
 use model::cluster::health::quorum;
+use model::host::{has_lost_certificates, may_trust_unrecorded_certificates};
 use pki::{Record, Stage};
 use std::collections::BTreeSet;
+
+/// Whether the members may accept certificates that neither the hosts nor this PKI folder know.
+pub(super) fn has_unrecorded_clients(cluster: &Cluster<'_>) -> bool {
+    let members = list_members_with_data(cluster);
+    // The hosts record a rotation as finished just before their members drop the old CA.
+    let is_dropping_old_ca = cluster.local.rotation == Some(Stage::Drop);
+    may_trust_unrecorded_certificates(&members)
+        || (is_dropping_old_ca && members.iter().any(|facts| has_lost_certificates(facts)))
+}
 
 /// Names the recorded clients that would get no new files in a rotation. `--finish` cuts them off only if the user allows that.
 pub(super) fn protect_clients_of_other_folders(
@@ -21,6 +31,11 @@ pub(super) fn protect_clients_of_other_folders(
     let ends_pause = *action == CertificateAction::Finish && cluster.local.rotation == Some(Stage::Clients);
     if !begins && !ends_pause {
         return Ok(());
+    }
+    if has_unrecorded_clients(cluster) {
+        let warning = "a restore onto new hosts has lost the record of issued certificates, so `--finish` may cut off clients \
+                       that this PKI folder lacks";
+        remarks.push(Remark::Warning(warning.to_owned()));
     }
     let names = list_clients_missing_in_folder(cluster);
     if names.is_empty() {

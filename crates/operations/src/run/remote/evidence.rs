@@ -15,14 +15,17 @@ use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use futures::future::join_all;
 use hosts::fleet::{
-    Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_v2_keys, is_pki_older_than_backup, list_connected_clients,
-    read_all_wals,
+    Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, has_certificates_on_hosts,
+    is_pki_older_than_backup, list_connected_clients, read_all_wals,
 };
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use report::ReportError;
 use std::sync::Arc;
+
+const OMITTED_REVOCATIONS: &str = "the revocation list was too long for the backups' manifests, so revoked certificates work again \
+    unless the PKI folder has the current `crl.der`; `etcd-ha certs rotate-ca` locks them out";
 
 impl Remote<'_> {
     pub(super) async fn gather(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
@@ -73,6 +76,11 @@ impl Remote<'_> {
                 if is_latest {
                     stakes.add_searched_places(&Catalog::new(fleet, &workspace)).await;
                 }
+                if let Some(manifest) = &opened()?.manifest {
+                    let own_cas = fleet.credentials.all_ca_digests().await?;
+                    let has_own_ca = manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
+                    evidence.backup_with_own_ca = has_own_ca.then_some(manifest.taken);
+                }
                 evidence.stakes = Some(stakes);
                 evidence.proven = true;
             }
@@ -102,6 +110,16 @@ impl Remote<'_> {
                     join_all(fleet.inventory.hosts.iter().map(|host| find_v2_keys(&fleet.connections, host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
             }
+            Need::V2KeysOn(hosts, old_folder) => {
+                let searches = hosts.iter().map(async |host| {
+                    let keys = match &old_folder {
+                        Some(folder) => find_old_v2_keys(&fleet.connections, host, folder).await,
+                        None => find_v2_keys(&fleet.connections, host).await,
+                    };
+                    ((host.name.clone(), old_folder.clone()), keys.map_err(|error| line(&error)))
+                });
+                evidence.v2_keys_by_host.extend(join_all(searches).await);
+            }
             Need::Release(candidates) => {
                 let choice =
                     fleet.controller.choose_release(&candidates, fleet.facts_cache.observe_architectures().await);
@@ -109,8 +127,13 @@ impl Remote<'_> {
                 evidence.releases.insert(candidates, chosen);
             }
             Need::Clients => {
-                evidence.clients =
-                    Some(hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await?)
+                let clients = hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await?;
+                let has_password = |name: &pki::ClientName| {
+                    pki::client_files(&fleet.inventory.pki, name).certificate.with_extension("yaml").exists()
+                };
+                evidence.clients_with_password =
+                    clients.iter().map(|client| client.name.clone()).filter(has_password).collect();
+                evidence.clients = Some(clients);
             }
             Need::Connections(mut leaving) => {
                 leaving.retain(|host| !fleet.inventory.hosts.contains(host));
@@ -228,6 +251,11 @@ impl Remote<'_> {
             let catalog = Catalog::new(&self.fleet, &workspace);
             let later_manifests =
                 collect_manifests_since(&self.fleet.inventory, &self.fleet.facts_cache, &catalog, manifest).await;
+            if later_manifests.iter().any(|later| later.revoked_omitted)
+                && !has_certificates_on_hosts(&self.fleet.inventory, &self.fleet.facts_cache).await
+            {
+                self.fleet.warn("controller", OMITTED_REVOCATIONS.to_owned());
+            }
             for later in later_manifests {
                 self.fleet.controller.remember_revocation_list(None, &later.revocation_list()).await;
                 has_later_ca |= is_pki_older_than_backup(
