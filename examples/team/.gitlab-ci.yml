@@ -11,7 +11,7 @@ plan:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_MERGE_REQUEST_PROJECT_ID
   environment: { name: $CLUSTER-plan, action: verify }
   script:
-    - sh write-keys.sh
+    - . ./write-keys.sh
     - etcd-ha plan -i "$CLUSTER.yaml" --prune
 
 deploy:
@@ -21,7 +21,7 @@ deploy:
   environment: { name: $CLUSTER }
   resource_group: etcd-$CLUSTER
   script:
-    - sh write-keys.sh
+    - . ./write-keys.sh
     - etcd-ha deploy -i "$CLUSTER.yaml" --yes --frozen-pki --prune
 
 check:
@@ -30,6 +30,6 @@ check:
     - if: $CI_PIPELINE_SOURCE == "schedule"
   environment: { name: $CLUSTER, action: verify }
   script:
-    - sh write-keys.sh
+    - . ./write-keys.sh
     - etcd-ha status -i "$CLUSTER.yaml" --strict
     - etcd-ha backup prune -i "$CLUSTER.yaml" --yes

@@ -1,6 +1,12 @@
-#!/bin/sh
-# Writes a job's keys to the paths that the inventories name. Run it only in a container that ends with the job.
-set -eu
+# shellcheck shell=sh
+# Gives the shell a new home folder with the job's keys, and deletes that folder when the shell ends. Use: . ./write-keys.sh
+# The job's own home and its workspace are no place for keys: a runner may keep both, and mount them into later jobs.
+: "${ETCD_HA_IMAGE:?is not set, so this job may run outside of a container}"
+: "${SSH_KEY:?is not set}"
+job_home=$(mktemp -d /tmp/etcd-ha-job.XXXXXXXX) || exit 1
+trap 'rm -rf "$job_home"' EXIT
+trap 'exit 1' HUP INT TERM
+export HOME="$job_home"
 umask 077
 mkdir -p ~/.ssh ~/.config/age
 printf '%s\n' "$SSH_KEY" >~/.ssh/etcd-ha

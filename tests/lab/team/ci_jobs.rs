@@ -6,6 +6,7 @@ use crate::s3::{S3, SECRET};
 use crate::site::{Ran, Site, files_below, shell};
 use serde_json::Value;
 use std::fs;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
@@ -27,11 +28,13 @@ pub fn the_jobs_for_gitlab_manage_production() {
 struct Job {
     script: String,
     secrets: Vec<&'static str>,
+    /// Whether the job has the variable that names its container image.
+    has_image: bool,
 }
 
 impl Job {
     fn with_all_secrets(script: String) -> Self {
-        Self { script, secrets: PLAN_SECRETS.into_iter().chain(PROTECTED_SECRETS).collect() }
+        Self { script, secrets: PLAN_SECRETS.into_iter().chain(PROTECTED_SECRETS).collect(), has_image: true }
     }
 }
 
@@ -44,7 +47,10 @@ fn read_github_job(name: &str) -> Job {
     let written = &file["jobs"][name];
     let commands: Vec<&str> =
         written["steps"].as_array().unwrap().iter().filter_map(|step| step["run"].as_str()).collect();
-    let mut job = Job::with_all_secrets(commands.join("\n"));
+    // Each step has a shell of its own, so the keys of one are gone in the next.
+    let [script] = commands[..] else { panic!("the job {name} has not exactly one script: {commands:?}") };
+    let mut job = Job::with_all_secrets(script.to_owned());
+    job.has_image = file["env"]["ETCD_HA_IMAGE"] == written["container"];
     job.secrets.retain(|secret| written["env"][*secret].is_string());
     job
 }
@@ -68,6 +74,11 @@ fn play_jobs(cluster: &'static str, read_job: fn(&str) -> Job) {
     let mut inventory = repository.adapt_example_to_lab();
     repository.deploy_first_time(&inventory);
 
+    let without_image = repository.run_job(&Job { has_image: false, ..read_job("deploy") });
+    without_image.says(&["ETCD_HA_IMAGE"]);
+    // A failed job leaves no key either.
+    repository.run_job(&Job::with_all_secrets(". ./write-keys.sh; exit 7".to_owned())).exits(7);
+
     inventory = inventory.replace("quota-backend-bytes: 2GiB", "quota-backend-bytes: 1GiB");
     repository.plan_and_merge(&inventory, "quota-backend-bytes");
     Members::of(&site, 3).assert_variable("ETCD_QUOTA_BACKEND_BYTES", Some("1073741824"));
@@ -89,7 +100,7 @@ fn play_jobs(cluster: &'static str, read_job: fn(&str) -> Job) {
 
     // With `--to`, a backup deletes no other.
     let backup = Job::with_all_secrets(format!(
-        "sh write-keys.sh; etcd-ha backup -i {cluster}.yaml --to s3://backups/{cluster}"
+        ". ./write-keys.sh; etcd-ha backup -i {cluster}.yaml --to s3://backups/{cluster}"
     ));
     for number in 0..6 {
         members.etcdctl(1, &format!("put key{number} value"));
@@ -146,7 +157,7 @@ impl Repository<'_> {
         fs::copy(self.site.lab.known_hosts(), self.site.path("repository/known_hosts")).unwrap();
         shell(&self.site.path(""), "age-keygen -o age.key");
         let script = format!(
-            "sh write-keys.sh
+            ". ./write-keys.sh
             etcd-ha deploy -i {cluster}.yaml --yes
             cp {cluster}.pki/ca.pem '{repository}/{cluster}-ca.pem'
             age -e -i ~/.config/age/key.txt -o '{repository}/{cluster}-ca-key.age' {cluster}.pki/ca-key.pem",
@@ -179,22 +190,52 @@ impl Repository<'_> {
         }
     }
 
-    /// Runs a job in the site's subfolder `runner`, after deleting all that the last job has left there.
+    /// Runs a job in the site's subfolder `runner`, after deleting all that the last job has left there. Checks that the job
+    /// leaves no key behind.
     fn run_job(&self, job: &Job) -> Ran {
         let site = self.site;
         shell(&site.path(""), "rm -rf runner && mkdir -p runner/home runner/bin && cp -r repository runner/checkout");
         std::os::unix::fs::symlink(site.program(), site.path("runner/bin/etcd-ha")).unwrap();
         let mut command = Command::new("sh");
-        command.arg("-ec").arg(&job.script).current_dir(site.path("runner/checkout")).stdin(Stdio::null()).env_clear();
+        let note_of_home = site.path("runner/home-with-keys");
+        let script = job.script.replacen(
+            ". ./write-keys.sh",
+            &format!(". ./write-keys.sh; printf %s \"$HOME\" >'{}'", note_of_home.display()),
+            1,
+        );
+        command.arg("-ec").arg(script).current_dir(site.path("runner/checkout")).stdin(Stdio::null()).env_clear();
         command.env("PATH", format!("{}:{}", site.path("runner/bin").display(), std::env::var("PATH").unwrap()));
         command.env("HOME", site.path("runner/home")).env("CLUSTER", self.cluster);
         // A target on the command line must lead to the lab's server, too.
         command.env("AWS_ENDPOINT_URL", &self.s3_endpoint).env("AWS_CA_BUNDLE", site.path("s3.pem"));
+        if job.has_image {
+            command.env("ETCD_HA_IMAGE", "etcd-ha");
+        }
         for secret in &job.secrets {
             command.env(secret, self.read_secret(secret).trim_end());
         }
         let begun = Instant::now();
         let output = command.output().unwrap();
-        Ran::new(&job.script, &output, begun.elapsed())
+        let ran = Ran::new(&job.script, &output, begun.elapsed());
+        self.assert_no_key_on_runner();
+        if job.has_image {
+            let home_with_keys = PathBuf::from(fs::read_to_string(note_of_home).unwrap());
+            assert!(!home_with_keys.starts_with(site.path("runner")), "{}", home_with_keys.display());
+            assert!(!home_with_keys.exists(), "{}", home_with_keys.display());
+        } else {
+            assert!(!output.status.success() && !note_of_home.exists(), "{}", ran.report());
+        }
+        ran
+    }
+
+    /// Searches the home and the workspace, which a runner may keep for later jobs.
+    fn assert_no_key_on_runner(&self) {
+        let files = [files_below(&self.site.path("runner/home")), files_below(&self.site.path("runner/checkout"))];
+        for file in files.concat() {
+            let content = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
+            for secret in ["SSH_KEY", "AGE_KEY"] {
+                assert!(!content.contains(self.read_secret(secret).trim_end()), "{secret} is in {}", file.display());
+            }
+        }
     }
 }

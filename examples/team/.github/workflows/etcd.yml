@@ -8,6 +8,8 @@ name: etcd
     - cron: "30 5 * * *"
 permissions:
   contents: read
+env:
+  ETCD_HA_IMAGE: ${{ vars.ETCD_HA_IMAGE }}
 
 jobs:
   plan:
@@ -24,8 +26,9 @@ jobs:
       MEMBER_S3_CREDENTIALS: ${{ secrets.MEMBER_S3_CREDENTIALS }}
     steps:
       - uses: actions/checkout@v4
-      - run: sh write-keys.sh
-      - run: etcd-ha plan -i "$CLUSTER.yaml" --prune
+      - run: |
+          . ./write-keys.sh
+          etcd-ha plan -i "$CLUSTER.yaml" --prune
 
   deploy:
     if: github.event_name == 'push'
@@ -43,8 +46,9 @@ jobs:
       AGE_KEY: ${{ secrets.AGE_KEY }}
     steps:
       - uses: actions/checkout@v4
-      - run: sh write-keys.sh
-      - run: etcd-ha deploy -i "$CLUSTER.yaml" --yes --frozen-pki --prune
+      - run: |
+          . ./write-keys.sh
+          etcd-ha deploy -i "$CLUSTER.yaml" --yes --frozen-pki --prune
 
   check:
     if: github.event_name == 'schedule'
@@ -62,6 +66,7 @@ jobs:
       AWS_SECRET_ACCESS_KEY: ${{ secrets.AWS_SECRET_ACCESS_KEY }}
     steps:
       - uses: actions/checkout@v4
-      - run: sh write-keys.sh
-      - run: etcd-ha status -i "$CLUSTER.yaml" --strict
-      - run: etcd-ha backup prune -i "$CLUSTER.yaml" --yes
+      - run: |
+          . ./write-keys.sh
+          etcd-ha status -i "$CLUSTER.yaml" --strict
+          etcd-ha backup prune -i "$CLUSTER.yaml" --yes
