@@ -6,8 +6,8 @@ use diagnosis::refusal::ConnectionObstacle;
 use etcd::rights::RoleChange;
 use etcd::users::{PasswordCheck, ROOT, UserTable};
 use hosts::fleet::users::{
-    Passwords, apply_user_plan, find_serving_host, generate_password, read_common_names, read_job_common_name,
-    read_user_table,
+    Passwords, apply_user_plan, find_serving_host, generate_password, observe_obstacle_to_passwords, read_common_names,
+    read_job_common_name, read_user_table, require_passwords_to_reach_all,
 };
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::Needs;
@@ -101,9 +101,22 @@ pub async fn create(
     users
 }
 
-/// How [`create`] would change the user's role. Takes no lock.
-pub async fn preview(hosts: &Hosts, user: &User, was_connected: bool) -> Result<RoleChange, Error> {
-    Ok(plan_role(&read_user_table(&hosts.fleet).await?, user, was_connected))
+/// What [`create`] would do.
+pub struct Preview {
+    pub change: RoleChange,
+    /// Why no user can be added now, if one has to be.
+    pub refusal: Option<TaskError>,
+}
+
+/// Finds out what [`create`] would do. Takes no lock.
+pub async fn preview(hosts: &Hosts, user: &User, was_connected: bool) -> Result<Preview, Error> {
+    let table = read_user_table(&hosts.fleet).await?;
+    let change = plan_role(&table, user, was_connected);
+    let mut refusal = None;
+    if plan_user(hosts.inventory(), &table, user, &change).sets_passwords() {
+        refusal = observe_obstacle_to_passwords(&hosts.fleet).await?;
+    }
+    Ok(Preview { change, refusal })
 }
 
 fn plan_role(table: &UserTable, user: &User, was_connected: bool) -> RoleChange {
@@ -126,6 +139,10 @@ async fn create_by(
     review(&change)?;
     let mut plan = plan_user(&fleet.inventory, &table, user, &change);
     add_job_users(fleet, &mut plan, &warn).await?;
+    // A refused run must not leave the file with the password.
+    if plan.sets_passwords() {
+        require_passwords_to_reach_all(fleet).await?;
+    }
     let mut passwords = Passwords::new();
     if let Some(login) = &user.login {
         // Before the user exists, so that the password is never lost.

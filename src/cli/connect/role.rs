@@ -8,7 +8,7 @@ use crate::cli::terminal::interrupt::unless_stopped;
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use etcd::rights::RoleChange;
-use etcd_ha::clients::users::{self, Rights, User, without_user};
+use etcd_ha::clients::users::{self, Preview, Rights, User, without_user};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::require_known_version;
 use etcd_ha::query::Hosts;
@@ -31,7 +31,7 @@ pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<ControlF
         Rights::Keys(prefix) => format!("may read and write the keys below {prefix}"),
     };
     if connecting.change.dry_run {
-        preview_role(connecting, &user);
+        preview_role(connecting, &user)?;
         context.output.err(&format!("would give etcd the user `{}`, who {rights}\n", user.name));
         return Ok(ControlFlow::Continue(()));
     }
@@ -69,7 +69,7 @@ async fn create_if_agreed(
     let was_connected = was_connected(connecting, user);
     let mut agreed_losses = None;
     if connecting.change.asks(connecting.context, connecting.inventory) {
-        let losses = users::preview(hosts, user, was_connected).await?.losses;
+        let losses = users::preview(hosts, user, was_connected).await?.change.losses;
         let plan: String =
             losses.iter().map(|loss| format!("`{}` will lose the right to {loss}.\n", user.name)).collect();
         if !losses.is_empty() && unless_stopped(stop, agrees_to(output, &plan)).await != Some(true) {
@@ -89,17 +89,22 @@ async fn create_if_agreed(
 }
 
 /// The dry run of the role's change. It also works without the members, with a warning.
-fn preview_role(connecting: &Connecting<'_>, user: &User) {
-    if user.rights == Rights::All {
-        return;
-    }
+fn preview_role(connecting: &Connecting<'_>, user: &User) -> Result<(), Error> {
     let preview = async |hosts: &Hosts| users::preview(hosts, user, was_connected(connecting, user)).await;
     let why = match briefly(connecting.context, connecting.query.clone(), connecting.inventory, preview) {
-        Some(Ok(change)) => return print_change(connecting, user, &change),
+        Some(Ok(Preview { refusal: Some(refusal), .. })) => return Err(refusal.into()),
+        Some(Ok(Preview { change, .. })) => {
+            print_change(connecting, user, &change);
+            return Ok(());
+        }
         Some(Err(error)) => error.line(),
         None => "the hosts cannot be asked".to_owned(),
     };
-    connecting.context.output.warn(&format!("cannot tell whether `{}` would lose an earlier prefix: {why}", user.name));
+    if user.rights != Rights::All {
+        let warning = format!("cannot tell whether `{}` would lose an earlier prefix: {why}", user.name);
+        connecting.context.output.warn(&warning);
+    }
+    Ok(())
 }
 
 fn print_change(connecting: &Connecting<'_>, user: &User, change: &RoleChange) {

@@ -6,6 +6,7 @@ use crate::adoption::edit;
 use crate::members::node;
 use crate::site::{Inventory, Site};
 use crate::terminal::Terminal;
+use crate::versions::newest_of;
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
 use std::fs;
 
@@ -165,4 +166,52 @@ pub fn a_cluster_without_tls_gets_passwords_for_its_old_users() {
     assert_backups_work(&site, &[1]);
     edit(&site, "clients:\n", "clients:\n  other: { password: { file: secret } }\n");
     site.run("deploy").exits(4).says(&["--no-password", "nothing was changed"]);
+}
+
+/// Whether the member on this host gives the user a token for this password. Each member checks it against its own data.
+fn accepts_password(site: &Site, host: usize, user: &str, password: &str) -> bool {
+    let endpoint = format!("http://{}:2379", site.lab.address(host));
+    let options = ConnectOptions::new().with_user(user, password);
+    new_runtime().block_on(Client::connect([endpoint], Some(options))).is_ok()
+}
+
+pub fn no_password_is_set_while_3_4_and_3_5_are_mixed() {
+    let site = Site::up_with(3, &newest_of(4));
+    let upgrade = format!("upgrade {}", newest_of(5));
+    site.write_file("password", "secret\n");
+    let own_login = "auth: { enabled: true, user: root, password: { file: password } }";
+    write_sections(&site, 3, &format!("tls: {{ clients: http }}\n{own_login}\n"));
+    site.run("deploy").exits(0);
+    let client = "clients: { shop: { write: /shop/, password: { file: password } } }\n";
+    let declare_client = || edit(&site, "hosts:\n", &format!("{client}hosts:\n"));
+
+    declare_client();
+    let pids = site.pids();
+    site.run(&format!("{upgrade} --limit node01")).exits(4).says(&["node02, node03 would store an empty password"]);
+    assert_eq!(site.pids(), pids);
+
+    edit(&site, client, "");
+    site.run(&format!("{upgrade} --limit node01")).exits(0);
+    for flags in ["--dry-run", ""] {
+        site.run(&format!("connect client --name web --prefix /web/ {flags}"))
+            .exits(4)
+            .says(&["3.4 and 3.5 are mixed"]);
+    }
+    assert!(!accepts_password(&site, 2, "web", ""));
+
+    // The last member with 3.4 counts although its host is down.
+    site.run(&format!("{upgrade} --limit node02")).exits(0);
+    site.lab.run(&["kill", "node03"]);
+    site.run("connect client --name web --prefix /web/").exits(4).says(&["node03 would store an empty password"]);
+    site.lab.run(&["start", "node03"]);
+    site.wait_until_healthy();
+
+    declare_client();
+    site.run(&upgrade).exits(0);
+    for host in 1..=3 {
+        assert!(
+            accepts_password(&site, host, "shop", "secret") && !accepts_password(&site, host, "shop", ""),
+            "{host}"
+        );
+    }
 }

@@ -65,12 +65,22 @@ pub enum ConnectionObstacle {
     UserTakesNoPassword { name: String },
     #[error("the cluster's clients could not be checked when this run began, so authentication stays off")]
     ClientsUnchecked,
+    #[error(
+        "no user can be added, and no password set, while etcd 3.4 and 3.5 are mixed: {} would store an empty password",
+        .members.join(", ")
+    )]
+    PasswordOnMixedVersions { members: Vec<String> },
 }
 
 impl From<ConnectionObstacle> for Refusal {
     fn from(obstacle: ConnectionObstacle) -> Self {
         let refusal = Self::of(Cause::ConnectionObstacle(obstacle.clone().into()));
         match obstacle {
+            ConnectionObstacle::PasswordOnMixedVersions { .. } => refusal.text(
+                Also,
+                "upgrade all members first, and replace or remove those that stay down; an upgrade without `--limit` \
+                 changes the users after its last member",
+            ),
             ConnectionObstacle::PeerUrlInUse { .. } => refusal.text(
                 Also,
                 "move that member to a free address first; `etcd-ha explain` says if hosts or disks are swapped",

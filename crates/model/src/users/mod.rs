@@ -3,6 +3,7 @@
 mod declared;
 mod findings;
 mod job;
+mod mixed_versions;
 mod plan;
 #[cfg(test)]
 mod tests;
@@ -12,6 +13,7 @@ pub use findings::{list_clients_without_user, list_undeclared_access, list_unfit
 pub use job::{
     JOB_USER_START, JobLogins, find_host_of_job_user, gives_job_its_password, name_job_user, plan_job_users,
 };
+pub use mixed_versions::{PlannedVersions, list_members_missing_passwords};
 pub use plan::{UserAction, UserPlan, can_log_in, plan_administrators};
 
 use etcd::users::{PasswordCheck, UserTable};

@@ -40,6 +40,18 @@ impl UserPlan {
         self.actions.contains(&UserAction::Send(request))
     }
 
+    /// Whether it gives a user a password. Each new user gets one.
+    #[must_use]
+    pub fn sets_passwords(&self) -> bool {
+        self.actions.iter().any(|action| {
+            matches!(
+                action,
+                UserAction::Send(AuthRequest::AddUser(_) | AuthRequest::SetPassword(_))
+                    | UserAction::CreateJobUser { .. }
+            )
+        })
+    }
+
     /// Adds the role unless it exists.
     pub fn ensure_role(&mut self, role: &str) {
         if !self.table.roles.contains_key(role) {

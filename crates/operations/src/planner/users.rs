@@ -9,8 +9,11 @@ use crate::request::{Intent, Request};
 use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::users::{AuthRequest, PasswordCheck, UserTable};
+use hosts::fleet::users::find_obstacle_to_passwords;
 use model::cluster::Cluster;
-use model::users::{UserPlan, UserSurvey, list_clients_without_user, list_undeclared_access, list_unfit_certificates};
+use model::users::{
+    PlannedVersions, UserPlan, UserSurvey, list_clients_without_user, list_undeclared_access, list_unfit_certificates,
+};
 use std::collections::BTreeSet;
 
 /// Adds a last pass to a deploy if etcd's users differ from the inventory's, or cannot be read yet. What that pass would refuse is
@@ -35,6 +38,11 @@ pub(super) fn add_pass_for_users(
         warn_of_what_stays(request, &plan.table, remarks);
         if plan.actions.is_empty() {
             return Ok(());
+        }
+        if plan.sets_passwords()
+            && let Some(refusal) = find_obstacle_to_passwords(cluster, &collect_planned_versions(passes))
+        {
+            return Err(refusal.into());
         }
         if !is_new_cluster(cluster) {
             protect_clients(request, cluster, evidence, survey, &plan, remarks)?;
@@ -70,6 +78,20 @@ fn prepare_task(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -
         may_enable_auth: planner_checks_clients || request.cuts_off_clients,
         may_disable_auth: request.may_disable_auth,
     })
+}
+
+/// Returns the versions that the passes give to members, and the members that they remove.
+fn collect_planned_versions(passes: &[Pass]) -> PlannedVersions<'_> {
+    let mut planned = PlannedVersions::default();
+    for pass in passes {
+        if let Step::Leave(member) = &pass.step {
+            planned.leaving.push(member);
+        }
+        if let Some(version) = pass.version() {
+            planned.by_host.extend(pass.hosts_within_limit().map(|host| (host, version)));
+        }
+    }
+    planned
 }
 
 /// Whether all hosts were observed, and none has data.

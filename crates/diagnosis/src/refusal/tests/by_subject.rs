@@ -147,6 +147,7 @@ fn connections() {
         ConnectionObstacle::AuthLocksOut,
         ConnectionObstacle::UserTakesNoPassword { name: "app".into() },
         ConnectionObstacle::ClientsUnchecked,
+        ConnectionObstacle::PasswordOnMixedVersions { members: vec!["node02".into(), "node03".into()] },
         ConnectionObstacle::CutsOffClients { lines: "LINES".into(), has_one_member: false },
         ConnectionObstacle::CutsOffClients { lines: "LINES".into(), has_one_member: true },
         ConnectionObstacle::NoEndpointLeft {

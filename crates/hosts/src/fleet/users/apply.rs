@@ -1,6 +1,6 @@
 //! Carries out a plan for etcd's users.
 
-use super::{Passwords, find_serving_host};
+use super::{Passwords, find_serving_host, require_passwords_to_reach_all};
 use crate::fleet::scripts::StoreJobLoginScript;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
@@ -22,12 +22,15 @@ pub fn generate_password() -> Zeroizing<String> {
 /// Takes the plan's actions in their order. `passwords` has those of the clients; etcd-ha's own comes from the inventory.
 ///
 /// # Errors
-/// The run has lost its lock, or an action has failed. The actions before it stay in effect.
+/// A password would not reach all members, the run has lost its lock, or an action has failed. The actions before it stay in effect.
 pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Passwords) -> Result<(), TaskError> {
     if let Some(own_login) = fleet.controller.login().await? {
         passwords.insert(own_login.user.clone(), own_login.password.clone());
     }
     let serving_host = find_serving_host(fleet).await?;
+    if plan.sets_passwords() {
+        require_passwords_to_reach_all(fleet).await?;
+    }
     for action in &plan.actions {
         match action {
             UserAction::Send(request) => {

@@ -8,8 +8,11 @@ pub use survey::{read_common_names, read_job_common_name, read_user_table, surve
 
 use crate::fleet::{Fleet, TaskError};
 use common::error::ExitStatus;
+use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::health::MemberHealth;
+use model::cluster::{Cluster, Needs};
 use model::inventory::Host;
+use model::users::{PlannedVersions, list_members_missing_passwords};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
@@ -31,4 +34,36 @@ pub async fn find_serving_host(fleet: &Fleet) -> Result<&Host, TaskError> {
         }
     }
     Err(TaskError::problem(ExitStatus::Unhealthy, "no member answers", "`etcd-ha explain` says why"))
+}
+
+/// Returns why a password that is set after the `planned` changes would not reach all members, or `None` if it would.
+#[must_use]
+pub fn find_obstacle_to_passwords(cluster: &Cluster<'_>, planned: &PlannedVersions<'_>) -> Option<TaskError> {
+    let members = list_members_missing_passwords(cluster, planned);
+    if members.is_empty() {
+        return None;
+    }
+    Some(TaskError::refused(ConnectionObstacle::PasswordOnMixedVersions { members }))
+}
+
+/// The same for a password that is set now.
+///
+/// # Errors
+/// The cluster cannot be observed.
+pub async fn observe_obstacle_to_passwords(fleet: &Fleet) -> Result<Option<TaskError>, TaskError> {
+    let mut cluster = fleet.observe(None, Needs { members: true, ..Needs::default() }, None).await?;
+    let has_silent_member =
+        cluster.members.as_ref().is_some_and(|health| health.reports().count() < health.list().len());
+    if has_silent_member && cluster.agreed_version.is_none() {
+        cluster.agreed_version = fleet.clients.ask_cluster_version().await;
+    }
+    Ok(find_obstacle_to_passwords(&cluster, &PlannedVersions::default()))
+}
+
+/// Checks that all members would store a password that is set now.
+///
+/// # Errors
+/// etcd 3.4 and 3.5 are mixed, or the cluster cannot be observed.
+pub async fn require_passwords_to_reach_all(fleet: &Fleet) -> Result<(), TaskError> {
+    observe_obstacle_to_passwords(fleet).await?.map_or(Ok(()), Err)
 }

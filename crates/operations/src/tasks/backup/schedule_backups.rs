@@ -8,7 +8,7 @@ use backup::member_folders;
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
 use common::script::ScriptSection;
-use hosts::fleet::users::create_job_user;
+use hosts::fleet::users::{create_job_user, require_passwords_to_reach_all};
 use hosts::fleet::{TaskError, check_backup_identity};
 use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, Reason};
@@ -105,6 +105,7 @@ impl ScheduleBackups {
         if !is_kept_out || !self.may_create_user(node) {
             return Ok(failure);
         }
+        require_passwords_to_reach_all(context.fleet).await?;
         context.progress("adding a user for the backup job");
         create_job_user(context.fleet, node.host, node.host).await?;
         trial(node, context).await
