@@ -1,5 +1,6 @@
 //! Why a host cannot run a member, or may cause problems. The task `preflight` refuses such hosts, and `check` reports them.
 
+mod edited_paths;
 pub mod foreign;
 pub mod kept_files;
 pub mod objection;
@@ -15,6 +16,8 @@ use crate::refusal::Refusal;
 use common::error::Explain as _;
 use common::release::Arch;
 use common::text::human_bytes;
+pub(crate) use edited_paths::take_edits_back;
+pub use edited_paths::{find_spec_with_other_config, list_edited_paths};
 use etcd::identity::ClusterId;
 use foreign::{foreign, later_package, occupant};
 use model::cluster::bootstrap::misplaced::list_misplaced_data;

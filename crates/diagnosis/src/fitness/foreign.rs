@@ -1,5 +1,6 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
+use super::edited_paths::{find_spec_with_other_config, list_edited_paths, take_edits_back};
 use super::objection::{Objection, Subject};
 use super::shared_host::advise_other_port;
 use super::taken_ports;
@@ -101,6 +102,15 @@ fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
 
 /// Units, files, links and listeners that etcd-ha did not create, and that are in the way.
 pub fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+    // The links and the listeners belong to that member, too.
+    if let Some(deployed) = find_spec_with_other_config(host, facts) {
+        let message = format!("it has a member of cluster `{}` with other `paths`", deployed.cluster);
+        let hint = format!(
+            "if you mean that member, {}; a second cluster on the host needs its own `service` and ports",
+            take_edits_back(&list_edited_paths(host, deployed))
+        );
+        return vec![Objection::failed(Subject::Foreign, message).hint(hint)];
+    }
     let layout = HostLayout::of(host);
     let mut foreign = Vec::new();
     let hint = "etcd-ha touches nothing that it did not set up: stop and disable what is there before you move it aside, \

@@ -4,12 +4,16 @@ use super::steps::Joint::{Also, OrElse};
 use super::steps::Refusal;
 use crate::cause::Cause;
 use crate::command::Command;
+use crate::fitness::take_edits_back;
+use model::inventory::KeyChange;
 use semver::Version;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeObstacle {
     #[error("`{host}` was deployed with another `{key}` ({change}), which cannot change: {why}")]
     FixedKey { host: String, key: String, change: String, why: String, old: String },
+    #[error("`{host}` was deployed with other values, which cannot change ({}): it would leave the member behind", list_edits(.edits))]
+    FixedKeys { host: String, edits: Vec<KeyChange> },
     #[error("etcd-ha does not install etcd {version}")]
     VersionTooOld { version: Version },
     #[error("the upgrade to etcd {version} stops over at {stopover}, which all members have to run \
@@ -40,6 +44,13 @@ pub enum ChangeObstacle {
     StopsSeveral { hosts: String },
 }
 
+const CHANGE_WITH_OUTAGE: &str = "To change it with an outage, stop the clients, and run `etcd-ha backup` and \
+    `etcd-ha destroy --data` with the old value, then `etcd-ha restore FILE --other-cluster` with the new one";
+
+fn list_edits(edits: &[KeyChange]) -> String {
+    edits.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
 impl From<ChangeObstacle> for Refusal {
     fn from(obstacle: ChangeObstacle) -> Self {
         let refusal = Self::of(Cause::ChangeObstacle(obstacle.clone().into()));
@@ -52,14 +63,12 @@ impl From<ChangeObstacle> for Refusal {
                      set `cluster` back to `{old}`"
                 ),
             ),
-            ChangeObstacle::FixedKey { key, old, .. } => refusal.text(
-                Also,
-                format!(
-                    "set `{key}` back to `{old}`. To change it with an outage, stop the clients, and run \
-                 `etcd-ha backup` and `etcd-ha destroy --data` with the old value, then `etcd-ha restore \
-                 FILE --other-cluster` with the new one"
-                ),
-            ),
+            ChangeObstacle::FixedKey { key, old, .. } => {
+                refusal.text(Also, format!("set `{key}` back to `{old}`. {CHANGE_WITH_OUTAGE}"))
+            }
+            ChangeObstacle::FixedKeys { edits, .. } => {
+                refusal.text(Also, format!("{}. {CHANGE_WITH_OUTAGE}", take_edits_back(&edits)))
+            }
             ChangeObstacle::VersionTooOld { .. } => {
                 refusal.text(Also, format!("set `etcd.version` to {} or later", etcd::version::oldest()))
             }

@@ -179,6 +179,16 @@ fn connections() {
 #[test]
 fn changes() {
     let examples = [
+        ChangeObstacle::FixedKeys {
+            host: "node02".into(),
+            edits: [("paths.config", Some("OLD")), ("paths.wal", None)]
+                .map(|(key, old)| model::inventory::KeyChange {
+                    key: key.into(),
+                    old: old.map(Into::into),
+                    new: Some("NEW".into()),
+                })
+                .into(),
+        },
         ChangeObstacle::FixedKey {
             host: "node02".into(),
             key: "KEY".into(),

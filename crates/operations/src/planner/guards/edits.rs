@@ -2,6 +2,7 @@
 
 use crate::planner::evidence::{Halt, refused};
 use crate::planner::pass::Pass;
+use diagnosis::fitness::{find_spec_with_other_config, list_edited_paths};
 use diagnosis::refusal::ChangeObstacle;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::{Found, has_member};
@@ -16,6 +17,14 @@ pub(crate) fn refuse_edits_that_hide_members(cluster_name: &str, cluster: &Clust
         let is_member_found = facts.config.environment.is_some() && facts.service.unit_text.is_some();
         if is_member_found {
             continue;
+        }
+        // If the data is looked for in another place, too, only the spec shows that the member is ours.
+        if let Some(deployed) = find_spec_with_other_config(host, facts).filter(|spec| spec.cluster == cluster_name) {
+            let edits = list_edited_paths(host, deployed);
+            if edits.len() > 1 {
+                return Err(refused(ChangeObstacle::FixedKeys { host: host.name.clone(), edits }));
+            }
+            return Err(refuse_key_change(host, "paths.config", &deployed.paths.config, &host.paths.config, WHY));
         }
         if let Some(old_folder) = find_former_config_folder(host, facts) {
             return Err(refuse_key_change(host, "paths.config", old_folder, &host.paths.config, WHY));
