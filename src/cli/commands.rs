@@ -229,6 +229,7 @@ mod tests {
         let sources = [
             Source::Latest,
             Source::Backup("a.db".to_owned()),
+            Source::BackupAgain("a.db".to_owned()),
             Source::Interrupted,
             Source::File { again: true },
             Source::Before,

@@ -221,6 +221,9 @@ impl Sim<'_> {
             frozen_pki: false,
             client_names: Vec::new(),
             password_problem: None,
+            member_certificates: Vec::new(),
+            // No simulated command keeps a snapshot, so `latest` leaves out no copy.
+            backup_search: Some(Default::default()),
             lacks_ca_key: self.scope.inventory.pki.is_without_ca_key(),
             leaving: self.scope.leaving.as_deref(),
             rotation: folder.stage(),

@@ -62,6 +62,8 @@ pub enum Source {
     Latest,
     /// The backup with this name.
     Backup(String),
+    /// The same, even if it was restored before, or another restore is unfinished.
+    BackupAgain(String),
     /// A backup whose name the user fills in. With `again`, it takes the place of an unfinished restore.
     File { again: bool },
     /// That of the interrupted restore.
@@ -169,6 +171,7 @@ impl Command {
                 let (name, arguments) = match source {
                     Source::Latest => ("restore", "latest --again".to_owned()),
                     Source::Backup(name) => ("restore", common::shell::quote(name)),
+                    Source::BackupAgain(name) => ("restore", format!("{} --again", common::shell::quote(name))),
                     Source::File { again: false } => ("restore", "FILE".to_owned()),
                     Source::File { again: true } => ("restore", "FILE --again".to_owned()),
                     Source::Interrupted => ("restore", "--continue".to_owned()),

@@ -49,6 +49,8 @@ pub struct Upkeep {
     pub expiring_clients: Vec<ExpiringClient>,
     /// The clients that `connect` has given endpoints.
     pub connected: Vec<Connected>,
+    /// The addresses in their endpoints at which another cluster answers.
+    pub other_cluster_at: Vec<String>,
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.
     pub reach: Option<Reach>,
     /// When `etcd-ha backup` last stored a backup at a target, in seconds since the epoch.

@@ -1,7 +1,9 @@
 //! Decides how the last restore can be undone.
 
 use super::cause::Obstacle;
+use super::command::command_line;
 use super::refusal::Refusal;
+use common::shell::quote;
 use data_encoding::BASE64;
 use etcd::version::can_bump_revision;
 use model::cluster::Cluster;
@@ -81,6 +83,18 @@ pub fn require_hosts(last: &LastRestore<'_>) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Obstacle::RestoreStranded { restore: last.record.to_string(), members: last.record.members }.into())
+}
+
+/// Says how to get back what a restore has dropped without an undo, which would lose the writes since. `snapshot` is the path of the
+/// snapshot from before that restore.
+#[must_use]
+pub fn advise_put_back(inventory: &Inventory, snapshot: &str, record: &RestoreRecord) -> String {
+    let command = command_line(&inventory.shell_path(), "backup put-back", &format!("{} --prefix ''", quote(snapshot)));
+    format!(
+        "`{command}` brings back the keys that the restore has dropped, and keeps later writes; a second run with \
+         `--overwrite --until-revision {}` brings back the old values of the keys that were not written since",
+        record.revision
+    )
 }
 
 /// Why the old cluster could not serve again.

@@ -64,7 +64,7 @@ pub use kind::Kind;
 pub use leaf::Reason;
 pub use passphrase::{Passphrase, PassphraseProvider, PassphraseRequest};
 pub use pkcs12::pkcs12;
-pub use profile::Profile;
+pub use profile::{Profile, list_member_certificates};
 pub use record::Record;
 pub use renewal::renew_ca;
 pub use revocation::{Revocations, is_revoked, require_known, revoke, revoked_serials};

@@ -1,7 +1,9 @@
 //! The properties of a certificate on which etcd's TLS options depend.
 
 use super::authority::parse;
-use super::settings::{KeyAlgorithm, Member};
+use super::error::PkiError;
+use super::folder::Folder;
+use super::settings::{KeyAlgorithm, Member, Settings};
 use super::{leaf, names, pem};
 use x509_parser::public_key::PublicKey;
 
@@ -13,6 +15,23 @@ pub struct Profile {
     pub is_rsa: bool,
     pub server_auth: bool,
     pub client_auth: bool,
+}
+
+/// Reads the server certificates of all members that were ever deployed with this folder. Damaged ones are left out.
+///
+/// # Errors
+/// If the folder cannot be read.
+pub fn list_member_certificates(settings: &Settings) -> Result<Vec<Profile>, PkiError> {
+    let folder = Folder::new(&settings.dir);
+    let mut profiles = Vec::new();
+    for file in folder.pem_files()? {
+        let Some(member) = file.strip_suffix("-server.pem") else { continue };
+        // Earlier releases kept the clients' certificates here, and the name of a client may end like that.
+        if folder.file(&format!("{member}-peer.pem")).exists() {
+            profiles.extend(folder.read(&file)?.and_then(|text| Profile::of(&text)));
+        }
+    }
+    Ok(profiles)
 }
 
 impl Profile {

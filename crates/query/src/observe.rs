@@ -7,10 +7,12 @@ use etcd::api::Report;
 use futures::future::join_all;
 use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
 use hosts::probe::find_link_faults;
-use model::cluster::Cluster;
 use model::cluster::space::{Database, KeyCensus};
+use model::cluster::{Cluster, endpoints};
 use model::host::{HostAccess, OtherHost};
 use model::inventory::Host;
+use pki::Connected;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::time::timeout;
@@ -100,11 +102,32 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         pki,
         pki_warnings,
         expiring_clients: fleet.controller.expiring_clients().await,
+        other_cluster_at: find_other_cluster_of_clients(fleet, cluster, &connected).await,
         connected,
         reach: None,
         manual_backup: None,
         returned: Vec::new(),
     }
+}
+
+/// Returns the addresses at which recorded clients reach another cluster. Makes no call for a client that has an endpoint of this one.
+async fn find_other_cluster_of_clients(fleet: &Fleet, cluster: &Cluster<'_>, clients: &[Connected]) -> Vec<String> {
+    let is_elsewhere =
+        |client: &&Connected| endpoints::stale(client, &cluster.inventory.hosts).len() == client.endpoints.len();
+    let mut targets: BTreeSet<OtherHost> =
+        clients.iter().filter(is_elsewhere).flat_map(endpoints::list_targets).collect();
+    // Only the port or the protocol has changed there.
+    targets.retain(|target| cluster.inventory.hosts.iter().all(|host| host.address != target.address));
+    let is_own = |report: &Report| {
+        let mut own_reports = cluster.members.iter().flat_map(|members| members.reports());
+        own_reports.any(|(_, own)| own.status.cluster == report.status.cluster)
+    };
+    let ask = async |target: OtherHost| {
+        let (host, report) =
+            timeout(fleet.options.call_limit, fleet.clients.find_answering_members(&[target])).await.ok()?.pop()?;
+        if report.as_ref().is_some_and(is_own) { None } else { Some(host.address) }
+    };
+    join_all(targets.into_iter().map(ask)).await.into_iter().flatten().collect()
 }
 
 /// The warning if someone has changed the members' CA with another copy of the PKI folder.

@@ -33,7 +33,7 @@ impl Confirmation {
         let changes_users = !preview.run.founded && plan.pending.iter().any(|pending| pending.change == Change::Users);
         match self {
             Self::Never => false,
-            Self::Restarts if always && !preview.run.founded && !plan.is_empty() => true,
+            Self::Restarts if always && !plan.is_empty() => true,
             Self::Restarts => !plan.rolling.is_empty() || leaves() || affects_clients() || changes_users,
             Self::ByInventory | Self::Required | Self::Changes | Self::Name => !plan.is_empty(),
             Self::Destroy { .. } => plan.hosts().iter().any(|host| *host != "controller"),

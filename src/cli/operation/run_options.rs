@@ -48,7 +48,7 @@ pub(crate) enum Confirmation {
     ByInventory,
     /// Before any change, also with JSON output. The subcommand has checked that a user is there.
     Required,
-    /// Before members of a living cluster restart or leave, or its users change; with `confirm: always`, before any change to such a cluster.
+    /// Before members of a living cluster restart or leave, or its users change; with `confirm: always`, before any change.
     Restarts,
     /// Before anything changes on a host or in the cluster.
     Changes,

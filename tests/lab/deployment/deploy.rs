@@ -1,7 +1,8 @@
 //! The first deploy on new hosts, and a second run without changes.
 
 use crate::members::{HEALTH, Members, node, plaintext};
-use crate::site::{Site, files_below, shell};
+use crate::site::{Inventory, Site, assert_same_files, files_below, shell};
+use crate::terminal::Terminal;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -206,4 +207,48 @@ pub fn a_second_run_changes_nothing() {
     site.assert_unchanged(&before);
     assert!(pki() == pki_before, "the PKI folder was written");
     Members::of(&site, 3).assert_healthy();
+}
+
+pub fn a_new_cluster_beside_the_old_one_is_announced() {
+    const ANNOUNCEMENT: &str = "creates a new, empty cluster";
+    let site = Site::up(2).with_release();
+    let old_inventory = site.inventory(1..=1);
+    site.write(&old_inventory);
+    for words in ["plan", "deploy"] {
+        site.run(words).exits(0).says(&[ANNOUNCEMENT]).never_says(&["replace --with", "starts empty"]);
+    }
+    let members = Members::of(&site, 1);
+    members.etcdctl(1, "put kept 42");
+    site.run("connect patroni").exits(0);
+    site.run("backup").exits(0);
+
+    // The member is out of sight of an inventory with other paths, but it is not foreign.
+    let sections = "paths: { config: /etc/other, data: /srv/data }\n".to_owned();
+    site.write(&Inventory { sections, ..old_inventory.clone() });
+    for words in ["deploy", "check"] {
+        let deployed = ["set `paths.config` back to `/etc/etcd`", "set `paths.data` back to `/var/lib/etcd`"];
+        site.run(words).says(&deployed).never_says(&["stop and disable", ANNOUNCEMENT]);
+    }
+
+    site.write(&Inventory { sections: "confirm: always\n".to_owned(), ..site.inventory(2..=2) });
+    let old_member = format!("still answer at {}", site.lab.name(1));
+    let warnings = [ANNOUNCEMENT, &old_member, "replace --with", "backups exist"];
+    site.run("plan --prune").exits(0).says(&warnings);
+    let before = site.manifest(2);
+    let (_, screen) = Terminal::open(&site, "etcd-ha deploy -i lab.yaml --prune").answer(&[("[y/N] ", "\n")]);
+    assert!(screen.contains("--with") && screen.contains("nothing was changed"), "{screen}");
+    assert_same_files(&before, &site.manifest(2));
+
+    let deploy = site.run("deploy --prune --yes").exits(0);
+    for warning in warnings {
+        assert!(deploy.position(warning) < deploy.position("preflight"), "{warning}: {}", deploy.report());
+    }
+    assert_eq!(members.etcdctl(1, "get kept --print-value-only"), "42");
+    site.run("status").says(&["another cluster still answers"]).never_says(&["connect patroni"]);
+
+    // Without the old cluster, the client has to move. The old member is no reason to warn after a destroy either.
+    site.lab.read("node01", "systemctl stop etcd");
+    site.run("status").says(&["connect patroni"]);
+    site.run("destroy --data --yes-destroy lab").exits(0);
+    site.run("plan").exits(0).says(&[ANNOUNCEMENT]).never_says(&["replace --with"]);
 }

@@ -1,7 +1,8 @@
 //! `destroy` with and without data, and a deploy after it.
 
 use crate::members::Members;
-use crate::site::{Site, assert_same_files, files_below};
+use crate::site::{Ran, Site, assert_same_files, files_below};
+use crate::terminal::Terminal;
 use crate::waiting::eventually;
 use std::fs;
 use std::time::Duration;
@@ -131,4 +132,45 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
     assert_eq!(commands, want, "{}", history.stdout);
     let mode = site.lab.read("node01", "stat -c '%a %U' /var/log/etcd-ha/lab.log");
     assert_eq!(mode, "640 root");
+}
+
+/// Returns the first command that begins with these words in the output, without the program's name.
+#[track_caller]
+fn find_printed_command(ran: &Ran, words: &str) -> String {
+    let line = ran.line_with(&format!("etcd-ha {words}"));
+    let start = line.find(&format!("etcd-ha {words}")).unwrap() + "etcd-ha ".len();
+    line[start..].split('`').next().unwrap().to_owned()
+}
+
+pub fn the_first_advice_loses_least() {
+    let site = Site::up(1).with_release();
+    let members = Members::of(&site, 1);
+    let value_of = |key: &str| members.etcdctl(1, &format!("get {key} --print-value-only"));
+    site.run("deploy").exits(0);
+    members.etcdctl(1, "put changed old");
+    site.run("backup").exits(0);
+    members.etcdctl(1, "put changed new");
+    members.etcdctl(1, "put after-backup 1");
+    site.run("destroy --data --yes-destroy lab").exits(0);
+
+    let restore = find_printed_command(&site.run("explain").exits(3).never_says(&["loses nothing"]), "restore");
+    assert_eq!(find_printed_command(&site.run("repair --yes"), "restore"), restore);
+    assert_eq!(find_printed_command(&site.run("plan").exits(0), "restore"), restore);
+    site.run_printed_line(&format!("{restore} --yes-restore lab")).exits(0);
+    assert_eq!(value_of("after-backup"), "1");
+
+    // A needless restore, after which a client writes.
+    site.run("restore latest --yes-restore lab").exits(0);
+    members.etcdctl(1, "put after-restore 1");
+    let undo = site.run("restore --undo --dry-run").exits(0);
+    let put_back = find_printed_command(&undo, "backup put-back");
+    site.run_printed_line(&put_back).exits(0);
+    assert_eq!([value_of("after-backup"), value_of("after-restore"), value_of("changed")], ["1", "1", "old"]);
+    let advice = undo.line_with("--until-revision");
+    let flags = advice.split('`').find(|words| words.starts_with("--overwrite")).unwrap();
+    // The terminal replaces the program's name by its path, and the snapshot's path has that name, too.
+    let put_back = put_back.replace("etcd-ha", "etcd\\-ha");
+    let (code, screen) = Terminal::open(&site, &format!("etcd-ha {put_back} {flags}")).answer(&[("[y/N] ", "y\n")]);
+    assert_eq!(code, Some(0), "{screen}");
+    assert_eq!([value_of("after-restore"), value_of("changed")], ["1", "new"]);
 }

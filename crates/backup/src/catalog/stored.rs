@@ -5,6 +5,7 @@ use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
 use etcd::snapshot::manifest::{ENCRYPTED, ITS_MANIFEST, Manifest, Proof};
 use hosts::fleet::TaskError;
+use model::cluster::DataCopy;
 use model::inventory::Place;
 use report::{count, one_line};
 use std::cmp::Reverse;
@@ -82,9 +83,19 @@ impl Stored {
     /// The name, with what tells it from other backups.
     #[must_use]
     pub fn summary(&self) -> String {
+        self.describe().to_string()
+    }
+
+    /// What advice says about it.
+    pub(crate) fn describe(&self) -> DataCopy {
         let content = self.content().filter(|_| self.entry().is_usable()).unwrap_or_else(|| self.state());
-        let cluster = self.entry().point.cluster.map(|id| format!(", cluster {id:x}")).unwrap_or_default();
-        one_line(&format!("{self} ({content}{cluster})"))
+        DataCopy {
+            name: one_line(&self.to_string()),
+            content: one_line(&content),
+            taken: self.taken(),
+            cluster: self.entry().point.cluster,
+            is_left_out: false,
+        }
     }
 
     #[must_use]

@@ -51,10 +51,10 @@ async fn choose_newest_to_restore(
 ) -> Result<Option<Stored>, TaskError> {
     let mut newest_first = pick_one_copy_of_each(&listing.backups);
     warn_of_newer_rewound_backup(catalog, newest_first.first()).await;
+    mention_newer_snapshot(catalog, newest_first.first()).await;
     let Some(newest) = newest_first.first().cloned() else { return Ok(None) };
     newest.require_known_format()?;
     fill_in_revisions_and_key_counts(catalog, &mut newest_first).await;
-    mention_newer_snapshot(catalog, &newest).await;
     check_newest_against_hosts(fleet, catalog.workspace.notifier, &newest, &newest_first, Purpose::Restore).await?;
     Ok(Some(newest))
 }
@@ -201,13 +201,13 @@ async fn warn_of_newer_rewound_backup(catalog: &Catalog<'_>, newest: Option<&Sto
 
 /// Tells the user if another command, such as an upgrade, has taken a snapshot after the `newest` backup, since `latest` ignores
 /// it.
-async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: &Stored) {
+async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: Option<&Stored>) {
     let Workspace { folder, notifier } = catalog.workspace;
     let mut snapshots = catalog.list(&folder.snapshot_places(), BackupFilter::Ordinary).await.backups;
     // Bases are internal snapshots, kept only as starting points for replays of the write-ahead log.
     snapshots.retain(|snapshot| snapshot.place != folder.base_place());
     if let Some(newest_snapshot) = snapshots.first()
-        && newest_snapshot.taken() > newest.taken()
+        && newest_snapshot.taken() > newest.and_then(Stored::taken)
     {
         notifier.step(format!("`latest` leaves out a newer snapshot: {}", newest_snapshot.summary()));
     }

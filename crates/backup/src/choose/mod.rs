@@ -4,7 +4,7 @@ pub(crate) mod doubt;
 pub(crate) mod latest;
 mod mention;
 
-pub use mention::{find_backup_with_data, find_time_of_last_manual_backup};
+pub use mention::{find_copies_with_data, find_time_of_last_manual_backup};
 
 use crate::catalog::member_folders::Unreachable;
 use crate::catalog::places::quote_places;

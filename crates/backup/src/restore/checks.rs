@@ -163,7 +163,8 @@ async fn list_undamaged_backups_of_cluster(
     let facts = facts_cache.get_or_observe(host).await.ok()?;
     let data_dir = Found::on(host, &facts);
     let cluster_id = data_dir.cluster()?.to_string();
-    let places = catalog.discover_places().await;
+    let mut places = catalog.discover_places().await;
+    places.extend(catalog.workspace.folder.snapshot_places());
     let mut backups = catalog.list(&places, BackupFilter::Ordinary).await.backups;
     backups.retain(|backup| {
         let Some(manifest) = &backup.manifest else { return false };

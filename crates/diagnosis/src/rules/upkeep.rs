@@ -8,6 +8,7 @@ use crate::drift::{drift, is_comparable};
 use crate::finding::Finding;
 use crate::observation::{Observation, Upkeep};
 use crate::remedy::Remedy;
+use common::text::some_of;
 use model::cluster::space::{has_room, quota_in_use};
 use model::cluster::{ExpiredCa, HostNode, Reach, endpoints};
 use model::desired::former::with_former_names;
@@ -60,10 +61,23 @@ fn stale_endpoints(observation: &Observation<'_>, upkeep: &Upkeep) -> Vec<Findin
         let stale: Vec<String> = endpoints::stale(client, &hosts).into_iter().map(str::to_owned).collect();
         if !stale.is_empty() {
             let cause = Cause::StaleEndpoints { client: client.name.to_string(), stale, all: client.endpoints.len() };
-            findings.push(Finding::notice(cause).outside(endpoints::remedy(client, cluster.inventory)));
+            let step = keep_with_other_cluster(upkeep).unwrap_or_else(|| endpoints::remedy(client, cluster.inventory));
+            findings.push(Finding::notice(cause).outside(step));
         }
     }
     findings
+}
+
+/// The step if the clients' endpoints still lead to another cluster. That one has their data, as after a deploy to new hosts.
+fn keep_with_other_cluster(upkeep: &Upkeep) -> Option<String> {
+    if upkeep.other_cluster_at.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "another cluster still answers at {}; leave the client there, since the inventory's hosts may lack its data. To move \
+         that cluster, put its hosts back into the inventory, and use `replace --with` on empty hosts",
+        some_of(&upkeep.other_cluster_at)
+    ))
 }
 
 fn expiry(node: &HostNode<'_>) -> Option<Finding> {

@@ -20,6 +20,7 @@ pub use changes::change::{Change, Risk};
 pub use changes::foreseen::Foreseen;
 pub use changes::last_deploy;
 pub use changes::outdated::Outdated;
+pub use data::backup_search::{BackupSearch, DataCopy};
 pub use data::reach::Reach;
 pub use data::survivor::Survivor;
 pub use data::{compare, own_writes, restore, space};

@@ -68,6 +68,8 @@ pub struct Scene {
     pub snapshots: SnapshotPlace,
     pub snapshot: Option<PathBuf>,
     pub kept: Vec<Manifest>,
+    pub member_certificates: Vec<pki::Profile>,
+    pub backup_search: super::BackupSearch,
     pub wals: BTreeMap<String, Wal>,
 }
 
@@ -99,6 +101,8 @@ impl Scene {
             snapshots: SnapshotPlace::Folder("/state/snapshots".into()),
             snapshot: None,
             kept: Vec::new(),
+            member_certificates: Vec::new(),
+            backup_search: super::BackupSearch::default(),
             wals: BTreeMap::new(),
         };
         scene.desiring("3.5.16", pki())
@@ -282,6 +286,8 @@ impl Scene {
                 frozen_pki: false,
                 client_names: Vec::new(),
                 password_problem: None,
+                member_certificates: self.member_certificates.clone(),
+                backup_search: Some(self.backup_search.clone()),
                 lacks_ca_key: self.inventory.pki.is_without_ca_key(),
                 downgrade: self.downgrade,
                 leaving: self.leaving.as_deref(),

@@ -1,5 +1,6 @@
 //! The observed state of a cluster: the input of all decisions.
 
+use super::BackupSearch;
 use super::bootstrap::BootstrapError;
 use super::fact::{Fact, Facts, Reason};
 use super::health::{ClusterHealth, MemberHealth};
@@ -94,6 +95,10 @@ pub struct Local<'a> {
     pub client_names: Vec<String>,
     /// Why the inventory's `auth.password` cannot be read.
     pub password_problem: Option<String>,
+    /// The members' certificates in the PKI folder. They are only read while no host has data.
+    pub member_certificates: Vec<pki::Profile>,
+    /// What the run's last search for backups has found. `None` before the first one.
+    pub backup_search: Option<BackupSearch>,
     /// When the run began.
     pub begun: OffsetDateTime,
 }

@@ -3,15 +3,17 @@
 use super::answers::Knowledge;
 use super::preview::{DryRun, preview_command};
 use super::repair_sentences::align_fixes_with_preview;
+use crate::planner::copies::{RestoreChoice, list_restore_choices};
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_restriction;
 use crate::planner::repair::{findings, leave_takeover_fixes_to_user};
 use crate::planner::take_over::format_error_with_hint;
+use backup::LATEST;
 use common::error::line;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::{Finding, Severity};
 use diagnosis::kubeadm::has_read_only_pods;
-use diagnosis::refusal::{Refusal, Step};
+use diagnosis::refusal::{Joint, Refusal, Step};
 use diagnosis::remedy::Remedy;
 use diagnosis::{Details, kubeadm};
 use hosts::fleet::TaskError;
@@ -120,11 +122,37 @@ fn removal_of_lost_outsider(cluster: &Cluster<'_>) -> Option<Command> {
     Some(Command::Remove(format!("{}={}", outsider.name, outsider.address)))
 }
 
+/// The steps of a refusal. Where it advises the restore of `latest`, the copies that `latest` leaves out are named, too.
+fn with_copies_that_lose_less(refusal: &Refusal, cluster: &Cluster<'_>) -> Result<Vec<(Joint, Step)>, Halt> {
+    let mut steps = Vec::new();
+    for (joint, step) in &refusal.steps {
+        match step {
+            Step::Run { before, command: latest @ Command::Restore(Source::Backup(name), without), after }
+                if name == LATEST =>
+            {
+                let mut lead = (*joint, before.clone());
+                for choice in list_restore_choices(cluster)? {
+                    let (command, after) = match choice {
+                        RestoreChoice::Latest => (latest.clone(), after.clone()),
+                        RestoreChoice::LeftOut { source, loss } => {
+                            (Command::Restore(source, without.clone()), format!(" {loss}"))
+                        }
+                    };
+                    let (joint, before) = std::mem::replace(&mut lead, (Joint::Or, String::new()));
+                    steps.push((joint, Step::Run { before, command, after }));
+                }
+            }
+            _ => steps.push((*joint, step.clone())),
+        }
+    }
+    Ok(steps)
+}
+
 /// A refusal without the commands that would be refused, too. If none is left, it says why in the place of the first.
 pub(crate) fn checked(original: &Refusal, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Refusal, Halt> {
     let mut checked = Refusal { steps: Vec::new(), ..original.clone() };
     let mut refused = None;
-    for (joint, mut step) in original.steps.iter().cloned() {
+    for (joint, mut step) in with_copies_that_lose_less(original, cluster)? {
         if let Step::Run { before, command, after } = &mut step {
             // A prune ends with a deploy. If that is refused, the removal alone still helps.
             if *command == Command::Prune

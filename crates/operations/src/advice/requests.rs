@@ -83,6 +83,7 @@ pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Re
             let data = match source {
                 Source::Latest => backup(Some(LATEST.to_owned()), true),
                 Source::Backup(name) => backup(Some(name), false),
+                Source::BackupAgain(name) => backup(Some(name), true),
                 Source::File { again } => backup(Some("FILE".to_owned()), again),
                 Source::Interrupted => backup(None, false),
                 Source::Before => Data::Before { allow_outage: false },

@@ -2,6 +2,7 @@
 
 pub(super) mod completion;
 pub(super) mod move_old;
+pub(super) mod new_cluster;
 pub(super) mod peer_addresses;
 mod transitions;
 

@@ -7,6 +7,7 @@
 mod absent_hosts;
 mod as_running;
 mod certificates;
+pub(crate) mod copies;
 mod deploy;
 pub(crate) mod evidence;
 pub(crate) mod guards;

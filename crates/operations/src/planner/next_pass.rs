@@ -2,7 +2,9 @@
 
 use super::absent_hosts::{adapt_passes_to_absent_hosts, advise_replacement_instead_of_restore, note_unreached_hosts};
 use super::certificates::plan_certificates;
+use super::copies::advise_put_back_before_undo;
 use super::deploy::completion::complete_deploy_passes;
+use super::deploy::new_cluster::announce_new_cluster;
 use super::deploy::{DeployOptions, plan_deploy};
 use super::evidence::{Evidence, Halt};
 use super::guards::adopted::check_request_on_adopted_cluster;
@@ -98,6 +100,7 @@ fn plan_request(
     refuse_deploy_without_login(request, cluster, remarks)?;
     refuse_change_of_frozen_pki(intent, cluster, evidence)?;
     report_own_writes_before_data_loss(intent, cluster, evidence, remarks)?;
+    advise_put_back_before_undo(request, cluster, evidence, remarks)?;
 
     let mut passes = plan_intent(request, cluster, evidence, remarks)?;
 
@@ -120,6 +123,7 @@ fn plan_request(
     keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
     adapt_passes_to_absent_hosts(request, cluster, evidence, &mut passes)?;
     add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
+    announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
     }

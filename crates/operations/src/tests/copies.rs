@@ -51,3 +51,57 @@ fn only_requests_that_need_the_login_are_refused_for_it() {
         assert_eq!(said(&scene, intent), expected);
     }
 }
+
+/// The warnings of a deploy to the empty hosts 10.19.0.55 to 57. The members at the addresses in `answering` serve.
+fn warnings_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str) -> String {
+    let endpoints = endpoints.iter().map(ToString::to_string).collect();
+    let client = pki::Connected { name: "db".parse().unwrap(), kind: "patroni".into(), endpoints };
+    let mut evidence = Evidence { clients: Some(vec![client]), connections: Some([].into()), ..Evidence::default() };
+    loop {
+        let next = next_pass(&request(scene, deploy(false)), &scene.cluster(), &evidence);
+        match next.passes {
+            Err(Halt::Needs(Need::Observation(needs))) => evidence.needs = needs,
+            Err(Halt::Needs(Need::Answers(hosts))) => {
+                for host in hosts {
+                    let report = probes(&[Leads]).remove(0).report.ok().filter(|_| host.address == answering);
+                    evidence.answers.insert(host, report);
+                }
+            }
+            passes => {
+                let announcement = "this deploy creates a new, empty cluster on node01, node02, node03\n";
+                assert!(next.remarks.contains(&Remark::Note(announcement.to_owned())), "{passes:?}");
+                return passes.unwrap()[0].warnings.join("\n");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_deploy_to_empty_hosts_warns_of_other_members() {
+    const OWN: &str = "10.19.0.55";
+    const OLD: &str = "10.19.0.70";
+    let old_endpoint = ["https://10.19.0.70:2379"];
+    let (knows, answers) =
+        ("the PKI folder knows members of this cluster at 10.19.0.70,", "still answer at 10.19.0.70,");
+    for (what, certified, endpoints, is_adopted, answering, want) in [
+        ("the first deploy", &[][..], &[][..], false, "", ""),
+        ("after a destroy", &[OWN], &["https://10.19.0.55:2379"], false, "", ""),
+        ("after a replacement and a destroy", &[OWN, OLD], &old_endpoint, false, "", ""),
+        ("after a takeover and a destroy", &[OWN], &[], true, "", ""),
+        ("all hosts are swapped", &[OLD], &old_endpoint, false, OLD, answers),
+        ("and the old ones are down", &[OLD], &old_endpoint, false, "", knows),
+        ("a folder without the members' certificates", &[], &old_endpoint, false, "", knows),
+        ("the second attempt", &[OWN, OLD], &[], false, OLD, answers),
+        ("an adopted cluster", &[], &[], true, "", "has adopted the cluster"),
+    ] {
+        let mut scene = Scene::fresh();
+        let certificate = |address: &&str| pki::Profile { names: vec![address.to_string()], ..Default::default() };
+        scene.member_certificates = certified.iter().map(certificate).collect();
+        if is_adopted {
+            let adopted = crate::tasks::tests::adopted::found(super::adopted::TLS).inventory.hosts[0].adopted;
+            scene.inventory.hosts.iter_mut().for_each(|host| host.adopted = adopted);
+        }
+        let said = warnings_of_first_deploy(&scene, endpoints, answering);
+        assert!(said.contains(want) && said.contains("replace --with") != want.is_empty(), "{what}: {said}");
+    }
+}

@@ -9,8 +9,9 @@ use common::error::Explain as _;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::refusal::{Joint, Refusal};
-use model::cluster::scene::{Scene, stop};
+use model::cluster::scene::{CLUSTER, Scene, stop};
 use model::cluster::testing::State::{Down, Follows, Leads, NoLeader};
+use model::cluster::{BackupSearch, DataCopy};
 
 /// The hint of a refusal that offers these commands, after the check.
 fn hint(scene: &Scene, commands: &[Command]) -> String {
@@ -63,4 +64,30 @@ fn a_refusal_advises_only_commands_that_run() {
     insta::assert_snapshot!(
         rows.map(|(what, scene, commands)| format!("{what}\n    {}\n", hint(&scene, &commands))).concat()
     );
+}
+
+#[test]
+fn a_refusal_names_the_copy_that_loses_least_first() {
+    let copy = |name: &str, cluster, is_left_out| DataCopy {
+        name: name.to_owned(),
+        cluster: Some(cluster),
+        is_left_out,
+        ..DataCopy::default()
+    };
+    let (snapshot, backup) = (copy("s.db", CLUSTER.0, true), copy("b.db", CLUSTER.0, false));
+    for (what, best, problem, want) in [
+        ("nothing was found", vec![], None, "latest"),
+        ("a backup", vec![backup.clone()], None, "latest"),
+        ("a newer snapshot", vec![snapshot.clone(), backup.clone()], None, "s.db latest"),
+        ("only a snapshot", vec![snapshot.clone()], None, "s.db"),
+        ("a bucket does not answer", vec![snapshot], Some(String::new()), "s.db latest"),
+        ("a snapshot of a restore that was undone", vec![copy("s.db", 7, true), backup], None, "latest s.db"),
+    ] {
+        let scene = Scene { backup_search: BackupSearch { best, problem, ..Default::default() }, ..Scene::deployed() };
+        let hint = hint(&scene, &[Command::restore_latest()]);
+        let names: Vec<&str> =
+            hint.split("`etcd-ha restore ").skip(1).filter_map(|rest| rest.split('`').next()).collect();
+        assert_eq!(names.join(" "), want, "{what}: {hint}");
+        assert!(!hint.contains("loses nothing"), "{what}: {hint}");
+    }
 }

@@ -26,8 +26,19 @@ impl Fleet {
             // A folder that cannot be read is reported where its certificates are needed.
             client_names: pki::client_names(&self.inventory.pki).unwrap_or_default(),
             password_problem: self.controller.login().await.err().map(|error| line(&error)),
+            member_certificates: self.read_member_certificates_for_empty_hosts(),
+            backup_search: self.backup_search.lock().await.clone(),
             ..requested_files
         })
+    }
+
+    /// Once a host has data, the hosts tell who the members are, and the folder is not read.
+    fn read_member_certificates_for_empty_hosts(&self) -> Vec<pki::Profile> {
+        if self.facts_cache.current_facts_by_host().values().any(|facts| facts.has_wal()) {
+            return Vec::new();
+        }
+        // A folder that cannot be read is reported where its certificates are needed.
+        pki::list_member_certificates(&self.inventory.pki).unwrap_or_default()
     }
 
     /// Reads the certificates, the backup job, the releases and the snapshots on this machine, as far as `needs` asks for them.
@@ -71,6 +82,8 @@ impl Fleet {
             rotation: None,
             client_names: Vec::new(),
             password_problem: None,
+            member_certificates: Vec::new(),
+            backup_search: None,
             begun: self.started,
         }
     }

@@ -21,6 +21,7 @@ use crate::fleet::{
 use crate::host::Connection;
 use crate::probe::EarlyProbes;
 use common::boxed;
+use model::cluster::BackupSearch;
 use model::cluster::health::ClusterHealth;
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
@@ -56,6 +57,8 @@ pub struct Fleet {
     pub holders: Mutex<BTreeMap<String, (Host, String)>>,
     /// Limits how many hosts receive a release from another at once. Closed after a failure.
     pub copies: Semaphore,
+    /// The result of the last search for backups. A search takes seconds, so an observation only passes this on.
+    pub backup_search: Mutex<Option<BackupSearch>>,
     pub(crate) early_probes: EarlyProbes,
     pub started: OffsetDateTime,
     has_begun_observing: AtomicBool,

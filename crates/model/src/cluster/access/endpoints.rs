@@ -1,6 +1,7 @@
 //! Whether the endpoints that clients were given still lead to members. No client of Kubernetes learns new ones by itself.
 
 use crate::desired::config::endpoints;
+use crate::host::OtherHost;
 use crate::inventory::{Host, Inventory};
 use etcd::api::MemberUrl;
 use pki::Connected;
@@ -22,6 +23,16 @@ pub fn leads_to(endpoint: &str, host: &Host) -> bool {
 #[must_use]
 pub fn stale<'c>(client: &'c Connected, hosts: &[Host]) -> Vec<&'c str> {
     client.endpoints.iter().map(String::as_str).filter(|url| !hosts.iter().any(|host| leads_to(url, host))).collect()
+}
+
+/// The hosts and client ports in the client's endpoints, each named by its address. Prometheus has the ports for metrics instead.
+#[must_use]
+pub fn list_targets(client: &Connected) -> Vec<OtherHost> {
+    if client.kind == "prometheus" {
+        return Vec::new();
+    }
+    let urls = client.endpoints.iter().filter_map(|endpoint| endpoint.parse::<MemberUrl>().ok());
+    urls.filter_map(|url| OtherHost::new(url.host(), url.host(), url.port())).collect()
 }
 
 /// The command that gives a client the present endpoints, and where they go.

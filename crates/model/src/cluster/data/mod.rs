@@ -1,5 +1,6 @@
 //! The members' data: its agreement, its size, and its restore.
 
+pub(super) mod backup_search;
 pub mod compare;
 pub mod own_writes;
 pub(super) mod reach;

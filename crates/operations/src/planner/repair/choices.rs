@@ -1,6 +1,7 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
 use super::suspects::find_own_writes;
+use crate::planner::copies::{RestoreChoice, list_restore_choices};
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
@@ -53,10 +54,10 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             Cause::Restoring(unfinished) => finding.remedies = for_restore(cluster, unfinished, evidence)?,
             Cause::NotDeployed | Cause::NotFounded => {
                 let place = if evidence.ask_whether_backup_exists()? { 0 } else { finding.remedies.len() };
-                finding.remedies.insert(place, restore_latest(cluster, Vec::new(), evidence)?);
+                finding.remedies.splice(place..place, list_restores(cluster, Vec::new(), evidence)?);
             }
             Cause::DataReplaced { .. } if find_adopted_hosts(cluster).is_empty() => {
-                finding.remedies.insert(0, restore_latest(cluster, Vec::new(), evidence)?)
+                finding.remedies.splice(..0, list_restores(cluster, Vec::new(), evidence)?);
             }
             Cause::DifferentData | Cause::DifferentClusters if !has_move => {
                 finding.remedies.extend(for_recovery(cluster, evidence)?)
@@ -140,13 +141,18 @@ pub(super) fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Optio
     Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
 }
 
-/// The restore of the newest backup, if there is one.
-fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Evidence) -> Result<Remedy, Halt> {
+/// The restores of backups and snapshots, the one that loses least first.
+fn list_restores(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
     if evidence.ask_whether_backup_exists()? {
-        return Ok(Remedy::Choose(
-            Command::Restore(Source::Latest, without),
-            "loses the writes since the last backup".to_owned(),
-        ));
+        let mut restores = Vec::new();
+        for choice in list_restore_choices(cluster)? {
+            let (source, loss) = match choice {
+                RestoreChoice::Latest => (Source::Latest, "loses the writes since the last backup".to_owned()),
+                RestoreChoice::LeftOut { source, loss } => (source, loss),
+            };
+            restores.push(Remedy::Choose(Command::Restore(source, without.clone()), loss));
+        }
+        return Ok(restores);
     }
     let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let unread: Vec<String> = unread.map(|host| host.name.clone()).collect();
@@ -155,7 +161,7 @@ fn restore_latest(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Eviden
     } else {
         format!("no backup was found, but {} could not be searched; if you have one:", some_of(&unread))
     };
-    Ok(Remedy::run(lead, Command::Restore(Source::File { again: false }, without)))
+    Ok(vec![Remedy::run(lead, Command::Restore(Source::File { again: false }, without))])
 }
 
 /// A sentence for each side with writes that another side lacks.
@@ -207,7 +213,7 @@ fn for_restore(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence: &Eviden
         }
         choices.push(choice(Source::Before, "loses the writes since that restore"));
     }
-    choices.push(restore_latest(cluster, without, evidence)?);
+    choices.extend(list_restores(cluster, without, evidence)?);
     Ok(choices)
 }
 
@@ -250,7 +256,7 @@ fn for_recovery(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Remedy
             }
         }
     }
-    choices.push(restore_latest(cluster, without, evidence)?);
+    choices.extend(list_restores(cluster, without, evidence)?);
     choices.extend(last_choices);
     Ok(choices)
 }

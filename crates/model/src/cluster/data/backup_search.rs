@@ -1,0 +1,36 @@
+//! The copies of the cluster's data that advice can name.
+
+use std::fmt;
+use time::OffsetDateTime;
+
+/// The result of a quick search of all places for backups, and of the snapshots that commands keep on the controller.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BackupSearch {
+    /// The copies that are worth a restore, the one that loses least first.
+    pub best: Vec<DataCopy>,
+    /// All usable copies that `latest` leaves out, the newest first.
+    pub left_out: Vec<DataCopy>,
+    /// Why there may be more.
+    pub problem: Option<String>,
+}
+
+/// A backup or a snapshot.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DataCopy {
+    /// Its path or URL.
+    pub name: String,
+    /// Its keys and its revision in words or, if those are unknown, its state.
+    pub content: String,
+    pub taken: Option<OffsetDateTime>,
+    pub cluster: Option<u64>,
+    /// Whether only the controller's state folder has it, which `latest` does not search.
+    pub is_left_out: bool,
+}
+
+/// The name, with what tells it from other copies.
+impl fmt::Display for DataCopy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cluster = self.cluster.map(|id| format!(", cluster {id:x}")).unwrap_or_default();
+        write!(f, "{} ({}{cluster})", self.name, self.content)
+    }
+}
