@@ -207,7 +207,15 @@ fn for_restore(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence: &Eviden
     let mut choices = Vec::new();
     let Some(without) = silent(cluster, evidence)? else { return Ok(choices) };
     let choice = |source, loss: &str| Remedy::Choose(Command::Restore(source, without.clone()), loss.to_owned());
-    if cluster.last_restore().is_some_and(|last| !last.is_stranded() && cluster.has_all_restored_data(last.record)) {
+    if cluster.last_restore().is_some_and(|last| last.has_failed) {
+        choices.push(choice(Source::Before, "loses nothing, since the restore failed before any client had access"));
+        if cluster.members.as_ref().is_some_and(|health| health.has_quorum()) {
+            return Ok(choices);
+        }
+    } else if cluster
+        .last_restore()
+        .is_some_and(|last| !last.is_stranded() && cluster.has_all_restored_data(last.record))
+    {
         if !unfinished.undoing {
             choices.push(choice(Source::Interrupted, "loses the writes since its backup"));
         }
