@@ -72,7 +72,7 @@ pub(crate) fn list_command(inventory: &Inventory) -> String {
 }
 
 /// The warning of a run that creates a cluster, if there are backups, or may be.
-pub(crate) fn describe_backups_beside_new_cluster(search: &BackupSearch, inventory: &Inventory) -> Option<String> {
+pub(super) fn describe_backups_beside_new_cluster(search: &BackupSearch, inventory: &Inventory) -> Option<String> {
     let list = list_command(inventory);
     let Some(best) = search.best.first() else {
         return Some(format!("a new cluster starts empty, and {}; try `{list}`", search.problem.as_ref()?));

@@ -1,6 +1,6 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
-use crate::planner::copies::{describe_backups_beside_new_cluster, list_command, restore};
+use crate::planner::copies::{list_command, restore};
 use backup::choose::find_copies_with_data;
 use backup::member_folders::Unreachable;
 use backup::{Catalog, Workspace};
@@ -27,8 +27,8 @@ async fn may_have_backup_folders(fleet: &Fleet) -> bool {
     false
 }
 
-/// Searches all places for copies from before a time.
-async fn search(fleet: &Fleet, before: OffsetDateTime) -> BackupSearch {
+/// Searches all places for copies of the data.
+async fn search(fleet: &Fleet) -> BackupSearch {
     let Some(workspace) = Workspace::from_environment(&fleet.inventory.cluster, &drop) else {
         return BackupSearch::default();
     };
@@ -43,24 +43,16 @@ async fn search(fleet: &Fleet, before: OffsetDateTime) -> BackupSearch {
             }
         }
     }
-    let found = find_copies_with_data(&catalog, &fleet.inventory, &places, before).await;
+    let found = find_copies_with_data(&catalog, &fleet.inventory, &places, OffsetDateTime::now_utc()).await;
     BackupSearch { problem: found.problem.or(problem_with_hosts), ..found }
 }
 
 /// Whether there is a backup, or may be one in a place that could not be searched. Later observations have what was found.
 pub(crate) async fn may_have_backup(fleet: &Fleet) -> bool {
-    let found = search(fleet, OffsetDateTime::now_utc()).await;
+    let found = search(fleet).await;
     let may_have_backup = !found.best.is_empty() || found.problem.is_some();
     *fleet.backup_search.lock().await = Some(found);
     may_have_backup
-}
-
-/// The warning after a run that has created a cluster, unless its plan has looked for backups.
-pub(crate) async fn warning(fleet: &Fleet) -> Option<String> {
-    if fleet.backup_search.lock().await.is_some() {
-        return None;
-    }
-    describe_backups_beside_new_cluster(&search(fleet, fleet.started).await, &fleet.inventory)
 }
 
 /// The notice of `explain`, if no host has data, or the cluster was never written to. A lost quorum has its own choices.
@@ -77,7 +69,7 @@ pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Fin
         return None;
     }
     let list = Remedy::Shell(list_command(&fleet.inventory));
-    let found = search(fleet, OffsetDateTime::now_utc()).await;
+    let found = search(fleet).await;
     let Some(best) = found.best.first() else {
         let problem = found.problem.filter(|_| !serves)?;
         return Some(Finding::notice(Cause::BackupsUnknown { error: problem }).next([list]));

@@ -4,7 +4,6 @@ mod evidence;
 mod pki_folder;
 mod rewinds;
 
-use super::existing;
 use super::outcome::{Outcome, Planned};
 use super::probe::Probe;
 use super::site::Site;
@@ -132,7 +131,6 @@ impl<'a> Remote<'a> {
                 if self.is_locked && run.exit() != ExitStatus::Done {
                     Box::pin(fleet.recorder.record_failed_attempt(&fleet.facts_cache, run.exit())).await;
                 }
-                let backups = if run.founded { existing::warning(&fleet).await } else { None };
                 let has_job =
                     fleet.inventory.backup.schedule.is_some() && run.changes > 0 && run.exit() == ExitStatus::Done;
                 let unreadable = match Workspace::from_environment(&fleet.inventory.cluster, &drop) {
@@ -145,7 +143,7 @@ impl<'a> Remote<'a> {
                 if !dry && run.exit() == ExitStatus::Done && unreadable.is_empty() {
                     surplus = Box::pin(backup::retention::check_targets_for_surplus(&fleet)).await;
                 }
-                for message in backups.into_iter().chain(unreadable).chain(surplus) {
+                for message in unreadable.into_iter().chain(surplus) {
                     fleet.reporter.emit(Event::Warning { host: None, message });
                 }
             }
