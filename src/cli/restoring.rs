@@ -11,8 +11,10 @@ use crate::cli::terminal::confirm::require_name;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::restore::{Action, Restore};
+use etcd_ha::diagnosis::undo::advise_put_back;
 use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::{Data, Intent};
+use std::path::Path;
 
 #[derive(Debug, Args)]
 #[command(mut_arg("limit", |limit| limit.hide(true)))]
@@ -83,7 +85,8 @@ impl Restoring {
         let on_success = Box::new(move |summary: &RunSummary| {
             let last = summary.outcome.passes.last().filter(|_| summary.outcome.run.changes > 0);
             let restore = last.and_then(|planned| planned.pass.scope.restore.as_ref());
-            Ok(restore.map(|restore| notes(restore, &written)).unwrap_or_default())
+            let last_snapshot = summary.finished.snapshot.as_deref();
+            Ok(restore.map(|restore| notes(restore, &written, last_snapshot)).unwrap_or_default())
         });
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
@@ -99,8 +102,8 @@ impl Restoring {
     }
 }
 
-/// What the user has to know afterwards.
-fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory) -> Vec<String> {
+/// What the user has to know afterwards. `last_snapshot` has the data that the run has replaced.
+fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, last_snapshot: Option<&Path>) -> Vec<String> {
     if *action == Action::Cancel {
         return vec![format!(
             "{record} had stopped no member: only its staged files were deleted, and the data is unchanged"
@@ -128,5 +131,13 @@ fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory) -> Vec
     };
     let lost = (record.members > inventory.hosts.len())
         .then(|| "`etcd-ha deploy --prune` removes the members that were left out".to_owned());
-    record.former.remembered.describe().into_iter().chain([watches, old.to_owned()]).chain(lost).collect()
+    let mut notes = record.former.remembered.describe();
+    notes.push(watches);
+    // It loses less than an undo, so it comes first.
+    if let Some(snapshot) = last_snapshot.filter(|_| !record.undoes) {
+        notes.push(advise_put_back(inventory, &snapshot.to_string_lossy(), record));
+    }
+    notes.push(old.to_owned());
+    notes.extend(lost);
+    notes
 }
