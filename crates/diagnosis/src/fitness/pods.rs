@@ -124,7 +124,7 @@ pub fn warn_of_missing_etcdutl(host: &Host, facts: &HostFacts) -> Option<Objecti
          into {}/bin on that host",
         HostLayout::of(host).pod_folder()
     );
-    Some(Objection::warning(Subject::Commands, message).hint(hint))
+    Some(Objection::warning(Subject::Version, message).hint(hint))
 }
 
 /// Returns what `check` reports about the manifests of a pod, whether or not etcd-ha may change it.

@@ -120,7 +120,7 @@ impl Prerequisites {
         }
         // After the stop, the swap may have moved it already.
         if swap.is_staged && node.restore_stage() == Some(Stage::Staged) {
-            let hint = "give this restore up with `etcd-ha restore --undo`, and begin again";
+            let hint = format!("delete `{aside}`, and restore the backup again");
             self.add(&["test", "-d", &incoming], format!("the restored data in `{incoming}` is gone"), hint);
         }
 

@@ -2,11 +2,14 @@
 
 use super::{FIRST_STATUS, RestorePrerequisitesScript, Swap, build_calls, list_prerequisites, read_status};
 use common::testing::{SHELLS, run_in, shells};
+use etcd::identity::ClusterId;
 use model::cluster::scene::Scene;
 use model::host::StaticPod;
 use model::host::facts::UnitOwner::{self, Foreign, Kubelet, Ours};
+use model::inventory::{Adopted, Supervisor};
 
 const HOST: &str = r#"
+exec >/dev/null
 umask 022
 mkdir -p data/member/wal data/restore-1/new wal/wal wal/restore-1/new config/restore config/generations/new bin opt/pod
 mkdir -p units/etcd.service.d kubernetes/manifests
@@ -36,6 +39,11 @@ fn find_problem(shell: &str, owner: UnitOwner, set_up: &str) -> Option<String> {
         let pod = StaticPod { folder: format!("{top}/kubernetes/manifests"), user_id: 7, ..StaticPod::default() };
         facts.service.pod = (owner == Kubelet).then(|| Box::new(pod));
     });
+    if owner == Kubelet {
+        let supervisor = Supervisor::StaticPod;
+        let adopted = Adopted { cluster_id: ClusterId(1), read_only: false, unread: false, supervisor };
+        scene.inventory.hosts[0].adopted = Some(adopted);
+    }
     let paths = &mut scene.inventory.hosts[0].paths;
     [paths.install, paths.config, paths.data, paths.bin] =
         ["opt", "config", "data", "bin"].map(|name| format!("{top}/{name}"));
