@@ -22,6 +22,7 @@ pub use crate::slowness::{
 pub use crate::kubeadm::{
     kubeadm_and_the_backup_job_keep_working, kubeadm_follows_printed_steps_and_shrinks_to_one_node,
     kubeadm_gets_keys_and_members_back, kubeadm_has_no_stale_list_or_watch_after_a_killed_restore_or_undo,
+    kubeadm_nodes_with_the_cis_owner_are_rescued,
 };
 // A busy machine may miss that a host is far.
 pub use crate::far::{

@@ -1,9 +1,11 @@
 //! etcd in the static pods of real kubeadm. `kubectl` judges, through each API server.
 
 mod by_hand;
+mod hardened;
 mod nodes;
 
 pub use by_hand::kubeadm_follows_printed_steps_and_shrinks_to_one_node;
+pub use hardened::kubeadm_nodes_with_the_cis_owner_are_rescued;
 
 use crate::adoption::{edit, inventory, try_adopt};
 use crate::waiting::eventually;
