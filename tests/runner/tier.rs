@@ -31,6 +31,8 @@ const CI: &[&str] = &[
     "copies::an_old_copy",
     "ctl::",
     "explain::damaged_files",
+    "failed_restore::only_an_undo",
+    "failed_restore::the_old_members",
     "harm::",
     "host_keys::trust_learns",
     "inventories::",
