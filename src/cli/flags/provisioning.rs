@@ -84,6 +84,11 @@ pub(crate) struct SnapshotArgs {
 }
 
 impl SnapshotArgs {
+    /// The flag after a space, for a printed command. Empty if it was not given.
+    pub fn flag(&self) -> &'static str {
+        if self.no_snapshot { " --no-snapshot" } else { "" }
+    }
+
     /// The place for the cluster's snapshots on this machine.
     pub fn place(&self, cluster: &str) -> SnapshotPlace {
         if self.no_snapshot {

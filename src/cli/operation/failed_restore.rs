@@ -2,6 +2,7 @@
 
 use crate::cli::operation::run_options::RunOptions;
 use common::error::line;
+use etcd_ha::diagnosis::command::command_line;
 use etcd_ha::engine::Run;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::{Data, FailedRestore, Intent, Request, RestoreEnd};
@@ -46,6 +47,9 @@ pub(super) fn list_next_steps(
     if !unfinished_hosts.is_empty() {
         steps.push(format!("the undo is not finished on {unfinished_hosts}: {precondition}, then run `{finish}`"));
     }
+    for host in &failed_restore.unhealthy_hosts {
+        steps.push(format!("the member on {host} does not serve: `{}` says why", command_line(&file, "explain", "")));
+    }
     let retry = failed_restore.retry.line(&file) + &build_flags_for_retry(request, options);
     steps.push(format!("to try the same backup again, fix the cause and run `{retry}`"));
     steps
@@ -62,6 +66,7 @@ fn build_flags_for_retry(request: &Request, options: &RunOptions<'_>) -> String 
     }
     if let Some(provisioning) = &options.provisioning {
         flags += &provisioning.source.flag();
+        flags += provisioning.snapshot.flag();
     }
     flags
 }

@@ -41,6 +41,9 @@ pub fn the_old_members_come_back() {
     let members = back_up_and_write(&site);
     let mut steps = FailingSteps::install(&site);
 
+    // The checks before the stop must not take this for a fault.
+    site.lab.read("node01", "echo 'export PATH=$UNSET:$PATH' >/root/.bashrc");
+
     // No host can put the restored data in place, and one member did not run.
     site.run("stop --limit node03").exits(0);
     let running = Members::of(&site, 2);
@@ -71,6 +74,15 @@ pub fn the_old_members_come_back() {
     let pids = [site.pid(1), site.pid(2)];
     run_printed_command(&site, &partly, "not finished on node03").exits(0).is_healthy(3);
     assert_eq!((value(&members), [site.pid(1), site.pid(2)]), ("later".to_owned(), pids));
+
+    // One host can start neither member.
+    let block = "/etc/systemd/system/etcd.service.d/block.conf";
+    let write_block = format!("mkdir -p $(dirname {block}); printf '[Service]\\nExecStartPre=/bin/false\\n' >{block}");
+    site.lab.read("node02", &format!("{write_block}; systemctl daemon-reload"));
+    let degraded = site.run(&format!("restore {backup} --no-snapshot --yes-restore lab")).exits(6);
+    degraded.says(&[UNDONE, "the member on node02 does not serve", ".db --no-snapshot`"]);
+    site.lab.read("node02", &format!("rm {block}; systemctl daemon-reload; systemctl restart etcd"));
+    site.wait_until_healthy();
 
     // No member can be started, so the undo fails, too.
     steps.arm(ALL_HOSTS, "systemctl start", Manner::ForGood);

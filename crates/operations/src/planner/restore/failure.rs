@@ -25,7 +25,9 @@ pub struct FailedRestore {
     pub unfinished_hosts: Vec<String>,
     /// Those of them that cannot be reached.
     pub unreachable_hosts: Vec<String>,
-    /// The command that finishes those hosts.
+    /// The hosts that are back at the old data, but whose voters do not serve although they ran before.
+    pub unhealthy_hosts: Vec<String>,
+    /// The command that finishes the unfinished hosts.
     pub finish: Command,
     /// The command that restores the same backup from the start.
     pub retry: Command,
@@ -238,7 +240,14 @@ impl<'a> Outage<'a> {
         if has_agreed_to_takeover || request.take_over != TakeOver::No {
             retry = Command::TakingOver(retry.into());
         }
-        FailedRestore { end, unfinished_hosts, unreachable_hosts, finish, retry }
+        let unhealthy_hosts = self.list_undone_voters_that_do_not_serve(cluster);
+        FailedRestore { end, unfinished_hosts, unreachable_hosts, unhealthy_hosts, finish, retry }
+    }
+
+    fn list_undone_voters_that_do_not_serve(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let mut hosts = list_hosts_where(cluster, |facts| self.has_stage(facts, Stage::Undone));
+        hosts.retain(|name| self.old_cluster.running_voters.contains(name) && !is_healthy(cluster, name));
+        hosts
     }
 
     /// Whether the voters that ran before the restore, and whose hosts `can_serve`, are a quorum. The member of an unreachable host
@@ -287,9 +296,10 @@ impl<'a> Outage<'a> {
             return None;
         }
         let tasks = tasks.into_iter().map(|task| NamedTask { title: None, task }).collect();
-        let tasks = Tasks::Hosts { hosts: None, mode: Mode::Parallel, tasks, hooks: Hooks::default() };
+        // Unlike a limit, this list lets the engine start the dependent units of other members that are back.
+        let tasks = Tasks::Hosts { hosts: Some(hosts), mode: Mode::Parallel, tasks, hooks: Hooks::default() };
         let playbook = Playbook::new(name, vec![Play { name: name.to_owned(), tasks }]);
-        Some(Pass { limit: hosts, ..self.build_pass(playbook, scope) })
+        Some(self.build_pass(playbook, scope))
     }
 
     fn build_pass(&self, playbook: Playbook, scope: &Scope) -> Pass {
@@ -319,14 +329,17 @@ fn find_cluster_in_answer(cluster: &Cluster<'_>, host_name: &str) -> Option<Clus
 
 /// Whether a member of the cluster `cluster_id` is healthy, and open to clients. A member is healthy only within a quorum.
 fn serves_clients(cluster: &Cluster<'_>, cluster_id: ClusterId) -> bool {
-    let Some(health) = cluster.members.as_deref() else { return false };
     let is_open_member_of_cluster = |host: &Host| match cluster.facts.of(&host.name) {
         // The host's data decides, since a member that refuses the login does not name its cluster.
         Fact::Known(facts) => has_data_of(facts, cluster_id) && !is_closed_to_clients(host, facts),
         Fact::Unknown(_) => find_cluster_in_answer(cluster, &host.name) == Some(cluster_id),
     };
-    let is_healthy = |host: &Host| health.member(&host.name).is_some_and(|member| member.serves());
-    cluster.inventory.hosts.iter().any(|host| is_healthy(host) && is_open_member_of_cluster(host))
+    cluster.inventory.hosts.iter().any(|host| is_healthy(cluster, &host.name) && is_open_member_of_cluster(host))
+}
+
+fn is_healthy(cluster: &Cluster<'_>, host_name: &str) -> bool {
+    let Some(health) = cluster.members.as_deref() else { return false };
+    health.member(host_name).is_some_and(|member| member.serves())
 }
 
 /// Returns the hosts that the user has left out with `--without`. The inventory's file still has them after a failure.

@@ -74,7 +74,9 @@ impl Prerequisites {
         let hint = "put the folder itself there, or let `paths.data` or `paths.wal` name the folder above the real one";
         self.add(&["test", "!", "-L", path], problem, hint);
         let problem = format!("`{path}` cannot be moved: a file system is mounted there or below it");
-        let hint = "mount the disk at `paths.data` or `paths.wal` instead; `findmnt` lists the mounts";
+        // A mount below the folder would move with the old data, and cover the restored data at the next boot.
+        let hint = "`findmnt` lists the mounts. Stop that member, copy the files from the mount into a plain folder at the same \
+                    path, and take the mount out of `/etc/fstab`";
         self.add(&["has_no_mount", path], problem, hint);
         self.add_changeable("is_changeable_entry", path, "cannot be moved");
     }

@@ -161,7 +161,7 @@ keep_running() {
   write restore/stage undoing
   unblock_start
   systemctl enable --quiet "$UNIT"
-  systemctl start --no-block "$UNIT"
+  if ! may_have_process; then systemctl start --no-block "$UNIT"; fi
   prune
   write restore/stage undone
 }
