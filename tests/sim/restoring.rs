@@ -114,8 +114,8 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
                     own(&[Write(Stage::Undone)]),
                 ]
                 .concat(),
-                UndoMethod::SwapAndStart => swap_back(StartKept),
-                UndoMethod::SwapOnly { is_enabled } => swap_back(InstallKept(is_enabled)),
+                UndoMethod::SwapBackAndStart => swap_back(StartKept),
+                UndoMethod::SwapBackAndLeaveStopped { is_enabled } => swap_back(InstallKept(is_enabled)),
             };
             [own(if restore().old_cluster.is_some() { &[MarkFailed] } else { &[] }), steps].concat()
         }

@@ -71,11 +71,12 @@ pub(crate) fn list_command(inventory: &Inventory) -> String {
     command_line(&inventory.shell_path(), "backup list", "")
 }
 
-/// The warning of a run that creates a cluster, if there are backups, or may be.
+/// Returns a warning for a run that creates a cluster, if backups exist or the search for them has failed.
 pub(super) fn describe_backups_beside_new_cluster(search: &BackupSearch, inventory: &Inventory) -> Option<String> {
     let list = list_command(inventory);
     let Some(best) = search.best.first() else {
-        return Some(format!("a new cluster starts empty, and {}; try `{list}`", search.problem.as_ref()?));
+        let problem = search.problem.as_ref()?;
+        return Some(format!("a new cluster starts empty, and {problem}; try `{list}`"));
     };
     let restore = restore(best).line(&inventory.shell_path());
     Some(format!(

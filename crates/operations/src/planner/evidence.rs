@@ -136,7 +136,7 @@ pub struct Evidence {
     /// How the proven snapshot compares with the cluster.
     pub stakes: Option<backup::Stakes>,
     /// When the proven backup was taken, if the cluster had a CA of this PKI folder then.
-    pub backup_with_own_ca: Option<time::OffsetDateTime>,
+    pub time_of_backup_with_own_ca: Option<time::OffsetDateTime>,
     /// The hash of a member with the snapshot's data, by the revision after the bump.
     pub hashes: BTreeMap<Option<i64>, u32>,
     /// The hosts whose members are part of a quorum, as root finds out there.
@@ -191,7 +191,7 @@ impl Evidence {
 
     /// Keeps a snapshot, without what was known of another one.
     pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
-        (self.proven, self.stakes, self.backup_with_own_ca, self.hashes) = Default::default();
+        (self.proven, self.stakes, self.time_of_backup_with_own_ca, self.hashes) = Default::default();
         self.snapshot = Some((origin, snapshot));
     }
 

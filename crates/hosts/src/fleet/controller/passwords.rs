@@ -20,18 +20,18 @@ type PasswordOrProblem = Result<Zeroizing<String>, String>;
 pub struct OwnPasswordCache(Arc<Mutex<Option<(SecretSource, PasswordOrProblem)>>>);
 
 impl OwnPasswordCache {
-    /// Returns the first line of `source`.
+    /// Returns the password in `source`. Only the first call reads the source; later calls get the same password, or the same error.
     pub(super) async fn get_or_read(&self, source: &SecretSource) -> Result<Zeroizing<String>, TaskError> {
         let mut cached = self.0.lock().await;
-        let outcome = match &*cached {
-            Some((cached_source, outcome)) if cached_source == source => outcome.clone(),
-            _ => {
-                let source_to_read = source.clone();
-                blocking(move || read_own_password(&source_to_read)).await?
-            }
-        };
+        if let Some((cached_source, outcome)) = &*cached
+            && cached_source == source
+        {
+            return outcome.clone().map_err(to_task_error);
+        }
+        let source_to_read = source.clone();
+        let outcome = blocking(move || read_own_password(&source_to_read)).await?;
         *cached = Some((source.clone(), outcome.clone()));
-        outcome.map_err(|problem| TaskError::Problems { problems: vec![problem], hint: None, exit: ExitStatus::Failed })
+        outcome.map_err(to_task_error)
     }
 }
 
@@ -41,6 +41,11 @@ impl fmt::Debug for OwnPasswordCache {
     }
 }
 
+fn to_task_error(problem: String) -> TaskError {
+    TaskError::Problems { problems: vec![problem], hint: None, exit: ExitStatus::Failed }
+}
+
+/// Returns the first line of `source`.
 fn read_own_password(source: &SecretSource) -> PasswordOrProblem {
     let text = storage::read_secret(source).map_err(|error| format!("`auth.password`: {}", line(&error)))?;
     let first_line = text.lines().next().unwrap_or_default();

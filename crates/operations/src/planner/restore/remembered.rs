@@ -22,7 +22,7 @@ pub(super) fn announce_before_copy(
     // The folder's name follows from the ID of the restored cluster, which is not chosen yet.
     let any_folder = format!("{RESTORE_DATA}*");
     let expected = Remembered {
-        logins: expect_logins(cluster.inventory, evidence, origin)?,
+        logins: predict_logins_that_may_hang(cluster.inventory, evidence, origin)?,
         v2_keys: find_v2_keys(cluster, evidence, origin, &any_folder, remarks)?,
         lost_certificates: false,
     };
@@ -58,7 +58,7 @@ pub(super) fn announce_and_record(
     // Another warning about the same would repeat the question.
     if let Some((origin @ (Origin::Survivor(_) | Origin::Before(..)), _)) = &evidence.snapshot {
         news.v2_keys.clear();
-        if expect_logins(cluster.inventory, evidence, origin)?.is_some() {
+        if predict_logins_that_may_hang(cluster.inventory, evidence, origin)?.is_some() {
             news.logins = None;
         }
     }
@@ -66,10 +66,16 @@ pub(super) fn announce_and_record(
     Ok(())
 }
 
-/// The logins that may hang, as far as that is known without the data.
-fn expect_logins(inventory: &Inventory, evidence: &Evidence, origin: &Origin) -> Result<Option<Logins>, Halt> {
+/// Returns the clients whose tokens from before the restore will make their requests hang. The snapshot is not copied yet, so this
+/// guesses whether authentication is on. `None` if nothing suggests that, or if the members use tokens that do not hang.
+fn predict_logins_that_may_hang(
+    inventory: &Inventory,
+    evidence: &Evidence,
+    origin: &Origin,
+) -> Result<Option<Logins>, Halt> {
     let mut logins = list_known_logins(inventory, evidence)?;
     let mut uses_auth = Logins::declared_in(inventory).is_some() || !evidence.clients_with_password.is_empty();
+    // An undo concerns the same clients as the restore that it undoes.
     if let Origin::Before(record, _) = origin
         && let Some(Logins(names)) = &record.former.remembered.logins
     {
@@ -190,20 +196,27 @@ fn describe_left_keys(host: &Host, keys: String, folder: &str, are_from_before: 
     LeftV2Keys { keys, host: host.name.clone(), folders, are_from_before }
 }
 
-/// Whether the restored members will trust a CA whose certificates were recorded on other hosts.
+/// Whether the restored members will accept client certificates that these hosts have no record of. Only hosts keep that record, and
+/// no backup has it.
 fn is_record_of_certificates_lost(cluster: &Cluster<'_>, evidence: &Evidence, inventory: &Inventory) -> bool {
     let issues_certificates = inventory.hosts.iter().any(|host| host.tls.is_issued() && !host.is_pod());
     let record = cluster.observed().fold(pki::Record::default(), |all, (_, facts)| all.merged(&facts.tls.pki_record));
-    if !issues_certificates || !inventory.serves_https() || record.has_finished_rotation() {
+    if !issues_certificates || !inventory.serves_https() {
+        return false;
+    }
+    // After a rotation, the members refuse all certificates of the earlier CA.
+    if record.has_finished_rotation() {
         return false;
     }
     if !record.is_empty() {
-        // A deploy to new hosts may have begun this record.
-        return evidence.backup_with_own_ca.is_some_and(|taken| record.begins_after(taken));
+        // A record that is younger than the backup was begun by a deploy to new hosts, and lacks the earlier certificates.
+        return evidence.time_of_backup_with_own_ca.is_some_and(|taken| record.begins_after(taken));
     }
     let are_hosts_new = cluster.observed().all(|(_, facts)| !facts.has_wal());
     let has_new_ca = cluster.local.pki.as_ref().required().is_ok_and(|pki| pki.new_ca);
-    (are_hosts_new && !has_new_ca) || cluster.observed().any(|(_, facts)| has_lost_certificates(facts))
+    let reuses_ca_on_new_hosts = are_hosts_new && !has_new_ca;
+    let was_lost_by_earlier_restore = cluster.observed().any(|(_, facts)| has_lost_certificates(facts));
+    reuses_ca_on_new_hosts || was_lost_by_earlier_restore
 }
 
 #[cfg(test)]

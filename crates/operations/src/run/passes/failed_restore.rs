@@ -81,13 +81,13 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         self.play_after_failure(outage.plan_readmission(scope), outcome).await
     }
 
-    /// Runs a pass, unless the user has stopped the run or a lock is lost. `outcome` keeps the earlier failures, and the play in which
-    /// the first one happened.
+    /// Runs a further pass, unless the user has stopped the run or a lock is lost. Adds its changes and failures to `outcome`.
     async fn play_after_failure(&mut self, pass: Option<Pass>, outcome: &mut Outcome) -> Result<(), TaskError> {
         let Some(pass) = pass else { return Ok(()) };
         if !self.may_go_on(&outcome.run) {
             return Ok(());
         }
+        // With an outcome of its own, the pass cannot overwrite where and why the restore has failed.
         let mut later = Outcome::default();
         self.play(pass, &mut later).await.map_err(|error: NotStarted| TaskError::explained(&error))?;
         outcome.run.changes += later.run.changes;

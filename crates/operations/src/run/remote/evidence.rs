@@ -79,7 +79,7 @@ impl Remote<'_> {
                 if let Some(manifest) = &opened()?.manifest {
                     let own_cas = fleet.credentials.all_ca_digests().await?;
                     let has_own_ca = manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
-                    evidence.backup_with_own_ca = has_own_ca.then_some(manifest.taken);
+                    evidence.time_of_backup_with_own_ca = has_own_ca.then_some(manifest.taken);
                 }
                 evidence.stakes = Some(stakes);
                 evidence.proven = true;

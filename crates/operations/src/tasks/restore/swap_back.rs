@@ -28,32 +28,34 @@ pub enum UndoMethod {
     Unstage,
     /// The stop has failed, and the old member still runs. Only its unit is enabled and unblocked again.
     KeepRunning,
-    SwapAndStart,
+    SwapBackAndStart,
     /// The member did not run before the restore. `is_enabled` says whether a boot would have started it.
-    SwapOnly {
+    SwapBackAndLeaveStopped {
         is_enabled: bool,
     },
 }
 
 impl UndoMethod {
-    /// Chooses the method for a host that has the record of `restore`.
+    /// Chooses how this host undoes `restore`, by how far the host has come and by the state of its old member.
     #[must_use]
     pub fn choose(restore: &Restore, node: &HostNode<'_>) -> Self {
         if restore.action == Action::Cancel {
             return Self::Cancel;
         }
-        if node.restore_stage() <= Some(Stage::Staged) {
+        let has_begun_to_stop_member = node.restore_stage().is_some_and(|stage| stage >= Stage::Stopped);
+        if !has_begun_to_stop_member {
             return Self::Unstage;
         }
-        let Some(old_cluster) = &restore.old_cluster else { return Self::SwapAndStart };
+        // Only the run that has begun the restore knows which members ran. Any other run starts all of them.
+        let Some(old_cluster) = &restore.old_cluster else { return Self::SwapBackAndStart };
         if let Some(&is_enabled) = old_cluster.stopped_members.get(&node.host.name) {
-            return Self::SwapOnly { is_enabled };
+            return Self::SwapBackAndLeaveStopped { is_enabled };
         }
         let facts = node.facts;
         let has_old_data = wal_head(facts).is_some_and(|wal| wal.cluster == old_cluster.id);
         let still_runs = facts.unit.ready() && has_old_data && !facts.restores.fenced;
         // A pod may run for a moment after its manifest was parked, so it is always started anew.
-        if still_runs && !node.host.is_pod() { Self::KeepRunning } else { Self::SwapAndStart }
+        if still_runs && !node.host.is_pod() { Self::KeepRunning } else { Self::SwapBackAndStart }
     }
 
     /// Returns the calls of `restoring.sh` for this method.
@@ -62,17 +64,17 @@ impl UndoMethod {
             Self::Cancel => "cancel",
             Self::Unstage => "unstage",
             Self::KeepRunning => "keep_running",
-            Self::SwapAndStart if host.is_pod() => "swap_back start_former_member",
-            Self::SwapAndStart => "swap_back",
-            Self::SwapOnly { .. } if host.is_pod() => "swap_back keep_pod_parked",
-            Self::SwapOnly { is_enabled: true } => "swap_back keep_unit_stopped",
-            Self::SwapOnly { is_enabled: false } => "swap_back keep_unit_disabled",
+            Self::SwapBackAndStart if host.is_pod() => "swap_back start_former_member",
+            Self::SwapBackAndStart => "swap_back",
+            Self::SwapBackAndLeaveStopped { .. } if host.is_pod() => "swap_back keep_pod_parked",
+            Self::SwapBackAndLeaveStopped { is_enabled: true } => "swap_back keep_unit_stopped",
+            Self::SwapBackAndLeaveStopped { is_enabled: false } => "swap_back keep_unit_disabled",
         };
         let mut calls = String::new();
         if restore.old_cluster.is_some() {
             calls += "write restore/failed yes\n";
         }
-        let swaps_data = matches!(self, Self::SwapAndStart | Self::SwapOnly { .. });
+        let swaps_data = matches!(self, Self::SwapBackAndStart | Self::SwapBackAndLeaveStopped { .. });
         if swaps_data && host.is_pod() {
             let former_id = restore.record.former.cluster_id.unwrap_or_default();
             calls += &format!("note_cluster_id {former_id:x}\n");

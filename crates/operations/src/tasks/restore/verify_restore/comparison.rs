@@ -33,12 +33,7 @@ pub(super) async fn compare_with_backup<'a>(
     record: &RestoreRecord,
 ) -> Result<Vec<&'a Host>, TaskError> {
     let hosts = &fleet.inventory.hosts;
-    let comparisons = hosts.iter().map(async |host| match compare_with_login(fleet, host, record).await {
-        Err(TaskError::Member { source, .. }) if source.is_denied() => {
-            Ok((compare_at_peer_port(fleet, host, record).await?, Some(source)))
-        }
-        result => result.map(|finding| (finding, None)),
-    });
+    let comparisons = hosts.iter().map(|host| compare_member(fleet, host, record));
     let (findings, denials): (Vec<Finding>, Vec<Option<CallError>>) =
         try_join_all(comparisons).await?.into_iter().unzip();
     let denial = denials.into_iter().flatten().next();
@@ -62,11 +57,27 @@ pub(super) async fn compare_with_backup<'a>(
         if let Finding::Unknown(why) = &finding {
             fleet.warn(&host.name, format!("its member opens without a comparison with the backup: {why}"));
         }
-        if finding != Finding::Equal {
+        if matches!(finding, Finding::MovedOn | Finding::Unknown(_)) {
             uncompared.push(host);
         }
     }
     Ok(uncompared)
+}
+
+/// Compares one member with the backup. If the member refuses the login, asks its peer port instead, and also returns that refusal.
+async fn compare_member(
+    fleet: &Fleet,
+    host: &Host,
+    record: &RestoreRecord,
+) -> Result<(Finding, Option<CallError>), TaskError> {
+    match compare_with_login(fleet, host, record).await {
+        Ok(finding) => Ok((finding, None)),
+        Err(TaskError::Member { source, .. }) if source.is_denied() => {
+            let finding = compare_at_peer_port(fleet, host, record).await?;
+            Ok((finding, Some(source)))
+        }
+        Err(error) => Err(error),
+    }
 }
 
 async fn compare_with_login(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<Finding, TaskError> {
