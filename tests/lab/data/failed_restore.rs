@@ -142,19 +142,28 @@ pub fn each_step_of_a_restore_can_fail() {
     members.assert_healthy();
 }
 
-/// Runs a command until it succeeds, with another failing step each time.
-fn fail_each_step_of(site: &Site, words: &str) {
+/// Runs a command again and again, with another failing step each time. The command has to bring back the value `later`.
+/// Some failures do not stop the command, so `make_due` runs again after each success, until no step is left.
+fn fail_each_step_of(members: &Members<'_>, words: &str, make_due: impl Fn()) {
+    let site = members.site;
     let mut steps = FailingSteps::install(site);
+    make_due();
     for round in 0.. {
         let (hosts, manner) = choose_failure(round);
         steps.arm_next(hosts, manner);
         let ran = site.run(words).never_says(&[UNDONE]);
         let failed_steps = steps.disarm();
         eprintln!("exit {:?} after {failed_steps:?} on {hosts:?}, {manner:?}", ran.code);
-        if ran.code == Some(0) {
+        if ran.code != Some(0) {
+            assert!(!failed_steps.is_empty(), "{}", ran.report());
+            continue;
+        }
+        assert_eq!(value(members), "later", "{}", ran.report());
+        members.assert_healthy();
+        if failed_steps.is_empty() {
             break;
         }
-        assert!(!failed_steps.is_empty(), "{}", ran.report());
+        make_due();
     }
     assert!(steps.failed.len() >= 10, "{:?}", steps.failed);
 }
@@ -162,21 +171,19 @@ fn fail_each_step_of(site: &Site, words: &str) {
 pub fn each_step_of_an_undo_can_fail() {
     let site = Site::deployed();
     let members = back_up_and_write(&site);
-    site.run(RESTORE).exits(0);
-    fail_each_step_of(&site, UNDO);
-    assert_eq!(value(&members), "later");
-    members.assert_healthy();
+    fail_each_step_of(&members, UNDO, || {
+        site.run(&format!("{RESTORE} --again")).exits(0);
+    });
 }
 
 pub fn each_step_of_a_recovery_can_fail() {
     let site = Site::deployed();
     let members = back_up_and_write(&site);
-    for host in ["node01", "node03"] {
-        site.lab.read(host, "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
-    }
-    fail_each_step_of(&site, RECOVER);
-    assert_eq!(value(&members), "later");
-    members.assert_healthy();
+    fail_each_step_of(&members, RECOVER, || {
+        for host in ["node01", "node03"] {
+            site.lab.read(host, "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
+        }
+    });
 }
 
 /// Without TLS, no certificate can stand in for the password.
