@@ -12,7 +12,7 @@ use model::cluster::bootstrap::wal_head;
 use model::cluster::health::quorum;
 use model::cluster::restore::{Action, OldCluster, Restore};
 use model::cluster::{Cluster, Fact};
-use model::host::{HostFacts, HostRestore, RestoreRecord, Stage};
+use model::host::{HostFacts, HostRestore, Manifest, RestoreRecord, Stage};
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -331,10 +331,18 @@ fn find_cluster_in_answer(cluster: &Cluster<'_>, host_name: &str) -> Option<Clus
 fn serves_clients(cluster: &Cluster<'_>, cluster_id: ClusterId) -> bool {
     let is_open_member_of_cluster = |host: &Host| match cluster.facts.of(&host.name) {
         // The host's data decides, since a member that refuses the login does not name its cluster.
-        Fact::Known(facts) => has_data_of(facts, cluster_id) && !is_closed_to_clients(host, facts),
+        Fact::Known(facts) => {
+            has_data_of(facts, cluster_id) && !is_closed_to_clients(host, facts) && !is_pod_parked_for_opening(facts)
+        }
         Fact::Unknown(_) => find_cluster_in_answer(cluster, &host.name) == Some(cluster_id),
     };
     cluster.inventory.hosts.iter().any(|host| is_healthy(cluster, &host.name) && is_open_member_of_cluster(host))
+}
+
+/// Whether the opening has taken the pod's manifest away. A pod that still runs then is the one behind the fence.
+fn is_pod_parked_for_opening(facts: &HostFacts) -> bool {
+    let is_opening = facts.restores.last.as_ref().is_some_and(|restore| restore.stage == Stage::Verified);
+    is_opening && facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Parked)
 }
 
 fn is_healthy(cluster: &Cluster<'_>, host_name: &str) -> bool {
