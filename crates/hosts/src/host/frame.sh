@@ -9,12 +9,12 @@
 
 # The PATH of a non-interactive login may lack the sbin folders, where useradd is. Its empty and relative entries are dropped: scripts
 # work in folders of other users, and `find -execdir` refuses such a PATH.
-etcd_ha_folders=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin: PATH=
+etcd_ha_folders=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin: etcd_ha_path=
 while [ -n "$etcd_ha_folders" ]; do
-  case $etcd_ha_folders in /*) PATH=${PATH:+$PATH:}${etcd_ha_folders%%:*};; esac
+  case $etcd_ha_folders in /*) etcd_ha_path=$etcd_ha_path:${etcd_ha_folders%%:*};; esac
   etcd_ha_folders=${etcd_ha_folders#*:}
 done
-LC_ALL=C; export LC_ALL PATH; umask 022
+PATH=${etcd_ha_path#:}; LC_ALL=C; export LC_ALL PATH; umask 022
 
 # Only for a subshell.
 etcd_ha_script() {
