@@ -20,8 +20,7 @@ plays:
 
   # The uploads took time, in which a lost quorum may have come back.
   - name: Check the hosts again
-    tasks:
-      - check_restore: { credentials: true }
+    tasks: [check_restore]
 
   - name: Look for writes since the copy
     hosts: controller

@@ -111,7 +111,7 @@ tasks! {
         backup::check_backup_job::CheckBackupJob,
         /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it. The same goes for the time marks of `backup.rewind`.
         backup::schedule_backups::ScheduleBackups,
-        /// Restore: check that the host can take part. With `credentials`, also that this machine can call the members.
+        /// Restore: check that the host can take part.
         restore::check_restore::CheckRestore,
         /// Restore: upload the snapshot, and restore it beside the member's data.
         restore::stage_data::StageData,

@@ -19,8 +19,7 @@ plays:
       - snapshot: { before: restore }
 
   - name: Check the hosts again
-    tasks:
-      - check_restore: { credentials: true }
+    tasks: [check_restore]
 
   - name: Note the hosts that are left out
     hosts: controller

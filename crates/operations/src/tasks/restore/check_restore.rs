@@ -16,17 +16,13 @@ use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
-use model::cluster::{Cluster, HostNode, Needs};
+use model::cluster::{Cluster, HostNode};
 use model::host::{Stage, decode};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CheckRestore {
-    /// Also fail if this machine lacks the credentials with which it will call the restored members.
-    #[serde(default)]
-    pub credentials: bool,
-}
+pub struct CheckRestore {}
 
 /// The request was made before the hosts were locked.
 fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
@@ -108,10 +104,6 @@ fn check_files_from_before(node: &HostNode<'_>) -> Result<(), TaskError> {
 }
 
 impl HostTask for CheckRestore {
-    fn needs(&self) -> Needs {
-        Needs { members: self.credentials, ..Needs::default() }
-    }
-
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         prerequisites::build_probe(node)
     }

@@ -33,6 +33,10 @@ impl HostTask for StopForSwap {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let undoes = request(node.cluster)?.action == Action::Undo;
+        if !undoes {
+            // This machine will have to call the restored members. No check can ask for that, since a preview issues no certificates.
+            context.fleet.credentials.get_valid().await?;
+        }
         run(node, context, "stop etcd", if undoes { "take_down undoing" } else { "take_down stopped" }).await
     }
 }
