@@ -3,14 +3,13 @@ SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test-build test test-full bench-limits official-releases faults compat machines manual soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down lab-images test-needs test-build test test-full test-kubeadm bench-limits bench-lab official-releases faults compat machines manual soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
-IMAGES = { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab rootfs firewalls && tests/lab/lab releases; }
-BUILD_TESTS = cargo test --locked --no-run --message-format json-render-diagnostics
-# For long runs of the simulation. At a lower level, it would share the generic code of dependencies that are not optimized.
-OPTIMIZED = --no-default-features $(foreach crate,etcd-ha etcd-ha-model etcd-ha-diagnosis etcd-ha-operations,\
+BUILD_RUNNER = cargo test --locked --no-run --message-format json-render-diagnostics --test runner
+# For long runs of the simulation, as in tests/runner/programs.rs.
+OPTIMIZED = $(foreach crate,etcd-ha-diagnosis etcd-ha-model etcd-ha-operations etcd-ha-sim,\
   --config profile.test.package.$(crate).opt-level=2 --config profile.test.package.$(crate).debug-assertions=false)
 
 help: ## this list
@@ -22,29 +21,43 @@ demo: ## three hosts on this machine, and a real etcd cluster deployed to them (
 demo-down: ## remove the demo's hosts, cluster and certificates (root)
 	@tests/lab/demo down
 
-test-build:
+lab-images:
+	@[ "$$(id -u)" != 0 ] || { { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab rootfs firewalls && \
+	  tests/lab/lab releases; } >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; }
+
+test-needs:
 	@# The runner reports what it has to leave out for lack of these.
 	-@tests/lab/install-needs lab build test
+
+test-build: test-needs
 	@# The lab's images are made during the build, which leaves a core idle at times.
-	@[ "$$(id -u)" != 0 ] || [ "$(ONLY)" = hermetic ] || { $(IMAGES) >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; } & \
-	  trap wait EXIT; $(BUILD_TESTS) --lib --bins --test '*' >/dev/null
+	@[ "$(ONLY)" = hermetic ] || $(MAKE) --silent lab-images >/dev/null & \
+	  trap wait EXIT; $(BUILD_RUNNER) $(if $(filter lab,$(ONLY)),--test lab,--tests) >/dev/null
 
 test: export PROPTEST_RNG_SEED ?= 1
-test: test-build ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
-	@built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
-	  $(if $(filter full,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) \
-	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
+test: $(if $(T),test-needs,test-build) ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
+	@built=$$($(BUILD_RUNNER)) && "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T)
 
-test-full: ## all tests but those of compat and machines; PART=2/4 runs a quarter, RUN=continue the rest, RUN=failed the failed ones (root)
+test-full: ## all tests that any machine can run; PART=2/4 runs a quarter, RUN=continue the rest, RUN=failed the failed ones (root)
 	@$(ROOT)
 	@tests/lab/install-needs build
 	@# Beside running labs, its build would outlast a test's deadline.
 	@tests/lab/programs s3s-fs >/dev/null
 	@$(MAKE) --no-print-directory test TIER=full
 
+test-kubeadm: ## the tests with real kubeadm and kubelets (root, cgroups v1)
+	@$(ROOT)
+	@$(MAKE) --no-print-directory test TIER=kubeadm ONLY=lab
+
 bench-limits: ## the tests with time limits, one at a time and with those limits; for an idle machine (root)
 	@$(ROOT)
 	@$(MAKE) --no-print-directory test TIER=limits
+
+bench-lab: ## `maintain` and `repair` beside the steps by hand; for an idle machine (root)
+	@$(ROOT)
+	@tests/lab/install-needs lab build test
+	ETCD_HA_LAB=1 LAB_DATABASE_MIB=1024 cargo test --locked --test lab maintain::benchmark -- --nocapture
+	ETCD_HA_LAB=1 cargo test --locked --test lab repair::benchmark -- --ignored --nocapture
 
 official-releases: ## etcd's newest releases into target/releases, for `LAB_RELEASES=target/releases make test`
 	tests/lab/official-releases target/releases
@@ -60,10 +73,10 @@ compat: ## builds the released commits, deploys with each, and manages those clu
 	tests/lab/build-released target/released
 	ETCD_HA_LAB=1 ETCD_HA_RELEASED=$$PWD/target/released cargo test --locked --test lab released::
 
-machines: ## a cluster's life with one member in QEMU: on arm64, and with SELinux enforcing, firewalld and ufw (root, x86-64)
+machines: ## one member in QEMU: on arm64, with SELinux and firewalls, and with each version of cgroups (root, x86-64)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test machine
-	ETCD_HA_LAB=1 ETCD_HA_LAB_MINUTES=60 cargo test --locked --test lab systems::an_emulated -- --ignored --nocapture --test-threads 1
+	ETCD_HA_LAB=1 ETCD_HA_LAB_MINUTES=60 cargo test --locked --test lab ::an_emulated -- --ignored --nocapture --test-threads 1
 
 manual: ## runs the commands of the tutorial and the guides on lab hosts, and writes their output into docs/ (root)
 	@$(ROOT)

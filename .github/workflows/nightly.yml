@@ -12,7 +12,7 @@ jobs:
       fail-fast: false
       matrix:
         etcd: ["3.5", "3.6", "3.7"]
-        target: [test-full PART=1/2, test-full PART=2/2, compat, bench-limits]
+        target: [test-full PART=1/4, test-full PART=2/4, test-full PART=3/4, test-full PART=4/4, compat, bench-limits]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

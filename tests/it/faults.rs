@@ -11,6 +11,7 @@ mod table;
 use data::catalogue;
 use std::collections::BTreeMap;
 
+const CATALOGUE_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/faults");
 const PAGE: &str = include_str!("../../docs/faults.md");
 
 /// The text of a cell without its backticks.

@@ -26,6 +26,7 @@ mod soak;
 #[path = "../states/mod.rs"]
 mod states;
 mod support;
+mod targets;
 mod team;
 
 // A test is named `module::test`, without its folder. The tiers, the Makefile and the fault catalogue use these names.
@@ -43,7 +44,6 @@ const LABS: usize = 4;
 
 /// The number of tests into which each scene of the fault catalogue is split.
 const PARTS: usize = 2;
-type Parts = [fn(); PARTS];
 
 /// The tests in `quiet` hold this alone.
 static MACHINE: RwLock<()> = RwLock::new(());
@@ -55,6 +55,8 @@ macro_rules! tests {
 }
 
 fn main() -> ExitCode {
+    // Paths in variables, such as `LAB_RELEASES`, are relative to the checkout.
+    std::env::set_current_dir(program::REPOSITORY).unwrap();
     // The longest tests start first, so that the run does not end with one long test.
     #[rustfmt::skip]
     let tests = tests![
@@ -382,9 +384,14 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
     } else if !fixture::is_root() && !list {
         eprintln!("\nlab tests need root");
         return ExitCode::FAILURE;
+    } else if !list {
+        // The build must not use up the deadline of the first test.
+        program::program();
     }
-    // Tests of the soak test's own code. They need no lab.
+    // Tests of the lab's own code. They need no hosts.
     let pure = tests![
+        targets::every_lab_test_runs_in_a_workflow_or_on_a_machine_of_one_s_own,
+        targets::the_lab_does_not_depend_on_the_program,
         life::every_subcommand_that_reaches_a_host_has_a_step,
         soak::schedule::a_seed_determines_the_rounds,
         soak::schedule::operations_faults_and_kill_times_are_spread_evenly,
@@ -407,23 +414,15 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         };
         Trial::test(name, run)
     };
-    let parts: [(&str, Parts); 3] = [
-        (
-            "faults::faults_of_an_outdated_cluster_are_reported",
-            [faults::of_an_outdated_cluster::<0>, faults::of_an_outdated_cluster::<1>],
-        ),
-        (
-            "faults::faults_of_a_running_cluster_are_reported",
-            [faults::of_a_running_cluster::<0>, faults::of_a_running_cluster::<1>],
-        ),
-        (
-            "faults::faults_before_the_first_deploy_are_reported",
-            [faults::before_the_first_deploy::<0>, faults::before_the_first_deploy::<1>],
-        ),
+    let parts: [(&str, fn()); 3 * PARTS] = [
+        ("faults::faults_of_an_outdated_cluster_are_reported_1", faults::of_an_outdated_cluster::<0>),
+        ("faults::faults_of_an_outdated_cluster_are_reported_2", faults::of_an_outdated_cluster::<1>),
+        ("faults::faults_of_a_running_cluster_are_reported_1", faults::of_a_running_cluster::<0>),
+        ("faults::faults_of_a_running_cluster_are_reported_2", faults::of_a_running_cluster::<1>),
+        ("faults::faults_before_the_first_deploy_are_reported_1", faults::before_the_first_deploy::<0>),
+        ("faults::faults_before_the_first_deploy_are_reported_2", faults::before_the_first_deploy::<1>),
     ];
-    let parts = parts
-        .into_iter()
-        .flat_map(|(name, parts)| (1..).zip(parts).map(move |(part, test)| (format!("{name}_{part}"), test)));
+    let parts = parts.into_iter().map(|(name, test)| (name.to_owned(), test));
     let labs = parts.chain(tests).map(|test| trial(test).with_ignored_flag(!enabled));
     // `make compat` builds the programs for these.
     let released = tests![

@@ -1,25 +1,15 @@
-//! Finds the tests of all test programs, and runs one of them.
+//! Lists the tests of a test program, and runs one test.
 
-use crate::skips;
-use crate::tier::Tier;
+use crate::programs::TestProgram;
+use crate::tier::{Group, NEEDS_CGROUPS_V1, Tier};
+use crate::{seeds, skips};
 use common::testing::HAS_TIME_LIMIT;
-use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-#[derive(Clone, Copy, PartialEq)]
-pub enum Group {
-    /// Unit and hermetic tests.
-    Plain,
-    /// They only compute, and get the CPU time that the labs leave.
-    Simulation,
-    Lab,
-    /// Lab tests that need the machine to themselves.
-    Quiet,
-}
-
+#[derive(Clone)]
 pub struct Case {
     /// The tests of a library crate begin with the name of that crate.
     pub name: String,
@@ -31,10 +21,25 @@ pub struct Case {
     program: PathBuf,
     /// The folder of its crate.
     folder: PathBuf,
+    /// The variable that replaces its fixed seed, with the new seed.
+    new_seed: Option<(&'static str, u64)>,
+}
+
+/// What all tests of a run share.
+pub struct Surroundings {
+    pub tier: Tier,
+    /// The folder for the output of failed tests.
+    pub logs: PathBuf,
+    /// A temporary folder in which lab tests share prepared clusters.
+    pub shared: tempfile::TempDir,
+    /// The file of `etcd-ha`, if the run has lab tests.
+    pub etcd_ha: Option<PathBuf>,
 }
 
 pub struct Outcome {
     pub name: String,
+    /// The command that runs the test alone.
+    pub command: String,
     pub passed: bool,
     pub output: String,
     /// Seconds. The CPU time includes that of the lab's hosts.
@@ -42,71 +47,95 @@ pub struct Outcome {
     pub cpu: f64,
 }
 
-/// The tests of the programs that cargo's messages name, without the ignored ones.
-pub fn list(messages: &str) -> Vec<Case> {
-    let mut cases: Vec<Case> = Vec::new();
-    for message in messages.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
-        let Some(program) = message["executable"].as_str().filter(|_| message["profile"]["test"] == true) else {
-            continue;
+/// The end of the key of a test that runs with a new seed.
+pub const WITH_NEW_SEED: &str = " with a new seed";
+
+/// The tests of a program that was built into `file`, without the ignored ones.
+pub fn list(program: &TestProgram, file: &Path) -> Vec<Case> {
+    let names = |flags: &[&str]| -> Vec<String> {
+        let output = Command::new(file).args(flags).env("ETCD_HA_LAB", "1").output().unwrap();
+        assert!(output.status.success(), "{} does not list its tests: {output:?}", file.display());
+        String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .filter_map(|line| line.strip_suffix(": test"))
+            .map(str::to_owned)
+            .collect()
+    };
+    let ignored = names(&["--list", "--ignored"]);
+    let mut cases = Vec::new();
+    for name in names(&["--list"]).into_iter().filter(|name| !ignored.contains(name)) {
+        let group = if program.is_simulation() {
+            Group::Simulation
+        } else if program.is_lab() {
+            Group::of_lab_test(&name)
+        } else {
+            Group::Plain
         };
-        let folder = Path::new(message["manifest_path"].as_str().unwrap()).parent().unwrap();
-        let target = message["target"]["name"].as_str().unwrap();
-        match target {
-            "runner" => continue,
-            // An optimized build follows the plain one.
-            "sim" => cases.retain(|case| case.group != Group::Simulation),
-            _ => {}
-        }
-        let names = |flags: &[&str]| -> Vec<String> {
-            let output = Command::new(program).args(flags).env("ETCD_HA_LAB", "1").output().unwrap();
-            assert!(output.status.success(), "{program} does not list its tests: {output:?}");
-            String::from_utf8_lossy(&output.stdout)
-                .lines()
-                .filter_map(|line| line.strip_suffix(": test"))
-                .map(str::to_owned)
-                .collect()
+        let full_name = match &program.library {
+            Some(library) => format!("{library}::{name}"),
+            None => name.clone(),
         };
-        let ignored = names(&["--list", "--ignored"]);
-        for name in names(&["--list"]).into_iter().filter(|name| !ignored.contains(name)) {
-            let group = match target {
-                "sim" => Group::Simulation,
-                "lab" if name.starts_with("quiet::") => Group::Quiet,
-                // The modules of the soak test have unit tests.
-                "lab" if !name.starts_with("soak::") || name.matches("::").count() == 1 => Group::Lab,
-                _ => Group::Plain,
-            };
-            let full_name = match folder.strip_prefix(Path::new(env!("CARGO_MANIFEST_DIR")).join("crates")) {
-                Ok(library) => format!("{}::{name}", library.display()),
-                Err(_) => name.clone(),
-            };
-            cases.push(Case {
-                name: full_name,
-                name_in_program: name,
-                group,
-                target: target.to_owned(),
-                program: program.into(),
-                folder: folder.into(),
-            });
-        }
+        cases.push(Case {
+            name: full_name,
+            name_in_program: name,
+            group,
+            target: program.target.clone(),
+            program: file.into(),
+            folder: program.folder.clone(),
+            new_seed: None,
+        });
     }
-    // Cargo names the programs as they are finished, and each part of a run needs the same order.
-    cases.sort_by(|one, other| (&one.folder, &one.target).cmp(&(&other.folder, &other.target)));
     cases
 }
 
 impl Case {
-    /// A name that no test of another program has.
+    /// A name that no other case has.
     pub fn key(&self) -> String {
-        format!("{}/{}", self.target, self.name)
+        let suffix = if self.new_seed.is_some() { WITH_NEW_SEED } else { "" };
+        format!("{}/{}{suffix}", self.target, self.name)
     }
 
-    /// Runs the test. Its output stays in a folder below `logs` if it fails.
-    pub fn run(&self, logs: &Path, shared: &Path, tier: Tier) -> Outcome {
+    pub fn is_in(&self, tier: Tier) -> bool {
+        tier.includes(&self.name, self.group)
+    }
+
+    /// The case that runs this test with another seed, if the test is random.
+    pub fn with_seed(&self, seed: u64) -> Option<Self> {
+        let variable = seeds::seed_variable(&self.name)?;
+        Some(Self { new_seed: Some((variable, seed)), ..self.clone() })
+    }
+
+    /// The variables that set the size and the seed of a random test, unless the user has set them.
+    fn settings(&self, tier: Tier) -> Vec<(&'static str, String)> {
+        let mut settings = Vec::new();
+        if self.group == Group::Simulation && std::env::var_os("ETCD_HA_SIM_HISTORIES").is_none() {
+            let histories = if self.new_seed.is_some() { tier.histories() / 4 } else { tier.histories() };
+            settings.push(("ETCD_HA_SIM_HISTORIES", histories.to_string()));
+            if tier == Tier::Ci {
+                settings.push(("ETCD_HA_SIM_ALL_PAIRS", "1".to_owned()));
+            }
+        }
+        if self.group == Group::Simulation && tier == Tier::Full {
+            settings.push(("ETCD_HA_SIM_SEARCH", "1".to_owned()));
+            if std::env::var_os("ETCD_HA_SIM_STATES").is_none() {
+                settings.push(("ETCD_HA_SIM_STATES", "full".to_owned()));
+            }
+        }
+        if let Some((variable, seed)) = self.new_seed {
+            settings.push((variable, seed.to_string()));
+        }
+        settings
+    }
+
+    /// Runs the test. Its output stays in a folder below the logs if it fails.
+    pub fn run(&self, surroundings: &Surroundings) -> Outcome {
+        let Surroundings { tier, logs, shared, etcd_ha } = surroundings;
+        let tier = *tier;
         let prefix = format!("{}-", self.name.replace("::", "-"));
         let own = tempfile::Builder::new().prefix(&prefix).tempdir_in(logs).unwrap();
         let log = own.path().join("output");
         // The longest tests of the full tier take five minutes of CPU time, and get less than half of a core.
-        let minutes: u32 = if Tier::Ci.includes(self) { 15 } else { 30 };
+        let minutes: u32 = if self.is_in(Tier::Ci) { 15 } else { 30 };
         let (deadline, prefix) = match self.group {
             Group::Plain => (300, ""),
             // The simulation gets almost no CPU until the lab tests end, which takes up to two hours in the full tier.
@@ -137,19 +166,18 @@ impl Case {
         command.arg(&self.program).args(["--exact", &self.name_in_program, "--nocapture"]);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env_remove("ETCD_HA_LAB");
         if matches!(self.group, Group::Lab | Group::Quiet) {
-            command.env("ETCD_HA_LAB", "1").env("ETCD_HA_LAB_SHARED", shared).env("ETCD_HA_LAB_LOGS", own.path());
+            command
+                .env("ETCD_HA_LAB", "1")
+                .env("ETCD_HA_LAB_SHARED", shared.path())
+                .env("ETCD_HA_LAB_LOGS", own.path());
             command.env("ETCD_HA_LAB_MINUTES", minutes.to_string());
         }
         command.envs((tier == Tier::Limits).then_some(("ETCD_HA_TIMED", "1")));
-        if std::env::var_os("ETCD_HA_SIM_HISTORIES").is_none() {
-            command.env("ETCD_HA_SIM_HISTORIES", tier.histories().to_string());
-            if tier == Tier::Ci {
-                command.env("ETCD_HA_SIM_ALL_PAIRS", "1");
-            }
+        if let Some(file) = etcd_ha {
+            command.env("ETCD_HA_LAB_PROGRAM", file);
         }
-        if tier == Tier::Full && std::env::var_os("ETCD_HA_SIM_STATES").is_none() {
-            command.env("ETCD_HA_SIM_STATES", "full");
-        }
+        let settings = self.settings(tier);
+        command.envs(settings.iter().cloned());
         let (file, begun) = (File::create(&log).unwrap(), Instant::now());
         let status = command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).status().unwrap();
         let wall = begun.elapsed().as_secs_f64();
@@ -157,8 +185,12 @@ impl Case {
         let times = output.lines().filter_map(|line| Some(line.split_once("cpu seconds: ")?.1));
         let cpu = times.flat_map(str::split_whitespace).filter_map(|seconds| seconds.parse::<f64>().ok()).sum();
         let mut passed = status.success() && output.contains("ok. 1 passed");
-        if output.contains(HAS_TIME_LIMIT) && !Tier::Limits.includes(self) {
+        if output.contains(HAS_TIME_LIMIT) && !self.is_in(Tier::Limits) {
             output += "no run checks its time limits: add it to `TIMED` in tests/runner/tier.rs\n";
+            passed = false;
+        }
+        if output.contains(NEEDS_CGROUPS_V1) && !self.is_in(Tier::Kubeadm) {
+            output += "not every machine has those: add the test to `KUBEADM` in tests/runner/tier.rs\n";
             passed = false;
         }
         let refused: String =
@@ -168,6 +200,12 @@ impl Case {
         if !passed {
             output += &format!("output and journals: {}\n", own.keep().display());
         }
-        Outcome { name: self.name.clone(), passed, output, wall, cpu }
+        let variables: String = settings.iter().map(|(name, value)| format!("{name}={value} ")).collect();
+        let command = format!("{variables}make test T={}", self.name);
+        let name = match self.new_seed {
+            Some((variable, seed)) => format!("{} with {variable}={seed}", self.name),
+            None => self.name.clone(),
+        };
+        Outcome { name, command, passed, output, wall, cpu }
     }
 }

@@ -1,5 +1,6 @@
 //! Names what a run tests. Results count for a later run only if that name is the same.
 
+use crate::programs::REPOSITORY;
 use sha2::{Digest as _, Sha256};
 use std::process::Command;
 
@@ -7,7 +8,7 @@ use std::process::Command;
 const SETTINGS: [&str; 2] = ["LAB_", "ETCD_HA_"];
 
 fn output_of(script: &str) -> Option<Vec<u8>> {
-    let output = Command::new("sh").args(["-ec", script]).current_dir(env!("CARGO_MANIFEST_DIR")).output().ok()?;
+    let output = Command::new("sh").args(["-ec", script]).current_dir(REPOSITORY).output().ok()?;
     output.status.success().then_some(output.stdout)
 }
 

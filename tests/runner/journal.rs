@@ -70,6 +70,11 @@ impl Journal {
         (&self.file).write_all(format!("{state:?} {} {test}\n", self.code).as_bytes()).unwrap();
     }
 
+    /// Whether the last result of a test whose name has this end is a failure.
+    pub fn has_failure_ending_in(&self, end: &str) -> bool {
+        self.earlier.iter().any(|(test, (state, _))| test.ends_with(end) && *state == State::Failed)
+    }
+
     /// Chooses among the tests that a new run would take.
     pub fn begin(&self, mode: Mode, mut tests: Vec<String>) -> Result<Choice, String> {
         let code = &self.code;

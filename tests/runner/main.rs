@@ -1,7 +1,7 @@
 //! Runs each test in a process of its own, with a deadline, and reports failures, skips and the slowest tests.
 //!
-//! `make test` passes the output of `cargo test --no-run --message-format json` on stdin. `TIER` selects the tests, unless
-//! arguments select them by parts of their names. `PART=2/4` runs the second quarter. `LABS` is the number of labs at once.
+//! `TIER` selects the tests, unless arguments select them by parts of their names. The runner builds what it runs.
+//! `PART=2/4` runs the second quarter. `LABS` is the number of labs at once.
 //! `ONLY=hermetic` leaves out the lab tests, and `ONLY=lab` all others.
 //! `RUN=continue` leaves out the tests that have passed with the same code, and `RUN=failed` takes only those that have failed.
 #![allow(
@@ -14,49 +14,51 @@
 mod case;
 mod code;
 mod journal;
+mod names;
+mod programs;
+mod seeds;
+mod selection;
 mod skips;
 mod summary;
 mod tier;
 
-use case::{Case, Group, Outcome};
+use case::{Case, Outcome, Surroundings, WITH_NEW_SEED};
 use journal::{Journal, Mode, State};
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use programs::REPOSITORY;
+use selection::{Selection, variable};
+use std::path::Path;
+use std::process::{Command, ExitCode};
 use std::sync::Mutex;
 use std::time::Instant;
-use std::{env, fs, io, thread};
-use tier::Tier;
+use std::{env, fs, thread};
+use tier::{Group, Tier};
 
 /// The lab test that shows whether this machine can run hosts.
 const LAB_CHECK: &str = "fixture::a_host_starts";
 
-struct Run<'a> {
-    /// The folder for the output of failed tests.
-    logs: PathBuf,
-    /// A temporary folder in which lab tests share prepared clusters.
-    shared: &'a Path,
-    tier: Tier,
+struct Run {
+    surroundings: Surroundings,
     journal: Journal,
     outcomes: Mutex<Vec<Outcome>>,
 }
 
-impl Run<'_> {
+impl Run {
     /// Runs the cases in their order, so many at once.
     fn all(&self, cases: &[&Case], at_once: usize) {
-        let at_once = if self.tier == Tier::Limits { 1 } else { at_once };
+        let at_once = if self.surroundings.tier == Tier::Limits { 1 } else { at_once };
         let queue = Mutex::new(cases.iter());
         let next = || queue.lock().unwrap().next();
         thread::scope(|scope| {
             for _ in 0..at_once {
                 scope.spawn(|| {
                     while let Some(case) = next() {
-                        let outcome = case.run(&self.logs, self.shared, self.tier);
+                        let outcome = case.run(&self.surroundings);
                         self.journal.record(&case.key(), if outcome.passed { State::Passed } else { State::Failed });
                         if !outcome.passed || case.group != Group::Plain {
                             println!(
                                 "{} {} ({:.0} s)",
                                 if outcome.passed { "ok    " } else { "FAILED" },
-                                case.name,
+                                outcome.name,
                                 outcome.wall
                             );
                         }
@@ -73,39 +75,6 @@ impl Run<'_> {
     }
 }
 
-fn variable(name: &str, default: &str) -> String {
-    env::var(name).ok().filter(|value| !value.is_empty()).unwrap_or(default.into())
-}
-
-/// The tier of this run, and its tests.
-fn select(cases: &[Case]) -> Result<(Tier, Vec<&Case>), String> {
-    let (tier, part) = (variable("TIER", "quick"), variable("PART", "1/1"));
-    let tier = Tier::named(&tier).ok_or(format!("TIER is `{tier}`, not quick, ci, full or limits"))?;
-    let (part, parts): (usize, usize) = part
-        .split_once('/')
-        .and_then(|(part, parts)| Some((part.parse().ok()?, parts.parse().ok()?)))
-        .filter(|(part, parts)| (1..=*parts).contains(part))
-        .ok_or(format!("PART is `{part}`; the second of four parts is `2/4`"))?;
-    if let Some(entry) = tier::stale_entry(cases) {
-        return Err(format!("tests/runner/tier.rs lists `{entry}`, but no test begins with that"));
-    }
-    let filters: Vec<String> = env::args().skip(1).collect();
-    if let Some(filter) = filters.iter().find(|filter| !cases.iter().any(|case| case.name.contains(*filter))) {
-        return Err(format!("no test has `{filter}` in its name"));
-    }
-    let is_selected = |case: &&Case| {
-        if filters.is_empty() { tier.includes(case) } else { filters.iter().any(|filter| case.name.contains(filter)) }
-    };
-    let groups: &[Group] = match variable("ONLY", "all").as_str() {
-        "all" => &[Group::Plain, Group::Simulation, Group::Lab, Group::Quiet],
-        "hermetic" => &[Group::Plain, Group::Simulation],
-        "lab" => &[Group::Lab, Group::Quiet],
-        other => return Err(format!("ONLY is `{other}`, not all, hermetic or lab")),
-    };
-    let cases_in_groups = cases.iter().filter(|case| groups.contains(&case.group));
-    Ok((tier, cases_in_groups.filter(is_selected).skip(part - 1).step_by(parts).collect()))
-}
-
 fn main() -> ExitCode {
     match run_selected() {
         Ok(true) => ExitCode::SUCCESS,
@@ -117,12 +86,19 @@ fn main() -> ExitCode {
     }
 }
 
+/// Runs the lab test that shows whether hosts start here. Their images are made before, outside of any test's deadline.
+fn check_lab(cases: &[Case], surroundings: &Surroundings) -> Outcome {
+    let made = Command::new("make").args(["--silent", "lab-images"]).current_dir(REPOSITORY).status().unwrap();
+    if !made.success() {
+        println!("not all images of the lab could be made");
+    }
+    cases.iter().find(|case| case.name == LAB_CHECK).expect("the lab tests are built").run(surroundings)
+}
+
 /// Returns whether the run has passed.
 fn run_selected() -> Result<bool, String> {
-    let begun = Instant::now();
-    let cases = case::list(&io::read_to_string(io::stdin()).unwrap());
-    let (tier, mut selected) = select(&cases)?;
-    let others = cases.len() - selected.len();
+    let selection = Selection::from_environment()?;
+    let tier = selection.tier;
     let mode = Mode::named(&variable("RUN", "new"))?;
     let code = code::name();
     if code.is_none() && mode == Mode::Continue {
@@ -130,20 +106,33 @@ fn run_selected() -> Result<bool, String> {
     }
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name(format!("test-results-{}", tier.name()));
     let journal = Journal::open(&path, code.as_deref().unwrap_or("unknown-code"));
+    let built = selection.build()?;
+    let begun = Instant::now();
+    let mut selected = selection.select(&built.cases)?;
+    let others = built.cases.len() - selected.len();
+    if tier == Tier::Full {
+        // A failure must not vanish because its test gets another seed.
+        let keep = mode != Mode::New || journal.has_failure_ending_in(WITH_NEW_SEED);
+        let seed = seeds::choose_seed(&path.with_file_name("test-seed"), keep);
+        let with_new_seed: Vec<Case> = selected.iter().filter_map(|case| case.with_seed(seed)).collect();
+        println!("{} random tests also run with the new seed {seed}", with_new_seed.len());
+        selected.extend(with_new_seed);
+    }
     let choice = journal.begin(mode, selected.iter().map(|case| case.key()).collect())?;
     selected.retain(|case| choice.tests.contains(&case.key()));
     if selected.is_empty() && mode != Mode::New {
         println!("no test is left\nthis was {}", choice.description);
         return Ok(true);
     }
-    let of = |group: Group| selected.iter().copied().filter(|case| case.group == group).collect::<Vec<_>>();
+    let of = |group: Group| selected.iter().filter(|case| case.group == group).collect::<Vec<_>>();
     let shared = tempfile::Builder::new().prefix("etcd-ha-shared-").tempdir().unwrap();
     let logs = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-logs");
     if mode == Mode::New {
         let _ = fs::remove_dir_all(&logs);
     }
     fs::create_dir_all(&logs).unwrap();
-    let run = Run { logs, shared: shared.path(), tier, journal, outcomes: Mutex::default() };
+    let surroundings = Surroundings { tier, logs, shared, etcd_ha: built.etcd_ha };
+    let run = Run { surroundings, journal, outcomes: Mutex::default() };
     let cores = thread::available_parallelism().map_or(2, usize::from);
     // Lab tests wait about half of their time. There are nine labs, and one test needs two.
     let labs: usize =
@@ -154,8 +143,7 @@ fn run_selected() -> Result<bool, String> {
     run.all(&plain, 2 * cores + 1);
     let mut left_out = None;
     if let count @ 1.. = lab.len() + quiet.len() {
-        let check = cases.iter().find(|case| case.name == LAB_CHECK).expect("the lab tests are built");
-        let outcome = check.run(&run.logs, run.shared, tier);
+        let outcome = check_lab(&built.cases, &run.surroundings);
         if outcome.passed {
             println!("{count} lab tests, after {:.0} s", begun.elapsed().as_secs_f64());
         } else {
@@ -176,7 +164,7 @@ fn run_selected() -> Result<bool, String> {
         left_out,
         tier,
         others,
-        &run.logs,
+        &run.surroundings.logs,
         begun.elapsed(),
         &choice.description,
     );

@@ -18,8 +18,8 @@ pub fn print(
     kind_of_run: &str,
 ) -> bool {
     let (mut failed, mut skipped) = (0, 0);
-    for Outcome { name, output, .. } in outcomes.iter().filter(|outcome| !outcome.passed) {
-        println!("\n---- FAILED: {name}\n{output}run it alone: make test T={name}");
+    for Outcome { name, command, output, .. } in outcomes.iter().filter(|outcome| !outcome.passed) {
+        println!("\n---- FAILED: {name}\n{output}run it alone: {command}");
         failed += 1;
     }
     let mut is_complete = true;
@@ -47,7 +47,7 @@ pub fn print(
         None => "without a budget".to_owned(),
     };
     println!("tier {}: {} s, and {cpu:.0} s of CPU time, {budget}", tier.name(), took.as_secs());
-    println!("{others} tests are left to other tiers or parts; `make test-full` runs all");
+    println!("{others} tests of the programs that were built are left to other tiers or parts");
     println!("{passed} passed, {failed} failed, {skipped} skipped");
     println!("this was {kind_of_run}");
     failed == 0 && passed + skipped > 0 && (is_complete || tier == Tier::Quick)

@@ -1,7 +1,5 @@
 //! Which tests a run includes, and how much CPU time they may take.
 
-use crate::case::{Case, Group};
-
 /// The lab tests of `make test`: the main paths. Each entry of these lists is the beginning of test names.
 const QUICK: &[&str] = &[
     "adoption::private_instances",
@@ -93,27 +91,68 @@ const TIMED: &[&str] = &[
     "takeover::expired_certificates",
 ];
 
+/// The lab tests with real kubelets. Only the tier `kubeadm` has them, since most machines lack cgroups v1.
+const KUBEADM: &[&str] = &["quiet::kubeadm_"];
+
+/// A test that prints this fails unless [`KUBEADM`] lists it.
+pub const NEEDS_CGROUPS_V1: &str = "this test needs cgroups v1";
+
+/// The tests in the lab's program that need no hosts.
+const WITHOUT_HOSTS: &[&str] = &[
+    "life::every_subcommand",
+    "soak::ledger::",
+    "soak::quorum::",
+    "soak::report::",
+    "soak::restores::",
+    "soak::schedule::",
+    "targets::",
+];
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Group {
+    /// Unit and hermetic tests.
+    Plain,
+    /// They only compute, and get the CPU time that the labs leave.
+    Simulation,
+    Lab,
+    /// Lab tests that need the machine to themselves.
+    Quiet,
+}
+
+impl Group {
+    pub fn of_lab_test(name: &str) -> Self {
+        if lists(WITHOUT_HOSTS, name) {
+            Self::Plain
+        } else if name.starts_with("quiet::") {
+            Self::Quiet
+        } else {
+            Self::Lab
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq)]
 pub enum Tier {
     Quick,
     Ci,
     Full,
+    Kubeadm,
     /// The benchmark that checks time limits, one test at a time.
     Limits,
 }
 
-fn lists(list: &[&str], case: &Case) -> bool {
-    list.iter().any(|beginning| case.name.starts_with(beginning))
+fn lists(list: &[&str], name: &str) -> bool {
+    list.iter().any(|beginning| name.starts_with(beginning))
 }
 
-/// An entry that selects no test, so that a renamed test cannot leave its tier unnoticed.
-pub fn stale_entry(cases: &[Case]) -> Option<&'static str> {
-    [QUICK, CI, TIMED].concat().into_iter().find(|entry| !cases.iter().any(|case| lists(&[entry], case)))
+/// The entries of all lists. Each has to select a test, so that a renamed test cannot leave its tier unnoticed.
+pub fn entries() -> Vec<&'static str> {
+    [QUICK, CI, LONG_SIMULATIONS, TIMED, KUBEADM, WITHOUT_HOSTS].concat()
 }
 
 impl Tier {
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Quick, Self::Ci, Self::Full, Self::Limits].into_iter().find(|tier| tier.name() == name)
+        [Self::Quick, Self::Ci, Self::Full, Self::Kubeadm, Self::Limits].into_iter().find(|tier| tier.name() == name)
     }
 
     pub fn name(self) -> &'static str {
@@ -121,18 +160,21 @@ impl Tier {
             Self::Quick => "quick",
             Self::Ci => "ci",
             Self::Full => "full",
+            Self::Kubeadm => "kubeadm",
             Self::Limits => "limits",
         }
     }
 
-    pub fn includes(self, case: &Case) -> bool {
-        match (self, case.group) {
-            (Self::Limits, _) => lists(TIMED, case),
-            (Self::Full, _) | (_, Group::Plain) => true,
-            (Self::Quick, Group::Simulation) => !lists(LONG_SIMULATIONS, case),
+    pub fn includes(self, name: &str, group: Group) -> bool {
+        match (self, group) {
+            (Self::Limits, _) => lists(TIMED, name),
+            (Self::Kubeadm, _) => lists(KUBEADM, name),
+            (Self::Full, _) => !lists(KUBEADM, name),
+            (_, Group::Plain) => true,
+            (Self::Quick, Group::Simulation) => !lists(LONG_SIMULATIONS, name),
             (Self::Ci, Group::Simulation) => true,
-            (Self::Quick, _) => lists(QUICK, case),
-            (Self::Ci, _) => lists(QUICK, case) || lists(CI, case),
+            (Self::Quick, _) => lists(QUICK, name),
+            (Self::Ci, _) => lists(QUICK, name) || lists(CI, name),
         }
     }
 
@@ -146,7 +188,7 @@ impl Tier {
         match self {
             Self::Quick => Some(1_000.0),
             Self::Ci => Some(2_400.0),
-            Self::Full | Self::Limits => None,
+            Self::Full | Self::Kubeadm | Self::Limits => None,
         }
     }
 }

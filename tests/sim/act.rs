@@ -8,12 +8,12 @@ use crate::outvoted::has_unrelated_data;
 use crate::quota::defragment;
 use crate::restoring::{self, RestoreStep};
 use crate::site::{Event, Site};
-use etcd_ha::cluster::HostNode;
-use etcd_ha::cluster::bootstrap::has_member;
-use etcd_ha::cluster::left_out::host_of;
-use etcd_ha::desired::next_record::Occasion;
-use etcd_ha::host::{FOUND, OtherHost, SpecRecord, digest_of};
-use etcd_ha::tasks::{GRACE, HostTaskKind};
+use model::cluster::HostNode;
+use model::cluster::bootstrap::has_member;
+use model::cluster::left_out::host_of;
+use model::desired::next_record::Occasion;
+use model::host::{FOUND, OtherHost, SpecRecord, digest_of};
+use operations::tasks::{GRACE, HostTaskKind};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ pub const REBOOT_TIME: Time = 20_000;
 #[derive(Debug, Clone)]
 pub enum Step {
     Prepare,
-    OpenPorts(std::collections::BTreeSet<etcd_ha::host::OpenPort>),
+    OpenPorts(std::collections::BTreeSet<model::host::OpenPort>),
     Unpack(Rc<HostFiles>),
     /// Writes the files of a generation atomically.
     Stage(String, Rc<HostFiles>),

@@ -4,7 +4,7 @@ use crate::host_files::{MAX_HOSTS, Text, address, name, place};
 use crate::machine::Machine;
 use crate::network::Url;
 use crate::site::Site;
-use etcd_ha::host::HostFacts;
+use model::host::HostFacts;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 

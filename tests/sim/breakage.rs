@@ -6,8 +6,8 @@ use crate::host_files::MAX_HOSTS;
 use crate::machine::Machine;
 use crate::member_list::ListChange;
 use crate::site::Site;
-use etcd_ha::inventory::PeerScheme;
-use etcd_ha::operations::Data;
+use model::inventory::PeerScheme;
+use operations::Data;
 
 /// A host that no inventory has. Members that are added by hand get its address.
 pub const SPARE: usize = MAX_HOSTS - 1;

@@ -16,11 +16,11 @@ use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
 use crate::trust::onwards;
 use common::error::ExitStatus;
-use etcd_ha::diagnosis::command::Command as Printed;
-use etcd_ha::diagnosis::finding::{Finding, Severity};
-use etcd_ha::diagnosis::remedy::Remedy;
-use etcd_ha::inventory::with_host;
-use etcd_ha::operations::{CertificateAction, Data};
+use diagnosis::command::Command as Printed;
+use diagnosis::finding::{Finding, Severity};
+use diagnosis::remedy::Remedy;
+use model::inventory::with_host;
+use operations::{CertificateAction, Data};
 
 const HOSTS: usize = 3;
 const DEPLOY: Command = Command::Deploy { prune: false };

@@ -5,14 +5,14 @@ use crate::host_files::{MAX_HOSTS, address, name, place, place_of_name};
 use crate::random::Random;
 use crate::site::Site;
 use crate::trust::onwards;
-use etcd_ha::backup::{Selection, Wanted};
-use etcd_ha::desired::upgrade::Choice;
-use etcd_ha::diagnosis::command::Command as Printed;
-use etcd_ha::host::Stage;
-use etcd_ha::inventory::{Inventory, with_host, without_host};
-use etcd_ha::kubernetes::Registry;
-use etcd_ha::operations::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
-use etcd_ha::playbook::Playbook;
+use backup::{Selection, Wanted};
+use diagnosis::command::Command as Printed;
+use model::desired::upgrade::Choice;
+use model::host::Stage;
+use model::inventory::{Inventory, with_host, without_host};
+use model::kubernetes::Registry;
+use operations::playbook::Playbook;
+use operations::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
 use std::sync::Arc;
 
 /// The commands that take no arguments. Users' copies of the playbook `rollback` run without the planning of that command.
@@ -104,7 +104,7 @@ impl Command {
             Self::RollbackLastApplied => Intent::Rollback { last_applied: true },
             Self::Repair => Intent::Repair,
             Self::PutBack => Intent::PutBack(Wanted {
-                values: etcd_ha::backup::Values::Backup("latest".to_owned()),
+                values: backup::Values::Backup("latest".to_owned()),
                 selection: Selection { prefix: b"key".to_vec(), namespace: None, registry: Registry::default() },
                 overwrite: false,
                 until_revision: None,

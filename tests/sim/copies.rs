@@ -5,10 +5,10 @@ use crate::folder::Folder;
 use crate::host_files::{Variant, name};
 use crate::site::Site;
 use etcd::api::{CallError, Report, UNNAMED};
-use etcd_ha::cluster::LocalPki;
-use etcd_ha::cluster::health::AccessDenial;
-use etcd_ha::desired::sha256;
-use etcd_ha::host::HostFacts;
+use model::cluster::LocalPki;
+use model::cluster::health::AccessDenial;
+use model::desired::sha256;
+use model::host::HostFacts;
 use pki::{Rotation, Stage};
 
 /// A setting that a colleague deploys, and that an old copy of the inventory lacks.

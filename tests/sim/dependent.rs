@@ -6,7 +6,7 @@ use crate::command::Command;
 use crate::host_files::name;
 use crate::machine::Stage;
 use crate::site::Site;
-use etcd_ha::host::HostFacts;
+use model::host::HostFacts;
 
 const UNIT: &str = "patroni.service";
 

@@ -10,8 +10,8 @@ use crate::random::Random;
 use crate::runner::Runner;
 use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
-use etcd_ha::diagnosis::cause::Cause;
-use etcd_ha::diagnosis::finding::Finding;
+use diagnosis::cause::Cause;
+use diagnosis::finding::Finding;
 use std::collections::BTreeSet;
 
 /// Consecutive seeds go through all ordered pairs of faults.

@@ -8,19 +8,19 @@ use crate::machine::Data;
 use crate::member_list::Member;
 use crate::outvoted::compare_data;
 use crate::site::Site;
+use backup::{Plan, PutBack};
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
-use etcd_ha::backup::{Plan, PutBack};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::host::OtherHost;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
+use hosts::fleet::TaskError;
+use model::host::OtherHost;
+use model::inventory::Inventory;
+use operations::{Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
 use rpc::Writes;
 use std::fs::File;
 use std::sync::Arc;
 
 /// Only one run exists at a time, so the hosts need no lock.
-impl etcd_ha::operations::Site for Sim<'_> {
+impl operations::Site for Sim<'_> {
     type World = Self;
 
     fn world(&self) -> &Self {

@@ -6,13 +6,13 @@ use crate::host_files::Variant;
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd::identity::WalHead;
-use etcd_ha::desired::config::fence_address;
-use etcd_ha::host::facts::{ConfigFolder, Login, Mounts, Restores, Retirement, Service, Suspension, System, TlsFiles};
-use etcd_ha::host::{
+use model::desired::config::fence_address;
+use model::host::facts::{ConfigFolder, Login, Mounts, Restores, Retirement, Service, Suspension, System, TlsFiles};
+use model::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,
     Process, Release, Space, UnitState,
 };
-use etcd_ha::inventory::Host;
+use model::inventory::Host;
 use std::sync::Arc;
 
 pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
@@ -82,7 +82,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     };
     if machine.has_firewall {
         let (open, addresses) = (disk.open_ports.clone(), [host.address.clone()].into());
-        facts.firewall = etcd_ha::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };
+        facts.firewall = model::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };
     }
     if !facts.tls.revoked.is_empty() {
         facts.tls.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);

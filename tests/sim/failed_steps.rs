@@ -8,8 +8,8 @@ use crate::runner::Runner;
 use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
 use common::error::ExitStatus;
-use etcd_ha::host::Stage;
-use etcd_ha::operations::{Data, RestoreEnd};
+use model::host::Stage;
+use operations::{Data, RestoreEnd};
 use std::cell::RefCell;
 
 const OUTAGE_IS_ENDED: u8 = 31;

@@ -2,7 +2,7 @@
 
 use crate::machine::Time;
 use crate::site::{Event, Site};
-use etcd_ha::cluster::health::quorum;
+use model::cluster::health::quorum;
 
 /// When a fault starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The PKI folder on the controller. Each of its states comes from a real folder.
 
 use crate::host_files::{MAX_HOSTS, Variant, address, name};
-use etcd_ha::desired::sha256;
-use etcd_ha::tasks::ChangePki;
+use model::desired::sha256;
+use operations::tasks::ChangePki;
 use pki::{ClientRequest, KeyAlgorithm, Member, Pki, Settings, Stage, Subject, Trusted};
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;

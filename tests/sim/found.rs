@@ -5,9 +5,9 @@
 use crate::act::Step;
 use crate::machine::Machine;
 use crate::site::Site;
-use etcd_ha::cluster::adopted::recognized;
-use etcd_ha::host::{FOUND, HostFacts, Started, digest_of, is_ours};
-use etcd_ha::inventory::Host;
+use model::cluster::adopted::recognized;
+use model::host::{FOUND, HostFacts, Started, digest_of, is_ours};
+use model::inventory::Host;
 
 impl Machine {
     /// Whether the member is a pod whose temporary manifest lets it start without data.

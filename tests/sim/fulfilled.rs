@@ -8,8 +8,8 @@ use crate::ledger::has_undone_last_deploy;
 use crate::runner::Runner;
 use crate::site::Site;
 use etcd::identity::ClusterId;
-use etcd_ha::host::Stage;
-use etcd_ha::operations::{CertificateAction, Data};
+use model::host::Stage;
+use operations::{CertificateAction, Data};
 
 /// A site before and after a command, and the hosts of its inventory afterwards.
 struct Change<'a> {

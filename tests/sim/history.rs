@@ -10,8 +10,8 @@ use crate::scenario::{Order, PlaybookKind, Scenario};
 use crate::shared::{Clock, Shared};
 use crate::site::Site;
 use common::error::{ExitStatus, Explain, line};
-use etcd_ha::cluster::health::quorum;
-use etcd_ha::engine::Run;
+use model::cluster::health::quorum;
+use operations::engine::Run;
 use std::cell::RefCell;
 use std::time::Duration;
 

@@ -36,7 +36,7 @@
 
 use crate::machine::Time;
 use crate::site::Site;
-use etcd_ha::cluster::health::quorum;
+use model::cluster::health::quorum;
 
 /// The maximum age of the members' answers when a member is taken down, in milliseconds. The controller cannot know of
 /// failures after the answers.

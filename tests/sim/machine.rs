@@ -7,7 +7,7 @@ use crate::host_files::{HostFiles, Release, Text};
 use crate::restoring::Restores;
 use crate::trust::Cas;
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::host::{FOUND, HostFacts, OtherHost, SpecRecord, digest_of};
+use model::host::{FOUND, HostFacts, OtherHost, SpecRecord, digest_of};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -88,7 +88,7 @@ pub struct Disk {
     /// The hosts that restores have left out.
     pub left_out: Vec<OtherHost>,
     pub restores: Restores,
-    pub open_ports: std::collections::BTreeSet<etcd_ha::host::OpenPort>,
+    pub open_ports: std::collections::BTreeSet<model::host::OpenPort>,
     pub pki_record: pki::Record,
     pub extras: Extras,
 }

@@ -9,10 +9,10 @@ use crate::network::Url;
 use crate::site::Site;
 use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::cluster::health::quorum;
-use etcd_ha::desired::Founding;
-use etcd_ha::desired::config::value_of;
-use etcd_ha::inventory::PeerScheme;
+use model::cluster::health::quorum;
+use model::desired::Founding;
+use model::desired::config::value_of;
+use model::inventory::PeerScheme;
 use std::cell::OnceCell;
 
 /// The shared state of a cluster.
@@ -207,7 +207,7 @@ impl Site {
                 let report = leader.and_then(|leader| self.report(leader, false).ok());
                 let version = report.and_then(|report| report.status.version.parse().ok());
                 let is_lenient =
-                    version.is_some_and(|it| etcd_ha::cluster::gate::adds_members_despite_absent_voters(&it));
+                    version.is_some_and(|it| model::cluster::gate::adds_members_despite_absent_voters(&it));
                 if connected < voters.len() && !(is_lenient && connected >= quorum(voters.len() + 1)) {
                     return Err("etcdserver: unhealthy cluster");
                 }

@@ -1,5 +1,5 @@
 //! Tests the simulation itself: each mutant breaks etcd-ha in one place, and one of its invariants has to detect
-//! this.
+//! this. Each mutant has a known history. With `ETCD_HA_SIM_SEARCH=1`, which the full tier sets, a search has to find one.
 
 use crate::combinations::run_combination;
 use crate::diagnoses::run_diagnosis;
@@ -12,26 +12,26 @@ use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::shared::Decided;
 use crate::trust::run_rotation;
-use crate::{Play, search};
+use crate::{Play, from_environment, search};
 use common::error::ExitStatus;
-use etcd_ha::cluster::bootstrap::{Found, membership};
-use etcd_ha::cluster::gate::{Closed, Gate, GateInput, MAX_LAG, Margin, gate};
-use etcd_ha::cluster::health::{AccessDenial, quorum};
-use etcd_ha::cluster::own_writes::OwnWrites;
-use etcd_ha::cluster::{Change, Cluster};
-use etcd_ha::desired::Founding;
-use etcd_ha::desired::config::{CLUSTER_ID, value_of};
-use etcd_ha::diagnosis::cause::Cause;
-use etcd_ha::diagnosis::command::{Command, Source};
-use etcd_ha::diagnosis::finding::Finding;
-use etcd_ha::diagnosis::remedy::{Fix, Remedy};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::host::HostFacts;
-use etcd_ha::host::facts::{PathProblems, Service, TlsFiles};
-use etcd_ha::operations::{
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::finding::Finding;
+use diagnosis::remedy::{Fix, Remedy};
+use hosts::fleet::TaskError;
+use model::cluster::bootstrap::{Found, membership};
+use model::cluster::gate::{Closed, Gate, GateInput, MAX_LAG, Margin, gate};
+use model::cluster::health::{AccessDenial, quorum};
+use model::cluster::own_writes::OwnWrites;
+use model::cluster::{Change, Cluster};
+use model::desired::Founding;
+use model::desired::config::{CLUSTER_ID, value_of};
+use model::host::HostFacts;
+use model::host::facts::{PathProblems, Service, TlsFiles};
+use operations::playbook::{Playbook, Tasks};
+use operations::{
     CertificateAction, Data, Evidence, Halt, Intent, Next, NextPassFn, Pass, Request, Step, TakeOver, next_pass,
 };
-use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
 /// The maximum number of histories until a mutant is detected.
@@ -39,7 +39,7 @@ const MAX_HISTORIES: u64 = 10_000;
 
 struct Mutant {
     what: &'static str,
-    /// The first seed to try. If many histories do not detect the mutant, it is close to one that does, which saves minutes.
+    /// The seed of a history that detects the mutant. If a change of the program has altered that history, later ones are tried.
     from: u64,
     apply: fn(&mut Runner),
     /// The invariants that can detect it.
@@ -429,7 +429,8 @@ fn partial(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Nex
 
 fn detect(play: Play, mutants: impl IntoIterator<Item = Mutant>) {
     for Mutant { what, from, apply, invariants } in mutants {
-        let violation = search(play, from, MAX_HISTORIES, || {
+        let first_seed = if from_environment("ETCD_HA_SIM_SEARCH") == Some(1) { 1 } else { from };
+        let violation = search(play, first_seed, MAX_HISTORIES, || {
             let mut runner = Runner::new();
             apply(&mut runner);
             runner

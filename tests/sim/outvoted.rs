@@ -7,12 +7,12 @@ use crate::random::Random;
 use crate::runner::Runner;
 use crate::sequence::Sequence;
 use crate::site::Site;
+use diagnosis::remedy::Remedy;
 use etcd::api::KeyHash;
-use etcd_ha::cluster::compare::{Answer, Comparison};
-use etcd_ha::cluster::health::{ClusterHealth, Findings};
-use etcd_ha::cluster::own_writes::{Effort, OwnWrites, Sides, Suspect};
-use etcd_ha::diagnosis::remedy::Remedy;
-use etcd_ha::operations::Data;
+use model::cluster::compare::{Answer, Comparison};
+use model::cluster::health::{ClusterHealth, Findings};
+use model::cluster::own_writes::{Effort, OwnWrites, Sides, Suspect};
+use operations::Data;
 
 pub fn has_own_writes(site: &Site, place: usize) -> bool {
     site.machines[place].disk.data.as_ref().is_some_and(|data| data.has_own_writes)

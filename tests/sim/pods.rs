@@ -8,11 +8,11 @@ use crate::act::Step;
 use crate::machine::{Machine, Time};
 use crate::restoring::RestoreStep;
 use crate::site::{Event, Site};
-use etcd_ha::cluster::HostNode;
-use etcd_ha::cluster::pods::build_join_file;
-use etcd_ha::host::{ApiServer, HostFacts, Manifest, Stage, StaticPod};
-use etcd_ha::inventory::Host;
-use etcd_ha::tasks::{HostTaskKind, may_host_return_manifests};
+use model::cluster::HostNode;
+use model::cluster::pods::build_join_file;
+use model::host::{ApiServer, HostFacts, Manifest, Stage, StaticPod};
+use model::inventory::Host;
+use operations::tasks::{HostTaskKind, may_host_return_manifests};
 
 /// No API server sees an empty or unverified member, and none stays stopped.
 pub const API_SERVERS: u8 = 30;

@@ -10,12 +10,12 @@ use crate::runner::Runner;
 use crate::screens::Reader;
 use crate::sequence::{Sequence, take_backup};
 use common::error::{ExitStatus, Explain as _, line};
-use etcd_ha::diagnosis::cause::Cause;
-use etcd_ha::diagnosis::command::{Command as Printed, Source};
-use etcd_ha::diagnosis::finding::Finding;
-use etcd_ha::diagnosis::remedy::Remedy;
-use etcd_ha::engine::{Failure, RaisedBy};
-use etcd_ha::operations::{Evidence, Request, verify};
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command as Printed, Source};
+use diagnosis::finding::Finding;
+use diagnosis::remedy::Remedy;
+use operations::engine::{Failure, RaisedBy};
+use operations::{Evidence, Request, verify};
 
 /// Consecutive seeds go through all faults.
 pub fn run_comparison(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {

@@ -4,9 +4,9 @@ use crate::command::{Command, is_restoring, serves_on};
 use crate::outvoted::{has_own_writes, has_unrelated_data};
 use crate::site::Site;
 use common::error::ExitStatus;
-use etcd_ha::cluster::Cluster;
-use etcd_ha::cluster::health::Verdict;
-use etcd_ha::cluster::problem::Problem;
+use model::cluster::Cluster;
+use model::cluster::health::Verdict;
+use model::cluster::problem::Problem;
 
 /// The beginnings of the printed choices that replace the cluster's data.
 const LOSSY: [&str; 2] = ["choice: `etcd-ha recover ", "choice: `etcd-ha restore "];

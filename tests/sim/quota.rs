@@ -5,7 +5,7 @@
 
 use crate::site::Site;
 use etcd::options::DEFAULT_QUOTA_BYTES;
-use etcd_ha::cluster::space::quota_in_file;
+use model::cluster::space::quota_in_file;
 
 /// The sizes of a database that has only the live keys, in bytes.
 const SMALL_FILE: u64 = 25_000;

@@ -12,9 +12,9 @@ use crate::quota::{measure_file, measure_pages_in_use, raise_alarm_if_full};
 use crate::site::{Event, Site};
 use etcd::api::{Alarm, CallError, NOSPACE, Report, Status};
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::cluster::gate::MAX_LAG;
-use etcd_ha::desired::Founding;
-use etcd_ha::desired::config::{CLUSTER_ID, value_of};
+use model::cluster::gate::MAX_LAG;
+use model::desired::Founding;
+use model::desired::config::{CLUSTER_ID, value_of};
 use std::cell::OnceCell;
 use std::time::Duration;
 

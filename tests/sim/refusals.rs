@@ -10,9 +10,9 @@ use crate::runner::Runner;
 use crate::screens::Reader;
 use crate::sequence::{Sequence, take_backup};
 use common::error::{ExitStatus, Explain as _};
-use etcd_ha::diagnosis::command::Command as Printed;
-use etcd_ha::fleet::TaskError;
-use etcd_ha::operations::{Data, NotStarted, Request};
+use diagnosis::command::Command as Printed;
+use hosts::fleet::TaskError;
+use operations::{Data, NotStarted, Request};
 
 /// Consecutive seeds go through all faults. Some histories have a second one.
 pub fn run_refusal(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {

@@ -3,10 +3,10 @@
 use crate::host_files::name;
 use crate::scenario::{Order, PlaybookKind};
 use common::error::Error;
-use etcd_ha::desired::upgrade::Choice;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{Intent, NamedHost, NotStarted, Outcome, Pass, Remark, Request, TakeOver, User};
-use etcd_ha::playbook::Playbook;
+use model::desired::upgrade::Choice;
+use model::inventory::Inventory;
+use operations::playbook::Playbook;
+use operations::{Intent, NamedHost, NotStarted, Outcome, Pass, Remark, Request, TakeOver, User};
 use std::sync::Arc;
 
 impl Order {

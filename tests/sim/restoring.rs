@@ -8,12 +8,12 @@ use crate::machine::{Data, Disk};
 use crate::member_list::{Cluster, founders};
 use crate::site::Site;
 use data_encoding::BASE64;
-use etcd_ha::cluster::HostNode;
-use etcd_ha::cluster::restore::Action;
-use etcd_ha::desired::Founding;
-use etcd_ha::desired::next_record::Occasion;
-use etcd_ha::host::{HostFacts, HostRestore, RestoreRecord, Stage};
-use etcd_ha::tasks::{HostTaskKind, UndoMethod};
+use model::cluster::HostNode;
+use model::cluster::restore::Action;
+use model::desired::Founding;
+use model::desired::next_record::Occasion;
+use model::host::{HostFacts, HostRestore, RestoreRecord, Stage};
+use operations::tasks::{HostTaskKind, UndoMethod};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -8,8 +8,8 @@ use crate::invariants::Violation;
 use crate::random::Random;
 use crate::runner::Runner;
 use crate::sequence::Sequence;
-use etcd_ha::cluster::last_deploy::unix_millis;
-use etcd_ha::operations::CertificateAction;
+use model::cluster::last_deploy::unix_millis;
+use operations::CertificateAction;
 
 const HOSTS: usize = 4;
 

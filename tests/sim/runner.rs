@@ -9,17 +9,17 @@ use crate::scenario::{PlaybookKind, playbook};
 use crate::shared::{Clock, DecideMembership, Shared, ShowFacts};
 use crate::site::{Controller, Site};
 use common::error::{ExitStatus, Explain, line};
+use diagnosis::finding::Finding;
 use etcd::identity::ClusterId;
-use etcd_ha::cluster::bootstrap::membership;
-use etcd_ha::cluster::gate::{GateFn, gate};
-use etcd_ha::desired::Membership;
-use etcd_ha::desired::config::{CLUSTER_ID, value_of};
-use etcd_ha::diagnosis::finding::Finding;
-use etcd_ha::engine::Run;
-use etcd_ha::inventory::{Host, Inventory};
-use etcd_ha::operations::{Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
-use etcd_ha::playbook::Playbook;
-use etcd_ha::report::Reporter;
+use model::cluster::bootstrap::membership;
+use model::cluster::gate::{GateFn, gate};
+use model::desired::Membership;
+use model::desired::config::{CLUSTER_ID, value_of};
+use model::inventory::{Host, Inventory};
+use operations::engine::Run;
+use operations::playbook::Playbook;
+use operations::{Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
+use report::Reporter;
 use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
 use std::future::Future as _;
@@ -110,7 +110,7 @@ impl Runner {
             gate: self.gate,
             next_pass: self.next_pass,
         };
-        let mut work = pin!(etcd_ha::operations::run(request, &mut sim, user, &settings));
+        let mut work = pin!(operations::run(request, &mut sim, user, &settings));
         let mut limit = pin!(tokio::time::sleep(TIME_LIMIT));
         let ended = std::future::poll_fn(|context| {
             let ended = work.as_mut().poll(context);

@@ -6,7 +6,7 @@ use crate::machine::{Bad, Data, Time};
 use crate::random::Random;
 use crate::site::Site;
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::playbook::{Playbook, embedded};
+use operations::playbook::{Playbook, embedded};
 use std::sync::OnceLock;
 use std::time::Duration;
 

@@ -9,14 +9,14 @@ use crate::sequence::{Sequence, take_backup};
 use crate::site::Controller;
 use crate::style::{exit_of, steps};
 use common::error::{Error, Explain as _, line};
-use etcd_ha::cluster::Needs;
-use etcd_ha::diagnosis::explain::Explanation;
-use etcd_ha::diagnosis::observation::{Upkeep, hosts_to_relay};
-use etcd_ha::diagnosis::status::{data, table};
-use etcd_ha::diagnosis::{ClusterStatus, Details, Observation, diagnose};
-use etcd_ha::host::OtherHost;
-use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, Request, User};
-use etcd_ha::report::{Event, Style};
+use diagnosis::explain::Explanation;
+use diagnosis::observation::{Upkeep, hosts_to_relay};
+use diagnosis::status::{data, table};
+use diagnosis::{ClusterStatus, Details, Observation, diagnose};
+use model::cluster::Needs;
+use model::host::OtherHost;
+use operations::{NotStarted, Outcome, Pass, Remark, Request, User};
+use report::{Event, Style};
 use std::cell::RefCell;
 
 const COLUMNS: usize = 80;
@@ -93,7 +93,7 @@ impl Sequence<'_> {
         text.extend(ended.iter().flat_map(steps).map(|step| format!("plan: {step}\n")));
         for failure in ended.iter().flat_map(|outcome| &outcome.run.failures) {
             text += &format!("error: {}\n{}\n", line(&failure.source), failure.hint().unwrap_or_default());
-            let outcome = etcd_ha::report::Outcome::Failed { error: line(&failure.source), hint: failure.hint() };
+            let outcome = report::Outcome::Failed { error: line(&failure.source), hint: failure.hint() };
             let event = Event::TaskFinished {
                 host: failure.host.clone(),
                 task: failure.task.as_str().into(),
@@ -101,7 +101,7 @@ impl Sequence<'_> {
                 title: None,
                 seconds: 0.0,
             };
-            json += &etcd_ha::report::json(&serde_json::to_value(event).unwrap());
+            json += &report::json(&serde_json::to_value(event).unwrap());
         }
         (format!("{text}exit code {}\n", exit_of(&ended).code()), json)
     }
@@ -126,7 +126,7 @@ fn screens(runner: &Runner, size: usize, names: &[&str]) -> Screens {
         let (repair, events) = sequence.twin().preview_repair().await;
         screens.text =
             [table::of(&status, false, Style::default(), COLUMNS), explanation.text(COLUMNS, Style::default()), repair];
-        screens.json = [etcd_ha::report::json(&data::of(&status)), explanation.json(), events];
+        screens.json = [report::json(&data::of(&status)), explanation.json(), events];
     });
     assert_eq!(violation.map(|violation| violation.what), None, "{names:?}");
     screens

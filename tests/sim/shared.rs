@@ -1,15 +1,15 @@
 //! What all runs of a history share: its time, and the functions that a mutant replaces.
 
 use crate::machine::Time;
-use etcd_ha::cluster::bootstrap::{BootstrapError, Found};
-use etcd_ha::desired::{Founding, Membership};
-use etcd_ha::host::HostFacts;
+use model::cluster::bootstrap::{BootstrapError, Found};
+use model::desired::{Founding, Membership};
+use model::host::HostFacts;
 use std::sync::Arc;
 use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::time::Instant;
 
-/// Decides which cluster the members form, like [`etcd_ha::cluster::bootstrap::membership`].
+/// Decides which cluster the members form, like [`model::cluster::bootstrap::membership`].
 pub type DecideMembership = fn(&[Found], Founding) -> Decided;
 pub type Decided = Result<Membership, Vec<BootstrapError>>;
 /// Changes the facts about a host before tasks see them.

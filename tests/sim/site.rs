@@ -11,7 +11,7 @@ use crate::ledger::Ledger;
 use crate::machine::{Bad, Machine, Phase, Process, Stage, Time};
 use crate::member_list::Cluster;
 use crate::random::Random;
-use etcd_ha::operations::Snapshot;
+use operations::Snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::rc::Rc;
@@ -127,7 +127,7 @@ pub struct Controller {
     /// Its last failure, with the hint.
     pub advice: String,
     /// What it has said about a restore that failed after the stop.
-    pub failed_restore: Option<etcd_ha::operations::FailedRestore>,
+    pub failed_restore: Option<operations::FailedRestore>,
     /// The number of changes that it made.
     pub changes: usize,
     /// The cluster that has acknowledged the keys of a put-back.
@@ -300,7 +300,7 @@ impl Site {
         machine.last_pid += 1;
         let pid = machine.last_pid + 100 * place as u32;
         let files = if machine.has_old_unit() {
-            machine.disk.generations.get(etcd_ha::host::FOUND)
+            machine.disk.generations.get(model::host::FOUND)
         } else {
             machine.disk.files()
         };

@@ -1,9 +1,9 @@
 //! How the user runs a command, and what a preview promises about the run.
 
 use common::error::{ExitStatus, Explain as _};
-use etcd_ha::cluster::Change;
-use etcd_ha::diagnosis::remedy::Fix;
-use etcd_ha::operations::{NotStarted, Outcome, Step};
+use diagnosis::remedy::Fix;
+use model::cluster::Change;
+use operations::{NotStarted, Outcome, Step};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

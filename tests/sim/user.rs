@@ -6,7 +6,7 @@ use crate::found::agree_to_takeover;
 use crate::site::Site;
 use crate::style::{Style, steps};
 use common::error::Error;
-use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, User};
+use operations::{NotStarted, Outcome, Pass, Remark, User};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 

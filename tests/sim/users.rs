@@ -3,11 +3,11 @@
 use crate::controller::Sim;
 use crate::site::Site;
 use etcd::users::{AuthRequest, ROOT};
-use etcd_ha::cluster::Cluster;
-use etcd_ha::engine::World as _;
-use etcd_ha::fleet::TaskError;
-use etcd_ha::tasks::ApplyUsers;
-use etcd_ha::users::{UserAction, UserSurvey, name_job_user};
+use hosts::fleet::TaskError;
+use model::cluster::Cluster;
+use model::users::{UserAction, UserSurvey, name_job_user};
+use operations::engine::World as _;
+use operations::tasks::ApplyUsers;
 
 pub fn survey_users(site: &Site) -> UserSurvey {
     let mut table = site.users.clone();

@@ -11,7 +11,7 @@ const PLAIN: &str = "begin a snapshot";
 
 fn move_away(site: &Site) {
     let rustc = Path::new(env!("CARGO")).with_file_name("rustc");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/tools/slow_link.rs");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tools/slow_link.rs");
     shell(&site.path(""), &format!("'{}' --edition 2024 -O '{source}' -o slow_link", rustc.display()));
     site.lab.run(&["far", site.path("slow_link").to_str().unwrap()]);
 }

@@ -4,8 +4,7 @@ use crate::members::{Members, node};
 use crate::site::{Inventory, RELAYED, Ran, Site};
 use crate::waiting::{eventually, nothing_left};
 use common::testing::is_timed;
-use etcd_ha::files::load_inventory;
-use etcd_ha::host::{Connection, Password};
+use hosts::host::{Connection, Password};
 use ssh::Connector;
 use std::fs;
 use std::process::{Command, Stdio};
@@ -318,7 +317,8 @@ fn exec_leaves_no_processes(site: &Site) {
 
 /// A held process keeps running until the hold or the connection ends.
 async fn held_processes_end_with_the_connection(site: &Site) {
-    let inventory = load_inventory(&site.path("lab.yaml")).unwrap();
+    let file = site.path("lab.yaml");
+    let inventory = model::inventory::Inventory::parse(&file, &fs::read_to_string(&file).unwrap(), None).unwrap();
     let password = Arc::new(Password::new(zeroize::Zeroizing::new(PASSWORD.to_owned())));
     for (number, host) in (1..).zip(&inventory.hosts) {
         let marks = || site.lab.read(&node(number), "ls /run/held* 2>/dev/null || true");

@@ -7,6 +7,7 @@ mod queries;
 
 use crate::fixture::Lab;
 use crate::members::{Members, node};
+use crate::program::program;
 use crate::site::{Ran, Site};
 use crate::versions::{default_version, late_3_5, newest_of, version_of};
 use std::cell::RefCell;
@@ -152,7 +153,7 @@ pub fn the_main_commands_work_on_hardened_hosts() {
 /// clap writes a manual page for each subcommand. Those that log in to a host have `--ask-pass`.
 pub fn every_subcommand_that_reaches_a_host_has_a_step() {
     let folder = tempfile::tempdir().unwrap();
-    let pages = Command::new(env!("CARGO_BIN_EXE_etcd-ha")).args(["man", "--dir"]).arg(folder.path()).output().unwrap();
+    let pages = Command::new(program()).args(["man", "--dir"]).arg(folder.path()).output().unwrap();
     let mut commands = BTreeSet::new();
     for page in String::from_utf8(pages.stdout).unwrap().lines() {
         let text = std::fs::read_to_string(page).unwrap().replace("\\-", "-");

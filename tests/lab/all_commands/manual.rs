@@ -5,13 +5,13 @@
 
 use crate::adoption::existing;
 use crate::fixture::{release_url, releases};
+use crate::program::{REPOSITORY, program};
 use crate::site::{Inventory, Site};
 use crate::versions::upgrade_path;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const MARKER: &str = "<!-- recorded ";
 /// Pages have the addresses of the demo.
 const NETWORK: &str = "10.19.0.";
@@ -26,7 +26,7 @@ fn upgrade_versions() -> [String; 2] {
 
 /// Returns the version of etcd in `inventories/lab.yaml`. Readers of the tutorial deploy that file, so the recorded output needs its version.
 fn read_tutorial_version() -> String {
-    let inventory = fs::read_to_string(Path::new(ROOT).join("inventories/lab.yaml")).unwrap();
+    let inventory = fs::read_to_string(Path::new(REPOSITORY).join("inventories/lab.yaml")).unwrap();
     let version = inventory.lines().find_map(|line| line.strip_prefix("  version: "));
     version.unwrap().to_owned()
 }
@@ -60,9 +60,9 @@ fn run(site: &Site, line: &str) -> String {
     };
     let (network, user) = (format!("10.19.{}.", site.lab.id()), site.command(""));
     let login = format!("etcd-ha adopt --identity {} --known-hosts known_hosts", site.lab.identity().display());
-    let programs = Path::new(env!("CARGO_BIN_EXE_etcd-ha")).parent().unwrap().display();
+    let programs = program().parent().unwrap().display();
     let script = format!(
-        "exec 2>&1; PATH='{programs}':$PATH:'{ROOT}/tests/lab'\n{}",
+        "exec 2>&1; PATH='{programs}':$PATH:'{REPOSITORY}/tests/lab'\n{}",
         line.replace(NETWORK, &network).replace("etcd-ha adopt", &login)
     );
     let mut command = Command::new("sh");
@@ -84,7 +84,7 @@ fn run(site: &Site, line: &str) -> String {
 
 /// Returns the page with the present output.
 fn record(page: &str) -> String {
-    let (path, site) = (Path::new(ROOT).join("docs").join(page), site_for(page));
+    let (path, site) = (Path::new(REPOSITORY).join("docs").join(page), site_for(page));
     let (mut text, mut is_inside) = (String::new(), false);
     for line in fs::read_to_string(&path).unwrap().lines() {
         let command = line.strip_prefix("$ ").filter(|_| is_inside);
@@ -113,7 +113,7 @@ pub fn the_tutorial_works() {
 
 /// `ETCD_HA_PAGES` names the only pages to run.
 fn guides(is_chosen: fn(&str) -> bool) {
-    let files = fs::read_dir(Path::new(ROOT).join("docs")).unwrap().flatten();
+    let files = fs::read_dir(Path::new(REPOSITORY).join("docs")).unwrap().flatten();
     let marked = files.filter(|file| fs::read_to_string(file.path()).is_ok_and(|text| text.contains(MARKER)));
     let mut pages: Vec<String> = marked
         .map(|file| file.file_name().into_string().unwrap())

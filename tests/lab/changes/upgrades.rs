@@ -2,16 +2,20 @@
 
 use crate::fixture::{release_url, releases};
 use crate::members::{HEALTH, Members, node};
+use crate::program::REPOSITORY;
 use crate::site::{HostState, Inventory, Site, shell};
 use crate::versions::{at_hand, chosen_of, late_3_5, newest_of, version_of};
 use crate::waiting::eventually;
-use etcd_ha::playbook::embedded;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
+
+fn deploy_playbook() -> String {
+    fs::read_to_string(format!("{REPOSITORY}/playbooks/deploy.yaml")).unwrap()
+}
 
 /// Checks that every member runs this version.
 #[track_caller]
@@ -129,7 +133,7 @@ pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
     inventory.version = old;
     site.write(&inventory);
     site.run("deploy").exits(0);
-    let own = embedded("deploy").unwrap().replace("tasks: [take_raft_snapshots]", "tasks: [health]");
+    let own = deploy_playbook().replace("tasks: [take_raft_snapshots]", "tasks: [health]");
     site.write_file("own.yaml", &own);
     inventory.version = marking;
     site.write(&inventory);
@@ -141,7 +145,7 @@ pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
     let next = newest.unwrap_or(Version::new(3, 6, 14));
     if has_next {
         // Without the check, the first member with 3.6 turns others away. It is rolled back at once.
-        let unchecked = embedded("deploy").unwrap().replace("[preflight, ", "[");
+        let unchecked = deploy_playbook().replace("[preflight, ", "[");
         site.write_file("unchecked.yaml", &unchecked);
         site.write(&Inventory { version: next.to_string(), ..inventory.clone() });
         let ran = site.run("deploy --playbook unchecked.yaml --one-pass --probe").exits(6).served_clients();

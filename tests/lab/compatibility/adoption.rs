@@ -25,7 +25,7 @@ const WRITER: &str = "n=0; while [ ! -e /run/enough ]; do n=$((n + 1)); \
 /// A site without an inventory, whose hosts run a cluster with this layout.
 pub fn existing(site: Site, layout: &str, version: Option<&str>) -> Site {
     fs::remove_file(site.path("lab.yaml")).unwrap();
-    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/existing"));
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/existing"));
     let output = command
         .arg(layout)
         .arg(site.path("given"))

@@ -1,6 +1,7 @@
 //! `backup`, and the backups that the members take by themselves.
 
 use crate::members::{Members, node};
+use crate::program::program;
 use crate::s3::{S3, SECRET};
 use crate::site::{Inventory, Ran, Site, files_below, shell};
 use crate::waiting::eventually;
@@ -31,7 +32,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     assert_eq!(site.run("backup diff latest").exits(0).stdout, "deleted  a/1\nchanged  a/2\nadded    c\n");
     assert_eq!(site.run("backup get latest --prefix a/").exits(0).stdout, "a/1\none\na/2\ntwo\n");
     site.run("backup get latest b").exits(1).says(&["no key `b`"]);
-    let put_back = format!("backup get latest a/1 | '{}' etcdctl put a/1", env!("CARGO_BIN_EXE_etcd-ha"));
+    let put_back = format!("backup get latest a/1 | '{}' etcdctl put a/1", program().display());
     site.run_printed_line(&put_back).exits(0);
     assert_eq!(site.run("backup diff latest --prefix a/1").exits(0).stdout, "");
 
@@ -58,7 +59,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
         site.run(&format!("backup verify {file}")).exits(4).says(&[reason]);
         site.run(&format!("restore {file} --yes-restore lab")).exits(4).says(&[reason]);
     }
-    let other = concat!(env!("CARGO_MANIFEST_DIR"), "/crates/etcd/src/snapshot/etcd-3.5.16.db");
+    let other = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/etcd/src/snapshot/etcd-3.5.16.db");
     site.run(&format!("restore {other} --yes-restore lab")).exits(4).says(&["a backup of another cluster"]);
     site.run(&format!("restore {other} --other-cluster --dry-run")).exits(0);
 

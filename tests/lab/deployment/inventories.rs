@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 pub fn prod_yaml_can_be_deployed_unchanged() {
     let site = Site::up(3);
-    let text = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/inventories/prod.yaml")).unwrap();
+    let text = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../inventories/prod.yaml")).unwrap();
     // Use the network of this lab, not that of lab 0, which belongs to the user.
     let here = site.lab.address(1).replace(".55", ".");
     assert!(text.contains("10.19.0.55") && text.contains("/app/etcddata"));

@@ -1,6 +1,7 @@
 //! The packages of a release, installed.
 
 use crate::fixture::Lab;
+use crate::program::{REPOSITORY, program};
 use crate::site::shell;
 use std::fs;
 use std::path::Path;
@@ -16,11 +17,11 @@ const FILES: [&str; 4] = [
 
 pub fn the_deb_and_the_rpm_can_be_installed_and_removed() {
     let folder = tempfile::tempdir().unwrap();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(REPOSITORY);
     // With its debug information, the binary is five times as large.
     let script = format!(
         "set -e; strip -o etcd-ha {}; mkdir a root; {packages} etcd-ha a",
-        env!("CARGO_BIN_EXE_etcd-ha"),
+        program().display(),
         packages = root.join("packaging/packages").display(),
     );
     shell(folder.path(), &script);

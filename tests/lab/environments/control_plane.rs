@@ -43,7 +43,7 @@ impl<'a> Kubernetes<'a> {
 
     #[track_caller]
     fn script(&self, command: &str, arguments: &[&str]) -> String {
-        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/kubernetes"));
+        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/kubernetes"));
         script.args([command, &self.node]).args(arguments).env("LAB_ID", self.site.lab.id().to_string());
         let output = script.output().unwrap();
         assert!(output.status.success(), "{output:?}");

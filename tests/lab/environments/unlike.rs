@@ -2,6 +2,7 @@
 
 use crate::fixture::programs;
 use crate::members::{Members, node};
+use crate::program::program;
 use crate::s3::S3;
 use crate::site::{Inventory, Ran, Running, Site, shell};
 use crate::waiting::eventually;
@@ -63,7 +64,7 @@ fn inventory(site: &Site, s3: &S3<'_>) -> Inventory {
 /// Runs the program under `nohup` on a machine without /proc, and hangs up after it has begun.
 fn run_without_proc(site: &Site, words: &str) -> Ran {
     let (inner, mut command) = (site.command(""), Command::new("unshare"));
-    let line = format!("umount -l /proc; exec nohup '{}' {words} -i lab.yaml -v", env!("CARGO_BIN_EXE_etcd-ha"));
+    let line = format!("umount -l /proc; exec nohup '{}' {words} -i lab.yaml -v", program().display());
     command.args(["--mount", "sh", "-ec", &line]).current_dir(site.path("")).env_clear();
     command.envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -138,7 +138,7 @@ fn default_limit() -> u64 {
 /// Reads and checks the whole catalogue.
 pub fn catalogue() -> Vec<Kind> {
     let parse = |name: &&str| -> Kind {
-        let path = format!("{}/tests/lab/faults/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/{name}.yaml", super::CATALOGUE_FOLDER);
         let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
         serde_saphyr::from_str(&text).unwrap_or_else(|error| panic!("{path}: {error}"))
     };

@@ -9,6 +9,8 @@ mod walk;
 use data::Scene;
 pub use results::publish;
 
+const CATALOGUE_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/faults");
+
 pub fn before_the_first_deploy<const PART: usize>() {
     walk::walk(Scene::Fresh, PART);
 }

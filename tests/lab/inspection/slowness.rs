@@ -26,7 +26,7 @@ fn now() -> String {
 
 /// Runs `tests/lab/slow`.
 fn slow(site: &Site, words: &str) {
-    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/slow"));
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/slow"));
     let output = command.args(words.split(' ')).env("LAB_ID", site.lab.id().to_string()).output().unwrap();
     assert!(output.status.success(), "{words}: {output:?}");
 }

@@ -49,7 +49,7 @@ pub fn two_dead_hosts_of_five_are_replaced_in_a_full_cluster() {
 
     // A full database does not block the replacements either. The first exit status depends on etcd's version.
     site.lab.read("node01", &fill);
-    let joins_at_once = etcd_ha::cluster::gate::adds_members_despite_absent_voters(&site.version.parse().unwrap());
+    let joins_at_once = model::cluster::gate::adds_members_despite_absent_voters(&site.version.parse().unwrap());
     run_printed_replacement(&site, 6).exits(if joins_at_once { 0 } else { 3 });
     run_printed_replacement(&site, 7).exits(0);
     site.run("repair").exits(0).is_healthy(5);

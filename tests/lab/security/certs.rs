@@ -16,7 +16,7 @@ use std::time::Duration;
 fn client_shell(site: &Site, etcdctl: &Path, script: &str) -> (bool, String) {
     let mut command = Command::new("sh");
     command.args(["-c", script]).current_dir(site.path("")).env_clear();
-    let program = Path::new(env!("CARGO_BIN_EXE_etcd-ha")).parent().unwrap();
+    let program = crate::program::program().parent().unwrap();
     let path = format!("{}:{}:/usr/bin:/bin", etcdctl.parent().unwrap().display(), program.display());
     let output = command.env("PATH", path).env("XDG_STATE_HOME", site.path("state")).output().unwrap();
     let text = [output.stdout, output.stderr].concat();

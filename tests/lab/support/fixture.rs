@@ -70,7 +70,7 @@ pub fn release_url(folder: &Path) -> String {
 }
 
 fn script(name: &str) -> Command {
-    let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab").join(name));
+    let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join(name));
     command.stdin(Stdio::null());
     command
 }

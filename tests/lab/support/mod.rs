@@ -3,6 +3,7 @@
 pub mod fixture;
 pub mod members;
 pub mod prepared;
+pub mod program;
 pub mod s3;
 pub mod site;
 pub mod terminal;

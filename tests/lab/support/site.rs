@@ -144,7 +144,7 @@ impl Site {
 
     /// The program or, with a profile, a script that runs it on the profile's controller.
     pub fn program(&self) -> PathBuf {
-        let program = env!("CARGO_BIN_EXE_etcd-ha");
+        let program = crate::program::program();
         if self.lab.profile().is_empty() {
             return program.into();
         }
@@ -152,11 +152,12 @@ impl Site {
         if !path.exists() {
             let script = format!(
                 "#!/bin/sh\nchown -Rf --reference '{lab}/home' '{site}'\n\
-                 LAB_BASE='{base}' LAB_ID={id} exec '{source}/tests/lab/lab' controller '{program}' \"$@\"\n",
+                 LAB_BASE='{base}' LAB_ID={id} exec '{source}/lab' controller '{program}' \"$@\"\n",
                 lab = self.lab.folder().display(),
                 site = self.folder.path().display(),
                 base = crate::fixture::base().display(),
                 id = self.lab.id(),
+                program = program.display(),
                 source = env!("CARGO_MANIFEST_DIR")
             );
             // A file that this process writes could be open in a child of another thread, and then not be executed.

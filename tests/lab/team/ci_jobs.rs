@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/team");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/team");
 /// The secrets that `docs/ci.md` gives to every environment.
 const PLAN_SECRETS: [&str; 2] = ["SSH_KEY", "MEMBER_S3_CREDENTIALS"];
 /// The secrets that only jobs on the main branch get.

@@ -16,8 +16,8 @@ use crate::site::Site;
 use crate::style::{STYLES, Style};
 use crate::user::Operator;
 use common::error::ExitStatus;
-use etcd_ha::diagnosis::command::Command as Printed;
-use etcd_ha::operations::CertificateAction;
+use diagnosis::command::Command as Printed;
+use operations::CertificateAction;
 use std::cell::RefCell;
 
 /// The simulated milliseconds in which the members notice a fault, and elect a leader.

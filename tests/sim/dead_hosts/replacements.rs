@@ -9,9 +9,9 @@ use crate::fault::{Fault, LoginFault};
 use crate::runner::Runner;
 use crate::sequence::Sequence;
 use common::error::ExitStatus::{Done, Failed, Refused, Unhealthy};
-use etcd_ha::cluster::Cluster;
-use etcd_ha::diagnosis::command::Command as Printed;
-use etcd_ha::operations::{Evidence, Next, Request, next_pass};
+use diagnosis::command::Command as Printed;
+use model::cluster::Cluster;
+use operations::{Evidence, Next, Request, next_pass};
 
 /// The first release of its series that adds a member while a voter is down.
 const LENIENT_ETCD: &str = "3.5.30";

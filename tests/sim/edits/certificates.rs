@@ -3,7 +3,7 @@
 use crate::folder::settings;
 use crate::host_files::{address, name};
 use crate::network::resolve;
-use etcd_ha::desired::{CertificateFile, Desired};
+use model::desired::{CertificateFile, Desired};
 use pki::{Member, Pki, Profile, Settings};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

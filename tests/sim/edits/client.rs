@@ -6,9 +6,9 @@ use crate::host_files::{address, name, place};
 use crate::machine::Stage;
 use crate::network::{Url, addresses, dns_name, second_address};
 use crate::site::Site;
-use etcd_ha::cluster::offer::{ClientConnection, ClientEffect, Effect, Endpoint, Feature, Listener};
-use etcd_ha::desired::config::value_of;
-use etcd_ha::inventory::Inventory;
+use model::cluster::offer::{ClientConnection, ClientEffect, Effect, Endpoint, Feature, Listener};
+use model::desired::config::value_of;
+use model::inventory::Inventory;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 

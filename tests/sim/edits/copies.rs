@@ -3,9 +3,9 @@
 use super::Workplace;
 use crate::controller::Sim;
 use crate::host_files::place;
-use etcd_ha::desired::{CertificateFile, describe_holding};
-use etcd_ha::fleet::{NameClaim, PkiInputs, PkiMemory, Purpose};
-use etcd_ha::inventory::Inventory;
+use hosts::fleet::{NameClaim, PkiInputs, PkiMemory, Purpose};
+use model::desired::{CertificateFile, describe_holding};
+use model::inventory::Inventory;
 use pki::Pki;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -67,7 +67,7 @@ impl FolderCopy {
     }
 
     fn issue_certificates(&self, inventory: &Inventory) {
-        let members: Vec<_> = inventory.hosts.iter().map(etcd_ha::fleet::certificate_names).collect();
+        let members: Vec<_> = inventory.hosts.iter().map(hosts::fleet::certificate_names).collect();
         let settings = crate::folder::settings(&self.path());
         let pki = Pki::load_or_issue(&settings, "lab", &members, None, time::OffsetDateTime::now_utc()).unwrap();
         pki.persist().unwrap();

@@ -21,9 +21,9 @@ use crate::shared::Shared;
 use crate::site::Site;
 use crate::style::{Ended, difference, exit_of};
 use common::error::{ExitStatus, Explain as _, line};
-use etcd_ha::cluster::offer::ClientEffect;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{Intent, Request};
+use model::cluster::offer::ClientEffect;
+use model::inventory::Inventory;
+use operations::{Intent, Request};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -221,7 +221,7 @@ impl Player<'_> {
         self.site.borrow_mut().faults = vec![(random.pick(&[step, step, call]), Fault::Killed)];
         if matches!(request.intent, Intent::Deploy { .. }) {
             self.site.borrow_mut().failed_deploy =
-                Some(etcd_ha::cluster::last_deploy::unix_millis(self.shared.clock.date()));
+                Some(model::cluster::last_deploy::unix_millis(self.shared.clock.date()));
         }
         self.execute(request).await;
         tokio::time::sleep(Duration::from_secs(random.pick(&[0, 3, 120]))).await;

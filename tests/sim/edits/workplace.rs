@@ -5,9 +5,9 @@ use super::table::inventory_with;
 use crate::host_files::{address, name};
 use crate::network::{dns_name, second_address};
 use etcd::api::Login;
-use etcd_ha::desired::BackupJob;
-use etcd_ha::files::parse_inventory;
-use etcd_ha::inventory::Inventory;
+use model::desired::BackupJob;
+use model::inventory::Inventory;
+use operations::files::parse_inventory;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -74,7 +74,7 @@ impl Workplace {
         inventory.backup.schedule.as_ref()?;
         let user = inventory.auth.as_ref().map(|(user, _)| user).filter(|_| inventory.backup.client.is_none());
         let load = || -> &'static BackupJob {
-            let job = etcd_ha::fleet::load_backup_job(&inventory.backup).expect("the folder has the credentials");
+            let job = hosts::fleet::load_backup_job(&inventory.backup).expect("the folder has the credentials");
             let login = user.map(|user| Login { user: user.clone(), password: "of-the-simulation".to_owned().into() });
             Box::leak(Box::new(login.iter().fold(job, BackupJob::with_login)))
         };

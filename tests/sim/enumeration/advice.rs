@@ -1,9 +1,9 @@
 //! Reads what `explain` and `repair` tell the user to do.
 
 use crate::host_files::{MAX_HOSTS, name};
-use etcd_ha::diagnosis::finding::Finding;
-use etcd_ha::diagnosis::manual_step::ManualStep;
-use etcd_ha::diagnosis::remedy::Remedy;
+use diagnosis::finding::Finding;
+use diagnosis::manual_step::ManualStep;
+use diagnosis::remedy::Remedy;
 
 const INVENTORY: &str = "prod.yaml";
 /// The subcommands in advice that only show something.

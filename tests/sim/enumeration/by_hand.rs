@@ -6,7 +6,7 @@ use crate::fault::Fault;
 use crate::host_files::{address, name};
 use crate::machine::{Machine, Stage};
 use crate::site::Site;
-use etcd_ha::diagnosis::manual_step::ManualStep;
+use diagnosis::manual_step::ManualStep;
 
 /// Takes a manual step on a host. Returns false, and changes nothing, if the person finds nothing to do there.
 pub fn take_manual_step(site: &mut Site, step: ManualStep, place: usize) -> bool {

@@ -12,8 +12,8 @@ use crate::runner::Runner;
 use crate::sequence::Sequence;
 use crate::states::State;
 use common::error::ExitStatus;
-use etcd_ha::diagnosis::finding::Finding;
-use etcd_ha::diagnosis::manual_step::ManualStep;
+use diagnosis::finding::Finding;
+use diagnosis::manual_step::ManualStep;
 use std::collections::BTreeSet;
 
 /// The number of the invariant that every state has a short way out.

@@ -66,8 +66,7 @@ fn is_restore_complete(sequence: &Sequence<'_>, case: &Case) -> bool {
     let hosts = sequence.hosts();
     let site = sequence.site.borrow();
     let mut notes = hosts.iter().map(|place| site.machines[*place].disk.restores.last.as_ref());
-    case.earlier_command.is_none()
-        && notes.all(|note| note.is_some_and(|note| note.stage == etcd_ha::host::Stage::Done))
+    case.earlier_command.is_none() && notes.all(|note| note.is_some_and(|note| note.stage == model::host::Stage::Done))
 }
 
 fn kill_at_each_step(case: &Case) {

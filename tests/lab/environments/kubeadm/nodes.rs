@@ -11,7 +11,7 @@ use std::time::Duration;
 
 pub const ALL: [usize; 3] = [1, 2, 3];
 pub const PATIENCE: Duration = Duration::from_secs(240);
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/kubeadm");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kubeadm");
 
 /// Removes the control groups and the folders that the kubelets have beside the lab's own.
 struct Cleanup(u8);
@@ -42,6 +42,7 @@ pub struct Nodes {
 
 impl Nodes {
     pub fn adopted() -> Self {
+        eprintln!("{}", crate::targets::tier::NEEDS_CGROUPS_V1);
         let obstacle = Command::new(SCRIPT).arg("obstacle").output().unwrap().stdout;
         if !obstacle.is_empty() {
             skip(String::from_utf8_lossy(&obstacle).trim());
