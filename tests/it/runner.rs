@@ -39,7 +39,8 @@ fn list_libraries(selection: &str) -> BTreeSet<String> {
     cargo.args("tree --frozen --prefix none --format {p}+{f}".split(' ')).args(selection.split(' '));
     let output = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    let tree = String::from_utf8(output.stdout).unwrap();
+    tree.lines().filter(|line| !line.is_empty()).map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
 #[test]
