@@ -12,6 +12,8 @@ pub fn reasons(output: &str) -> BTreeSet<&str> {
 pub fn refusal(reason: &str, tier: Tier) -> Option<String> {
     let remedy = match reason {
         _ if tier == Tier::Quick || reason.starts_with("there is no release of etcd") => return None,
+        // No command provides a controller that the kernel has given to cgroups v1.
+        _ if reason.starts_with("cgroups v2 lack the controller") => return None,
         // A bare machine may lack these, and Debian's packages do not provide them.
         "there is no micromamba" | "there is no loop device" if tier == Tier::Ci => return None,
         "there is no micromamba" => "bash <(curl -L https://micro.mamba.pm/install.sh)",

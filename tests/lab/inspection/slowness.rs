@@ -31,6 +31,24 @@ fn slow(site: &Site, words: &str) {
     assert!(output.status.success(), "{words}: {output:?}");
 }
 
+/// Why this machine cannot cause this kind of slowness. A controller that the kernel has given to cgroups v1 is missing from v2.
+fn find_obstacle(kind: &str) -> Option<String> {
+    let controller = match kind {
+        "slow-disk" => "io",
+        "slow-cpu" => "cpu",
+        "oom-kill" => "memory",
+        _ => return None,
+    };
+    let controllers_of_v2 = Path::new("/sys/fs/cgroup/cgroup.controllers");
+    if !controllers_of_v2.exists() {
+        return None;
+    }
+    if fs::read_to_string(controllers_of_v2).unwrap().split_whitespace().any(|name| name == controller) {
+        return None;
+    }
+    Some(format!("cgroups v2 lack the controller `{controller}`"))
+}
+
 /// The file that `explain --save` writes.
 pub fn report(site: &Site, since: &str) -> Value {
     let _ = fs::remove_file(site.path("report.json"));
@@ -129,9 +147,17 @@ pub fn nine_of_ten_causes_are_named() {
         |name: &str| std::env::var(format!("ETCD_HA_SLOW_{name}")).ok().map(|value| value.parse::<usize>().unwrap());
     let (rounds, mut chance) =
         (number("ROUNDS").unwrap_or(KINDS.len()), StdRng::seed_from_u64(number("SEED").unwrap_or(1) as u64));
-    let right = (0..rounds).filter(|round| play(KINDS[round % KINDS.len()], &mut chance, *round)).count();
-    eprintln!("{right} of {rounds} are right");
-    assert!(right * 10 >= rounds * 9);
+    let mut results = Vec::new();
+    for round in 0..rounds {
+        let kind = KINDS[round % KINDS.len()];
+        match find_obstacle(kind) {
+            Some(obstacle) => eprintln!("skipped: {obstacle}"),
+            None => results.push(play(kind, &mut chance, round)),
+        }
+    }
+    let right = results.iter().filter(|is_right| **is_right).count();
+    eprintln!("{right} of {} are right", results.len());
+    assert!(right * 10 >= results.len() * 9);
 }
 
 pub fn a_frozen_leader_is_a_cause_and_a_rolling_change_is_none() {
@@ -199,6 +225,9 @@ pub fn a_leader_that_is_still_frozen_gets_the_election_after_a_run() {
 }
 
 pub fn plain_explain_names_a_disk_that_is_slow_now() {
+    if let Some(obstacle) = find_obstacle("slow-disk") {
+        skip(&obstacle);
+    }
     let site = on_loop_devices();
     let members = Members::of(&site, 3);
     let writer = members.writer("load");
