@@ -43,6 +43,7 @@ pub struct Sim<'a> {
     pub variant: Variant,
     pub stop: watch::Sender<bool>,
     pub begun: OffsetDateTime,
+    pub is_locked: bool,
     /// The token for a new cluster.
     token: String,
     /// The last decision, and the facts on which it was based.
@@ -91,6 +92,7 @@ impl<'a> Sim<'a> {
             variant,
             stop: watch::Sender::new(false),
             begun: shared.clock.date(),
+            is_locked: false,
             token: format!("prod-{run:016x}"),
             decided: RefCell::default(),
             hosts: Default::default(),

@@ -97,6 +97,14 @@ pub fn merged_folder(site: &Site, sees_revocations: bool) -> Folder {
     if merges { Folder::Revoked } else { site.folder }
 }
 
+/// Gives the user's folder the revocations that a run has seen on the hosts, and a valid admin certificate.
+pub fn update_folder(site: &mut Site, sees_revocations: bool) {
+    site.folder = merged_folder(site, sees_revocations);
+    if refused_admin(site).is_some() {
+        use_current_files(site);
+    }
+}
+
 /// The rotation in the user's folder. Each has its own ID, although all lead to the same CA.
 pub fn rotation_in_folder(site: &Site) -> Option<Rotation> {
     Some(Rotation { id: sha256(site.rotations.to_string()), ..site.folder.pki(Variant::Base).rotation()?.clone() })

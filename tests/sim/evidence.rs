@@ -2,7 +2,6 @@
 
 use crate::clients::Content;
 use crate::controller::Sim;
-use crate::copies::rotation_in_folder;
 use crate::edits::connections_to;
 use crate::machine::Data;
 use crate::member_list::Member;
@@ -12,9 +11,9 @@ use backup::{Plan, PutBack};
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
 use hosts::fleet::TaskError;
-use model::host::OtherHost;
+use model::host::{HostFacts, OtherHost};
 use model::inventory::Inventory;
-use operations::{Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
+use operations::{Evidence, Need, Origin, Scope, SideStep, Snapshot};
 use rpc::Writes;
 use std::fs::File;
 use std::sync::Arc;
@@ -34,6 +33,7 @@ impl operations::Site for Sim<'_> {
 
     async fn lock(&mut self) -> Result<(), TaskError> {
         self.forget_all();
+        self.is_locked = true;
         Ok(())
     }
 
@@ -41,15 +41,12 @@ impl operations::Site for Sim<'_> {
         Ok(self.scope.inventory.clone())
     }
 
-    async fn begin(&mut self, pass: &Pass) {
-        let mut site = self.site.borrow_mut();
-        let Some(rotation) = rotation_in_folder(&site).filter(|_| pass.step == Step::Certificates) else {
-            return;
-        };
-        for (place, _) in self.places() {
-            let machine = &mut site.machines[place];
-            (machine.disk.pki_record, machine.facts) = (machine.disk.pki_record.clone().with_rotation(&rotation), None);
-        }
+    async fn last_facts(&self) -> Vec<Arc<HostFacts>> {
+        self.places().filter_map(|(place, _)| self.hosts[place].last.borrow().clone()).collect()
+    }
+
+    async fn take_side_step(&mut self, step: &SideStep) -> Result<(), TaskError> {
+        self.carry_out_side_step(step).await
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
@@ -119,7 +116,10 @@ impl operations::Site for Sim<'_> {
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::FailedDeploys => {
-                evidence.failed_deploys = Some(self.site.borrow().failed_deploy.into_iter().collect())
+                let site = self.site.borrow();
+                let mut failed_deploys = site.side_records.failed_deploys.clone();
+                failed_deploys.extend(site.failed_deploy);
+                evidence.failed_deploys = Some(failed_deploys);
             }
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {

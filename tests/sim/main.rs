@@ -53,6 +53,7 @@ mod scenario;
 mod screens;
 mod sequence;
 mod shared;
+mod side_steps;
 mod site;
 #[path = "../states/mod.rs"]
 mod states;

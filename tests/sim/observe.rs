@@ -74,6 +74,11 @@ impl Sim<'_> {
         Ok(decided)
     }
 
+    /// The files that this host is to have, in the cluster that the hosts show.
+    pub async fn desired_files(&self, host: &Host) -> Result<Arc<Desired>, TaskError> {
+        self.desired(host, &*self.membership().await?).await
+    }
+
     async fn desired(&self, host: &Host, membership: &Decided) -> Result<Arc<Desired>, TaskError> {
         let membership = membership.as_ref().map_err(|problems| TaskError::from(problems.clone()))?;
         if let Some(workplace) = self.workplace() {

@@ -11,6 +11,7 @@ use crate::ledger::Ledger;
 use crate::machine::{Bad, Machine, Phase, Process, Stage, Time};
 use crate::member_list::Cluster;
 use crate::random::Random;
+use crate::side_steps::SideRecords;
 use operations::Snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -84,6 +85,7 @@ pub struct Site {
     pub ledger: Ledger,
     /// The controller's record of the last deploy that did not succeed.
     pub failed_deploy: Option<i64>,
+    pub side_records: SideRecords,
     /// The text of the user's inventory, in a sequence.
     pub inventory: String,
     /// The backups, the oldest first.
@@ -162,6 +164,7 @@ impl Site {
             clients: Clients::default(),
             ledger: Ledger::default(),
             failed_deploy: None,
+            side_records: SideRecords::default(),
             inventory: String::new(),
             backups: Vec::new(),
             folder: Folder::First,

@@ -2,7 +2,7 @@
 
 use crate::act::{Step, steps};
 use crate::controller::Sim;
-use crate::copies::{merged_folder, refused_admin, use_current_files};
+use crate::copies::update_folder;
 use crate::edits::{accepts_handshake, extra_steps};
 use crate::facts::observed_facts;
 use crate::host_files::HostFiles;
@@ -256,11 +256,8 @@ impl World for Sim<'_> {
             }
             ControllerTaskKind::Certificates(_) if self.workplace().is_some() => self.store_certificates(),
             ControllerTaskKind::Certificates(_) => {
-                let (sees_revocations, mut site) = (self.sees_revocations(), self.site.borrow_mut());
-                site.folder = merged_folder(&site, sees_revocations);
-                if refused_admin(&site).is_some() {
-                    use_current_files(&mut site);
-                }
+                let sees_revocations = self.sees_revocations();
+                update_folder(&mut self.site.borrow_mut(), sees_revocations);
                 *self.cluster.borrow_mut() = None;
             }
             ControllerTaskKind::Firewall(firewall) => {

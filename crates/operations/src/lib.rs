@@ -26,4 +26,5 @@ pub use run::outcome::{NotStarted, Outcome, Planned};
 pub use run::passes::{Settings, run};
 pub use run::remote::Finished;
 pub use run::remote::Remote;
+pub use run::side_steps::SideStep;
 pub use run::site::{Site, User};

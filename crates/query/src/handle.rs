@@ -61,7 +61,7 @@ impl Hosts {
     ) -> (Result<Outcome, NotStarted>, Finished) {
         let mut site = Remote::new(self.fleet, activity, tell, settings.stop.clone());
         let outcome = Box::pin(operations::run(request, &mut site, user, settings)).await;
-        let finished = site.finish(request, outcome.as_ref().ok()).await;
+        let finished = site.finish(outcome.as_ref().ok()).await;
         (outcome, finished)
     }
 

@@ -30,6 +30,25 @@ fn is_open_to_all(facts: &HostFacts) -> bool {
     facts.firewall.open.iter().any(|rule| rule.source.is_none())
 }
 
+/// The state which says that a deploy has given the host its active files, with the inventory's settings. `None` if the host has
+/// a record already, or a change that is not confirmed.
+#[must_use]
+pub fn first_state(
+    inventory: &Inventory,
+    host: &Host,
+    facts: &HostFacts,
+    has_deploy_changed_anything: bool,
+) -> Option<SpecState> {
+    if facts.spec_state().is_some() || facts.unconfirmed().is_some() {
+        return None;
+    }
+    let mut state = present_state(inventory, host, facts)?;
+    state.deployed.spec = MemberSpec::of(inventory, host);
+    // If the deploy has changed nothing, the files may come from a command such as `certs renew`, which a rollback must undo.
+    state.is_changed_since = !has_deploy_changed_anything;
+    Some(state)
+}
+
 /// The host's recorded state or, without one, what its files show. The inventory has the keys that they do not show.
 #[must_use]
 pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> Option<SpecState> {

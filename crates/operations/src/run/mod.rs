@@ -7,4 +7,5 @@ pub(crate) mod outcome;
 pub(crate) mod passes;
 pub(crate) mod probe;
 pub(crate) mod remote;
+pub(crate) mod side_steps;
 pub(crate) mod site;

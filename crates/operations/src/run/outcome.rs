@@ -23,6 +23,8 @@ pub struct Outcome {
     pub copy: Option<Origin>,
     /// How the outage has ended, if a restore has failed after it stopped a serving cluster.
     pub failed_restore: Option<FailedRestore>,
+    /// Whether a pass has begun after which the log continues no earlier backup.
+    pub needs_base: bool,
 }
 
 #[derive(Debug)]

@@ -4,6 +4,7 @@ mod failed_restore;
 
 use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
+use super::side_steps::{list_steps_at_end, list_steps_before, take_side_steps};
 use super::site::{Site, User};
 use crate::advice::search::check_refusals;
 use crate::engine::{Ask, Engine, Failure, Preview, RaisedBy, Run, Turns, World};
@@ -74,7 +75,9 @@ pub async fn run(
     settings: &Settings<'_>,
 ) -> Result<Outcome, NotStarted> {
     let effort = if request.dry_run { Effort::Compare } else { Effort::CompareAndSave };
-    run_with_evidence(request, site, user, settings, Evidence { effort, ..Evidence::default() }).await
+    let outcome = run_with_evidence(request, site, user, settings, Evidence { effort, ..Evidence::default() }).await?;
+    take_side_steps(site, list_steps_at_end(request, &outcome), settings.reporter).await;
+    Ok(outcome)
 }
 
 /// Like [`run`], for a caller that has found out some of what the planner will ask for.
@@ -290,6 +293,8 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
         // The client of `--probe` would write before the engine refuses the playbook.
         if !outcome.dry && (pass.restriction.is_none() || matches!(self.request.intent, Intent::Maintain)) {
+            let steps = list_steps_before(&pass, &self.site.last_facts().await, &mut outcome.needs_base);
+            take_side_steps(self.site, steps, self.settings.reporter).await;
             self.site.begin(&pass).await;
         }
         self.play(pass.clone(), outcome).await?;

@@ -1,6 +1,7 @@
 //! What a run works with: the hosts, and the user. The simulation has its own of both.
 
 use super::outcome::{NotStarted, Outcome};
+use super::side_steps::SideStep;
 use crate::engine::{Plan, World};
 use crate::planner::evidence::{Evidence, Need};
 use crate::planner::next_pass::Remark;
@@ -8,6 +9,7 @@ use crate::planner::pass::{Pass, Scope};
 use crate::request::Request;
 use common::error::Error;
 use hosts::fleet::TaskError;
+use model::host::HostFacts;
 use model::inventory::Inventory;
 use std::sync::Arc;
 
@@ -33,6 +35,16 @@ pub trait Site {
     /// The warning if the hosts' history suggests that this plan comes from an old copy of the inventory.
     fn warning_about(&self, _request: &Request, _plan: &Plan) -> impl Future<Output = Option<String>> {
         std::future::ready(None)
+    }
+
+    /// What the hosts of the current scope showed when they were last observed. No host is asked for that.
+    fn last_facts(&self) -> impl Future<Output = Vec<Arc<HostFacts>>> {
+        std::future::ready(Vec::new())
+    }
+
+    /// Takes a step that no playbook has. A site that is only previewed gets none.
+    fn take_side_step(&mut self, _step: &SideStep) -> impl Future<Output = Result<(), TaskError>> {
+        std::future::ready(Ok(()))
     }
 
     /// Called before a pass changes anything.

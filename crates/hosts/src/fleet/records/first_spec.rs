@@ -3,9 +3,9 @@
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
 use futures::future::join_all;
-use model::desired::next_record::present_state;
-use model::host::{HostFacts, HostLayout, SpecRecord, SpecState};
-use model::inventory::{Host, MemberSpec};
+use model::desired::next_record::first_state;
+use model::host::{HostLayout, SpecRecord};
+use model::inventory::Host;
 
 /// After a deploy, stores the spec (the member's settings from the inventory) on each host that an earlier etcd-ha has set up
 /// without one. `only_hosts` has the names from `--limit`; if it is empty, all hosts count.
@@ -23,32 +23,13 @@ pub async fn store_first_specs(
 /// them.
 async fn store_spec_if_missing(fleet: &Fleet, host: &Host, has_deploy_changed_anything: bool) -> Result<(), TaskError> {
     let Some(facts) = fleet.last_facts(host).await else { return Ok(()) };
-    let has_spec = facts.spec_state().is_some();
-    if has_spec {
+    let Some(state) = first_state(&fleet.inventory, host, &facts, has_deploy_changed_anything) else { return Ok(()) };
+    // A generation is one version of the host's files. Only the desired one is known to come from the inventory.
+    let desired_generation = fleet.desired(host).await?.generation_on(host, &facts);
+    if state.deployed.generation != desired_generation {
         return Ok(());
     }
-    let Some(mut state) = build_first_spec_state(fleet, host, &facts).await? else { return Ok(()) };
-    // If the deploy has changed nothing, the files may come from a command such as `certs renew`, which a rollback must undo.
-    let may_be_from_other_command = !has_deploy_changed_anything;
-    state.is_changed_since = may_be_from_other_command;
     let script = SpecRecord::new(vec![state]).script(&HostLayout::of(host));
     fleet.connection(host).await?.run(Script::new("record the deployed settings", &script)).await?;
     Ok(())
-}
-
-/// Builds the record which says that the host's active files were deployed with the inventory's settings.
-/// `None` if that is not certain.
-async fn build_first_spec_state(fleet: &Fleet, host: &Host, facts: &HostFacts) -> Result<Option<SpecState>, TaskError> {
-    let has_unconfirmed_change = facts.unconfirmed().is_some();
-    if has_unconfirmed_change {
-        return Ok(None);
-    }
-    let Some(mut state) = present_state(&fleet.inventory, host, facts) else { return Ok(None) };
-    // A generation is one version of the host's files.
-    let desired_generation = fleet.desired(host).await?.generation_on(host, facts);
-    if state.deployed.generation != desired_generation {
-        return Ok(None);
-    }
-    state.deployed.spec = MemberSpec::of(&fleet.inventory, host);
-    Ok(Some(state))
 }

@@ -1,0 +1,84 @@
+//! The steps beside the passes, on real hosts. The runner decides which of them are due.
+
+use super::Remote;
+use super::pki_folder::update_pki_folder;
+use crate::advice::search::advise;
+use crate::engine::unless_stopped;
+use crate::planner::evidence::Evidence;
+use crate::run::side_steps::SideStep;
+use backup::{Catalog, Workspace};
+use diagnosis::Details;
+use diagnosis::finding::Finding;
+use hosts::fleet::{Fleet, TaskError, read_uncompared_members, store_first_specs, update_pki_records};
+use model::cluster::health::Verdict;
+use model::inventory::Inventory;
+use report::Event;
+
+impl Remote<'_> {
+    pub(super) async fn carry_out(&mut self, step: &SideStep) -> Result<(), TaskError> {
+        let fleet = self.fleet.clone();
+        match step {
+            SideStep::SaveLog(running) => self.save_log(running).await?,
+            SideStep::UpdatePkiFolder => self.finished.folder_changes = Box::pin(update_pki_folder(&fleet)).await?,
+            SideStep::CheckHealth => self.finished.health = Some(fleet.health_cache.get_health_for_end_of_run().await?),
+            SideStep::RecordPki(scope) => {
+                update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, *scope).await?;
+            }
+            SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything } => {
+                Box::pin(store_first_specs(&fleet, only_hosts, *has_deploy_changed_anything)).await?;
+            }
+            SideStep::FindUncompared => self.finished.uncompared = self.find_uncompared_members().await,
+            SideStep::Diagnose(inventory) => self.finished.findings = Box::pin(self.diagnose(inventory)).await,
+            SideStep::RecordFailedDeploy(exit) => {
+                Box::pin(fleet.recorder.record_failed_attempt(&fleet.facts_cache, *exit)).await;
+            }
+            SideStep::CheckBackupTargets { has_changed_job } => {
+                Box::pin(warn_of_backup_targets(&fleet, *has_changed_job)).await;
+            }
+            SideStep::TakeBase => {
+                // The backup's time is no part of what `--probe` measures.
+                self.end_probe().await;
+                Box::pin(self.take_base()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn find_uncompared_members(&self) -> Vec<String> {
+        match self.fleets().iter().find_map(|fleet| fleet.controller.uncompared.get()) {
+            Some(hosts) => hosts.clone(),
+            None => Box::pin(read_uncompared_members(&self.fleet)).await,
+        }
+    }
+
+    /// What `repair` would find, if the cluster is not healthy, and the run has ended on the hosts of the user's inventory.
+    async fn diagnose(&mut self, users_inventory: &Inventory) -> Vec<Finding> {
+        let fleet = self.fleet.clone();
+        if fleet.options.leaving.is_some() || fleet.inventory.hosts != users_inventory.hosts {
+            return Vec::new();
+        }
+        match fleet.get_health_not_older_than(None).await {
+            Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
+                unless_stopped(self.stop.clone(), advise(self, Evidence::default(), &Details::default()))
+                    .await
+                    .flatten()
+                    .unwrap_or_default()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+async fn warn_of_backup_targets(fleet: &Fleet, has_changed_job: bool) {
+    let mut warnings = Vec::new();
+    if has_changed_job && let Some(workspace) = Workspace::from_environment(&fleet.inventory.cluster, &drop) {
+        warnings = Catalog::new(fleet, &workspace).check_targets_are_readable().await;
+    }
+    // The backups on a target that cannot be read cannot be counted.
+    if warnings.is_empty() {
+        warnings = backup::retention::check_targets_for_surplus(fleet).await;
+    }
+    for message in warnings {
+        fleet.reporter.emit(Event::Warning { host: None, message });
+    }
+}

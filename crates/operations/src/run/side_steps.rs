@@ -1,0 +1,174 @@
+//! Decides what a run does before a pass and after the last one: records, backups, and checks for its summary.
+//!
+//! These steps change no member, so no playbook and no plan has them. A step that fails does not fail the run.
+
+use super::outcome::Outcome;
+use super::site::Site;
+use crate::planner::pass::{Pass, Step};
+use crate::request::{Intent, Request};
+use common::error::{ExitStatus, line};
+use hosts::fleet::PkiRecordScope;
+use model::cluster::restore::Action;
+use model::host::HostFacts;
+use model::inventory::Inventory;
+use report::{Event, Reporter};
+use semver::Version;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum SideStep {
+    /// Saves the write-ahead log of members with this version, which the next minor version cannot replay.
+    SaveLog(Version),
+    /// Writes what this machine's copy of the PKI folder lacks.
+    UpdatePkiFolder,
+    CheckHealth,
+    /// Completes the hosts' records of certificates.
+    RecordPki(PkiRecordScope),
+    /// Gives the hosts of earlier releases their record of specs. An empty `only_hosts` stands for all hosts.
+    StoreFirstSpecs {
+        only_hosts: Vec<String>,
+        has_deploy_changed_anything: bool,
+    },
+    /// Finds the members that a restore has opened without a comparison with the backup.
+    FindUncompared,
+    /// Finds out what is wrong with the cluster of this inventory.
+    Diagnose(Arc<Inventory>),
+    /// Tells the hosts of a deploy that has ended with this status, so that a rollback on another machine knows of that deploy.
+    RecordFailedDeploy(ExitStatus),
+    /// Warns of targets with surplus backups, and with `has_changed_job` of those that this machine cannot read.
+    CheckBackupTargets {
+        has_changed_job: bool,
+    },
+    /// Takes the backup from which later rewinds start.
+    TakeBase,
+}
+
+impl SideStep {
+    /// What a failure means for the user. `None` for a step that only adds to the summary, which then lacks that part.
+    fn consequence_of_failure(&self) -> Option<&'static str> {
+        match self {
+            Self::SaveLog(_) => Some("the log from before the upgrade is not saved"),
+            Self::UpdatePkiFolder => Some("the PKI folder was not brought up to date"),
+            Self::RecordPki(_) => Some("not all hosts have recorded the certificates"),
+            Self::StoreFirstSpecs { .. } => Some("not all hosts have recorded their deployed settings"),
+            Self::RecordFailedDeploy(_) => Some("not all hosts have recorded the failed deploy"),
+            Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
+            Self::CheckHealth | Self::FindUncompared | Self::Diagnose(_) | Self::CheckBackupTargets { .. } => None,
+        }
+    }
+}
+
+/// Takes the steps in their order, and warns of those that fail.
+pub(super) async fn take_side_steps(site: &mut impl Site, steps: Vec<SideStep>, reporter: &Reporter) {
+    let mut is_health_unknown = false;
+    for step in steps {
+        // A backup needs members that answer.
+        if step == SideStep::TakeBase && is_health_unknown {
+            continue;
+        }
+        let Err(error) = Box::pin(site.take_side_step(&step)).await else { continue };
+        is_health_unknown |= step == SideStep::CheckHealth;
+        if let Some(consequence) = step.consequence_of_failure() {
+            let message = format!("{consequence}: {}", line(&error));
+            reporter.emit(Event::Warning { host: Some("controller".to_owned()), message });
+        }
+    }
+}
+
+/// Lists the steps before a pass that changes the cluster. `hosts` has what the hosts have shown.
+/// Sets `needs_base` if the log after this pass continues no earlier backup.
+pub(super) fn list_steps_before(pass: &Pass, hosts: &[Arc<HostFacts>], needs_base: &mut bool) -> Vec<SideStep> {
+    let mut steps = Vec::new();
+    if let Some(earlier_version) = find_version_of_other_minor(pass, hosts) {
+        // The log between two passes of one upgrade has no base, so no rewind could use it.
+        if !*needs_base {
+            steps.push(SideStep::SaveLog(earlier_version));
+        }
+        *needs_base = true;
+    }
+    if restores_data(pass) {
+        *needs_base = true;
+    }
+    if pass.step == Step::Certificates {
+        steps.push(SideStep::RecordPki(PkiRecordScope::ClientsAndRotation));
+    }
+    steps
+}
+
+/// Finds the version of a member with data that the pass moves to another minor version.
+fn find_version_of_other_minor(pass: &Pass, hosts: &[Arc<HostFacts>]) -> Option<Version> {
+    let next_version = pass.version()?;
+    for facts in hosts.iter().filter(|facts| facts.has_wal()) {
+        let started_version = facts.service.started.as_ref().and_then(|started| started.version.clone());
+        let Some(version) = started_version.or(facts.active_version()) else { continue };
+        if version.minor != next_version.minor {
+            return Some(version);
+        }
+    }
+    None
+}
+
+fn restores_data(pass: &Pass) -> bool {
+    matches!(pass.step, Step::Restore { action: Action::Restore, .. })
+}
+
+/// Lists the steps after the last pass.
+pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<SideStep> {
+    let exit = outcome.run.exit();
+    if exit != ExitStatus::Done {
+        return list_steps_after_failure(request, outcome, exit);
+    }
+    let mut steps = Vec::new();
+    // A preview that has found nothing to do is the whole run, so the folder is updated then, too.
+    if !request.dry_run && outcome.passes.iter().any(|planned| compares_ca_with_members(&planned.pass)) {
+        steps.push(SideStep::UpdatePkiFolder);
+    }
+    // A preview holds no lock, and only a command that leaves the members in service has more to do.
+    if outcome.dry || !request.intent.ends_in_service() {
+        return steps;
+    }
+    let has_changed_anything = outcome.run.changes > 0;
+    steps.push(SideStep::CheckHealth);
+    let scope = if outcome.run.founded { PkiRecordScope::ClientsOfNewCluster } else { PkiRecordScope::Clients };
+    steps.push(SideStep::RecordPki(scope));
+    if let Intent::Deploy { playbook, .. } = &request.intent {
+        if playbook.stages_config() {
+            let only_hosts = request.limit.clone();
+            steps.push(SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything: has_changed_anything });
+        }
+        let has_changed_job = request.inventory.backup.schedule.is_some() && has_changed_anything;
+        steps.push(SideStep::CheckBackupTargets { has_changed_job });
+    }
+    if outcome.passes.last().is_some_and(|planned| restores_data(&planned.pass)) {
+        steps.push(SideStep::FindUncompared);
+    }
+    if outcome.needs_base {
+        steps.push(SideStep::TakeBase);
+    }
+    steps
+}
+
+fn list_steps_after_failure(request: &Request, outcome: &Outcome, exit: ExitStatus) -> Vec<SideStep> {
+    let mut steps = Vec::new();
+    let explains_own_refusals = matches!(
+        request.intent,
+        Intent::Certificates { .. }
+            | Intent::Destroy { .. }
+            | Intent::PutBack(_)
+            | Intent::Repair
+            | Intent::Restore { .. }
+    );
+    if exit == ExitStatus::Refused && !explains_own_refusals {
+        steps.push(SideStep::Diagnose(request.inventory.clone()));
+    }
+    if matches!(request.intent, Intent::Deploy { .. }) && !outcome.dry {
+        steps.push(SideStep::RecordFailedDeploy(exit));
+    }
+    steps
+}
+
+/// Whether the pass succeeds only if the PKI folder has the members' CA.
+fn compares_ca_with_members(pass: &Pass) -> bool {
+    let ignores_folder = pass.scope.inventory.hosts.iter().any(|host| host.kept_certificates.is_some());
+    pass.playbook.issues_certificates() && !ignores_folder
+}
