@@ -6,11 +6,12 @@ use crate::diagnoses::run_diagnosis;
 use crate::edits::{run_edits, seed_of};
 use crate::enumeration::play_state;
 use crate::outvoted::run_outvoted;
+use crate::pods::{API_SERVERS, find_violation_in_replacement};
 use crate::repairs::run_repair;
 use crate::rollbacks::run_rollback;
 use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
-use crate::shared::Decided;
+use crate::shared::{Decided, ShowFacts};
 use crate::trust::run_rotation;
 use crate::{Play, from_environment, search};
 use common::error::ExitStatus;
@@ -26,8 +27,8 @@ use model::cluster::own_writes::OwnWrites;
 use model::cluster::{Change, Cluster};
 use model::desired::Founding;
 use model::desired::config::{CLUSTER_ID, value_of};
-use model::host::HostFacts;
 use model::host::facts::{PathProblems, Service, TlsFiles};
+use model::host::{HostFacts, Manifest};
 use operations::playbook::{Playbook, Tasks};
 use operations::{
     CertificateAction, Data, Evidence, Halt, Intent, Next, NextPassFn, Pass, Request, Step, TakeOver, next_pass,
@@ -172,12 +173,12 @@ fn every_mutant_is_detected_by_a_sequence_of_commands() {
 
 #[test]
 fn wrong_advice_of_a_repair_is_detected() {
-    let mutant = |what, apply, invariants| Mutant { what, from: 1, apply, invariants };
+    let mutant = |what, from, apply, invariants| Mutant { what, from, apply, invariants };
     detect(
         run_repair,
         [
-            mutant("a repair that is never content", |runner| runner.next_pass = gloomy, &[16]),
-            mutant("a repair that offers a recovery too soon", |runner| runner.next_pass = rash, &[17]),
+            mutant("a repair that is never content", 1, |runner| runner.next_pass = gloomy, &[16]),
+            mutant("a repair that offers a recovery too soon", 1, |runner| runner.next_pass = rash, &[17]),
         ],
     );
 }
@@ -194,15 +195,14 @@ fn a_wrong_diagnosis_is_detected() {
             *finding = Finding::fault(Cause::NoQuorum { able: 1, voters: 3 });
         }
     }
-    for (mutant, invariant) in [(without_stopped_members as fn(&mut Finding), 26), (slow_ssh_as_lost_quorum, 27)] {
-        let violation = search(run_diagnosis, 1, MAX_HISTORIES, || {
-            let mut runner = Runner::new();
-            runner.print = mutant;
-            runner
-        });
-        let (seed, violation) = violation.expect("no history detected it");
-        assert_eq!(violation.invariant, invariant, "seed {seed}: {violation:?}");
-    }
+    let mutant = |what, from, apply, invariants| Mutant { what, from, apply, invariants };
+    detect(
+        run_diagnosis,
+        [
+            mutant("a diagnosis without stopped members", 1, |runner| runner.print = without_stopped_members, &[26]),
+            mutant("slow SSH as a lost quorum", 1, |runner| runner.print = slow_ssh_as_lost_quorum, &[27]),
+        ],
+    );
 }
 
 #[test]
@@ -210,13 +210,8 @@ fn a_printed_command_that_is_refused_is_detected() {
     fn only_deploy(finding: &mut Finding) {
         finding.remedies = vec![Remedy::run("", Command::DEPLOY)];
     }
-    let violation = search(run_combination, 1, MAX_HISTORIES, || {
-        let mut runner = Runner::new();
-        runner.print = only_deploy;
-        runner
-    });
-    let (seed, violation) = violation.expect("no history detected it");
-    assert_eq!(violation.invariant, 13, "seed {seed}: {violation:?}");
+    let what = "advice that is always `deploy`";
+    detect(run_combination, [Mutant { what, from: 1, apply: |runner| runner.print = only_deploy, invariants: &[13] }]);
 }
 
 #[test]
@@ -231,12 +226,8 @@ fn an_old_copy_that_lets_a_client_back_in_is_detected() {
         let (violation, trace) = run_combination(runner, seed, trace);
         (violation.filter(|violation| violation.invariant == 18), trace)
     };
-    let violation = search(is_of_copy, 1, MAX_HISTORIES, || {
-        let mut runner = Runner::new();
-        runner.show = blind;
-        runner
-    });
-    assert!(violation.is_some(), "no history detected it");
+    let what = "a run that sees no revocation";
+    detect(is_of_copy, [Mutant { what, from: 1, apply: |runner| runner.show = blind, invariants: &[18] }]);
 }
 
 #[test]
@@ -248,12 +239,8 @@ fn a_takeover_without_consent_is_detected() {
         let (violation, trace) = run_combination(runner, seed, trace);
         (violation.filter(|violation| violation.invariant == 19), trace)
     };
-    let violation = search(is_of_takeover, 1, MAX_HISTORIES, || {
-        let mut runner = Runner::new();
-        runner.next_pass = bold;
-        runner
-    });
-    assert!(violation.is_some(), "no history detected it");
+    let what = "a takeover that does not ask";
+    detect(is_of_takeover, [Mutant { what, from: 1, apply: |runner| runner.next_pass = bold, invariants: &[19] }]);
 }
 
 #[test]
@@ -298,6 +285,28 @@ fn an_outage_that_a_failed_restore_leaves_is_detected() {
         runner.next_pass = mutant;
         let violation = crate::failed_steps::find_violation_beside_a_stopped_member(&runner);
         assert_eq!(violation.map(|violation| violation.invariant), Some(31));
+    }
+}
+
+#[test]
+fn an_api_server_that_returns_too_early_or_never_is_detected() {
+    /// Takes the manifest with which a member joins for kubeadm's own.
+    fn without_temporary_manifest(mut facts: Arc<HostFacts>) -> Arc<HostFacts> {
+        if let Some(pod) = &mut Arc::make_mut(&mut facts).service.pod
+            && pod.manifest == Manifest::Temporary
+        {
+            pod.manifest = Manifest::InPlace;
+        }
+        facts
+    }
+    for (mutant, effect) in
+        [(without_temporary_manifest as ShowFacts, "too early"), (without_dependents, "not all pods are back")]
+    {
+        let mut runner = Runner::new();
+        runner.show = mutant;
+        let (violation, trace) = find_violation_in_replacement(&runner).expect(effect);
+        assert_eq!(violation.invariant, API_SERVERS, "{trace}: {violation:?}");
+        assert!(violation.what.contains(effect), "{trace}: {violation:?}");
     }
 }
 

@@ -4,6 +4,8 @@
 
 mod kills;
 
+pub use kills::find_violation_in_replacement;
+
 use crate::act::Step;
 use crate::machine::{Machine, Time};
 use crate::restoring::RestoreStep;

@@ -3,6 +3,7 @@
 use super::{API_SERVERS, RETURN_AFTER, has_displaced_manifest, turn_into_pods};
 use crate::command::Command;
 use crate::fault::{Fault, Trigger};
+use crate::invariants::Violation;
 use crate::runner::Runner;
 use crate::sequence::{Sequence, take_backup};
 use common::error::ExitStatus;
@@ -69,8 +70,8 @@ fn is_restore_complete(sequence: &Sequence<'_>, case: &Case) -> bool {
     case.earlier_command.is_none() && notes.all(|note| note.is_some_and(|note| note.stage == model::host::Stage::Done))
 }
 
-fn kill_at_each_step(case: &Case) {
-    let runner = Runner::new();
+/// Returns the first violation, with its trace.
+fn find_violation(runner: &Runner, case: &Case) -> Option<(Violation, String)> {
     // A restore has about a hundred steps. Only the full tier has the time for each.
     let is_full_tier = std::env::var("ETCD_HA_SIM_STATES").is_ok_and(|states| states == "full");
     let is_short = case.command.starts_with("remove") || case.command.starts_with("repair");
@@ -84,10 +85,25 @@ fn kill_at_each_step(case: &Case) {
                 set_up(sequence, case).await;
                 was_killed.set(kill_and_finish(sequence, case, step, reboots).await);
             });
-            assert!(violation.is_none(), "{trace}\n`{}`, step {step}, reboot {reboots}: {violation:?}", case.command);
+            if let Some(violation) = violation {
+                return Some((violation, format!("{trace}\n`{}`, step {step}, reboot {reboots}", case.command)));
+            }
         }
         assert!(step > stride + 3, "`{}` has hardly any steps", case.command);
     }
+    None
+}
+
+fn kill_at_each_step(case: &Case) {
+    if let Some((violation, trace)) = find_violation(&Runner::new(), case) {
+        panic!("{trace}: {violation:?}");
+    }
+}
+
+/// For the mutants: kills the replacement of a pod that has lost its data.
+pub fn find_violation_in_replacement(runner: &Runner) -> Option<(Violation, String)> {
+    let command = "replace -i prod.yaml node02";
+    find_violation(runner, &Case { command, hosts_without_data: &[1], earlier_command: None })
 }
 
 #[test]
