@@ -166,6 +166,7 @@ fn main() -> ExitCode {
         manual::the_tutorial_works,
         manual::the_guides_from_a_to_m_work,
         manual::the_other_guides_work,
+        compression::the_job_s_compressed_backup_is_restored,
         compression::every_reader_takes_compressed_backups_from_a_bucket,
         schedule::no_backup_is_reported_as_absent,
         schedule::an_accepted_schedule_produces_backups,

@@ -24,6 +24,7 @@ const CI: &[&str] = &[
     "change::members_are_restarted_stopped_started_and_rolled_back",
     "check::check_finds",
     "clients::prometheus",
+    "compression::the_job",
     "control_plane::a_put_back_spares",
     "copies::a_password",
     "copies::an_old_copy",
@@ -54,9 +55,14 @@ const CI: &[&str] = &[
     "quiet::hosts_reboot",
     "quiet::no_write_fails",
     "quiet::scripts_and_queries",
+    "restore::a_restore_goes_on",
     "rewind::a_deleted_prefix",
+    "rollback::a_rollback_after_a_failed",
+    "schedule::an_accepted",
+    "takeover::a_takeover_keeps",
     "undelete::each_key",
     "usage::",
+    "users::declared_rights",
 ];
 
 /// The tests of the simulation that `make test` leaves to CI.

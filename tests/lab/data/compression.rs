@@ -7,6 +7,22 @@ use crate::site::{Inventory, Site, local_etcdctl, shell};
 
 const SURPLUS: &str = "more than `backup.keep` allows";
 
+pub fn the_job_s_compressed_backup_is_restored() {
+    let site = Site::up(1).with_release();
+    let sections = "backup: { schedule: '2099-01-01', compress: true }\n".to_owned();
+    site.write(&Inventory { sections, ..site.inventory(1..=1) });
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    members.etcdctl(1, "put /a saved");
+    site.lab.read("node01", "systemctl start etcd-ha-backup");
+    let backup = site.lab.read("node01", "cd /var/backups/etcd && gzip -t *.db.gz && ls *.db*");
+    members.etcdctl(1, "put /a later");
+
+    site.run("backup verify latest").exits(0).says(&[&backup]);
+    site.run("restore latest --yes-restore lab").exits(0);
+    assert_eq!(members.etcdctl(1, "get /a --print-value-only"), "saved");
+}
+
 pub fn every_reader_takes_compressed_backups_from_a_bucket() {
     let site = Site::up_from(1, "clients").with_release();
     let storage = S3::up(&site);
