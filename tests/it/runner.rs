@@ -1,6 +1,6 @@
 //! How the runner of `make test` chooses what it builds, continues a run, and repeats failed tests.
 
-#![allow(clippy::unwrap_used, reason = "the runner is a test")]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "the runner is a test")]
 
 #[path = "../runner/journal.rs"]
 mod journal;
