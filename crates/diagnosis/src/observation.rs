@@ -49,14 +49,21 @@ pub struct Upkeep {
     pub expiring_clients: Vec<ExpiringClient>,
     /// The clients that `connect` has given endpoints.
     pub connected: Vec<Connected>,
-    /// The addresses in their endpoints at which another cluster answers.
-    pub other_cluster_at: Vec<String>,
+    pub old_endpoints: OldEndpoints,
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.
     pub reach: Option<Reach>,
     /// When `etcd-ha backup` last stored a backup at a target, in seconds since the epoch.
     pub manual_backup: Option<i64>,
     /// The hosts that were down when their members were removed, and still start them.
     pub returned: Vec<model::host::OtherHost>,
+}
+
+/// What answers at the addresses of clients that have no endpoint of this cluster.
+#[derive(Debug, Clone, Default)]
+pub struct OldEndpoints {
+    pub other_cluster_at: Vec<String>,
+    /// The addresses at which the question has timed out.
+    pub unknown_at: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

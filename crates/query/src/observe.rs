@@ -2,7 +2,7 @@
 
 use crate::served::served;
 use common::error::line;
-use diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
+use diagnosis::observation::{Details, OldEndpoints, Upkeep, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;
 use futures::future::join_all;
 use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
@@ -102,7 +102,7 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         pki,
         pki_warnings,
         expiring_clients: fleet.controller.expiring_clients().await,
-        other_cluster_at: find_other_cluster_of_clients(fleet, cluster, &connected).await,
+        old_endpoints: ask_old_endpoints(fleet, cluster, &connected).await,
         connected,
         reach: None,
         manual_backup: None,
@@ -110,8 +110,8 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
     }
 }
 
-/// Returns the addresses at which recorded clients reach another cluster. Makes no call for a client that has an endpoint of this one.
-async fn find_other_cluster_of_clients(fleet: &Fleet, cluster: &Cluster<'_>, clients: &[Connected]) -> Vec<String> {
+/// Asks whether recorded clients reach another cluster. Makes no call for a client that has an endpoint of this one.
+async fn ask_old_endpoints(fleet: &Fleet, cluster: &Cluster<'_>, clients: &[Connected]) -> OldEndpoints {
     let is_elsewhere =
         |client: &&Connected| endpoints::stale(client, &cluster.inventory.hosts).len() == client.endpoints.len();
     let mut targets: BTreeSet<OtherHost> =
@@ -122,12 +122,20 @@ async fn find_other_cluster_of_clients(fleet: &Fleet, cluster: &Cluster<'_>, cli
         let mut own_reports = cluster.members.iter().flat_map(|members| members.reports());
         own_reports.any(|(_, own)| own.status.cluster == report.status.cluster)
     };
-    let ask = async |target: OtherHost| {
-        let (host, report) =
-            timeout(fleet.options.call_limit, fleet.clients.find_answering_members(&[target])).await.ok()?.pop()?;
-        if report.as_ref().is_some_and(is_own) { None } else { Some(host.address) }
+    let ask = async |target: &OtherHost| {
+        timeout(fleet.options.call_limit, fleet.clients.find_answering_members(std::slice::from_ref(target))).await
     };
-    join_all(targets.into_iter().map(ask)).await.into_iter().flatten().collect()
+    let mut old_endpoints = OldEndpoints::default();
+    for (target, answer) in targets.iter().zip(join_all(targets.iter().map(ask)).await) {
+        let Ok(answering) = answer else {
+            old_endpoints.unknown_at.push(target.address.clone());
+            continue;
+        };
+        if answering.iter().any(|(_, report)| !report.as_ref().is_some_and(is_own)) {
+            old_endpoints.other_cluster_at.push(target.address.clone());
+        }
+    }
+    old_endpoints
 }
 
 /// The warning if someone has changed the members' CA with another copy of the PKI folder.

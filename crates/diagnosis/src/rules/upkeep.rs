@@ -6,7 +6,7 @@ use crate::certificates::{EXPIRES_SOON, expired_source, first_expiry};
 use crate::command::Command;
 use crate::drift::{drift, is_comparable};
 use crate::finding::Finding;
-use crate::observation::{Observation, Upkeep};
+use crate::observation::{Observation, OldEndpoints, Upkeep};
 use crate::remedy::Remedy;
 use common::text::some_of;
 use model::cluster::space::{has_room, quota_in_use};
@@ -61,23 +61,28 @@ fn stale_endpoints(observation: &Observation<'_>, upkeep: &Upkeep) -> Vec<Findin
         let stale: Vec<String> = endpoints::stale(client, &hosts).into_iter().map(str::to_owned).collect();
         if !stale.is_empty() {
             let cause = Cause::StaleEndpoints { client: client.name.to_string(), stale, all: client.endpoints.len() };
-            let step = keep_with_other_cluster(upkeep).unwrap_or_else(|| endpoints::remedy(client, cluster.inventory));
+            let step = describe_step_for_client(&upkeep.old_endpoints, endpoints::remedy(client, cluster.inventory));
             findings.push(Finding::notice(cause).outside(step));
         }
     }
     findings
 }
 
-/// The step if the clients' endpoints still lead to another cluster. That one has their data, as after a deploy to new hosts.
-fn keep_with_other_cluster(upkeep: &Upkeep) -> Option<String> {
-    if upkeep.other_cluster_at.is_empty() {
-        return None;
+/// The step for a client with stale endpoints. `move_client` is right unless those endpoints still lead to another cluster, which
+/// then has the client's data, as after a deploy to new hosts.
+fn describe_step_for_client(old_endpoints: &OldEndpoints, move_client: String) -> String {
+    if !old_endpoints.other_cluster_at.is_empty() {
+        return format!(
+            "another cluster still answers at {}; leave the client there, since the inventory's hosts may lack its data. To \
+             move that cluster, put its hosts back into the inventory, and use `replace --with` on empty hosts",
+            some_of(&old_endpoints.other_cluster_at)
+        );
     }
-    Some(format!(
-        "another cluster still answers at {}; leave the client there, since the inventory's hosts may lack its data. To move \
-         that cluster, put its hosts back into the inventory, and use `replace --with` on empty hosts",
-        some_of(&upkeep.other_cluster_at)
-    ))
+    if !old_endpoints.unknown_at.is_empty() {
+        let addresses = some_of(&old_endpoints.unknown_at);
+        return format!("no answer came from {addresses} in time. If no other cluster runs there, {move_client}");
+    }
+    move_client
 }
 
 fn expiry(node: &HostNode<'_>) -> Option<Finding> {
@@ -130,4 +135,22 @@ fn near_quota(observation: &Observation<'_>) -> Option<Finding> {
     let members: Vec<(String, u64)> = observation.nodes().filter_map(share).collect();
     (!members.is_empty())
         .then(|| Finding::notice(Cause::NearQuota(members)).outside("`etcd-ha usage` shows what fills it"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_is_moved_without_a_condition_only_if_its_old_endpoints_are_known_to_be_dead() {
+        let step = |other_cluster_at: &[&str], unknown_at: &[&str]| {
+            let owned = |addresses: &[&str]| addresses.iter().map(ToString::to_string).collect();
+            let old_endpoints =
+                OldEndpoints { other_cluster_at: owned(other_cluster_at), unknown_at: owned(unknown_at) };
+            describe_step_for_client(&old_endpoints, "move it".to_owned())
+        };
+        assert_eq!(step(&[], &[]), "move it");
+        assert!(step(&[], &["a"]).ends_with("in time. If no other cluster runs there, move it"));
+        assert!(!step(&["b"], &["a"]).contains("move it"));
+    }
 }
