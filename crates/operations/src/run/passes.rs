@@ -1,23 +1,25 @@
 //! Runs a request: previews it, asks, locks the hosts, and runs one pass after the other.
 
+mod decide;
 mod failed_restore;
+mod play;
 
 use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::side_steps::{list_steps_at_end, list_steps_before, take_side_steps};
 use super::site::{Site, User};
 use crate::advice::search::check_refusals;
-use crate::engine::{Ask, Engine, Failure, Preview, RaisedBy, Run, Turns, World};
-use crate::planner::evidence::{Evidence, Halt, Need, Origin};
-use crate::planner::next_pass::{Next, NextPassFn, Remark};
+use crate::engine::{Ask, Failure, RaisedBy, Run, World as _};
+use crate::planner::evidence::{Evidence, Origin};
+use crate::planner::next_pass::{NextPassFn, Remark};
 use crate::planner::pass::{Pass, Scope, Step};
 use crate::request::{Intent, Request, TakeOver};
 use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
+use model::cluster::Foreseen;
 use model::cluster::gate::GateFn;
 use model::cluster::own_writes::Effort;
-use model::cluster::{Cluster, Foreseen};
 use model::inventory::Inventory;
 use report::{Event, Reporter};
 use std::cell::RefCell;
@@ -178,70 +180,6 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
     }
 
-    /// Observes the cluster, and finds out what the decision asks for.
-    async fn decide(&mut self, request: &Request, outcome: &mut Outcome) -> Result<Vec<Pass>, Ended> {
-        self.site.enter(&Scope::of(&request.inventory)).await?;
-        loop {
-            // Outside of a preview, nothing is foreseen.
-            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
-            let cluster = world.observe(None, self.evidence.needs, None).await?;
-            let Next { passes, mut remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
-            if matches!(passes, Err(Halt::Needs(Need::TakeOver)))
-                && !request.dry_run
-                && self.user.is_asked_about_takeover()
-            {
-                remarks.extend(self.warnings_of_takeover(request, &cluster));
-            }
-            drop(cluster);
-            self.tell(remarks);
-            let need = match passes {
-                Ok(passes) => return Ok(passes),
-                Err(Halt::Refused(mut error)) => {
-                    self.check_advice(error.refusal_mut(), &Scope::of(&request.inventory)).await;
-                    return Err(error.into());
-                }
-                Err(Halt::Needs(Need::TakeOver)) => {
-                    self.evidence.takes_over = Some(!request.dry_run && self.user.allows_takeover().await?);
-                    continue;
-                }
-                Err(Halt::Needs(need)) => need,
-            };
-            if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need
-                && !self.evidence.is_for_advice
-            {
-                if outcome.dry {
-                    outcome.copy = Some(origin.clone());
-                    return Ok(Vec::new());
-                }
-                match &self.consent {
-                    Consent::All => {}
-                    Consent::Copy(agreed) if agreed == origin => {}
-                    _ => self.consent = self.accept(origin).await?,
-                }
-            }
-            self.site.find_out(need, &mut self.evidence).await?;
-        }
-    }
-
-    /// Tells the user what is new.
-    fn tell(&mut self, remarks: impl IntoIterator<Item = Remark>) {
-        for remark in remarks {
-            if !self.told.contains(&remark) {
-                self.has_warned_since_question |= matches!(remark, Remark::Warning(_) | Remark::Clients(_));
-                self.user.tell(&remark);
-                self.told.push(remark);
-            }
-        }
-    }
-
-    /// The warnings that would follow if the user agreed to a takeover.
-    fn warnings_of_takeover(&self, request: &Request, cluster: &Cluster<'_>) -> Vec<Remark> {
-        let evidence = Evidence { takes_over: Some(true), ..self.evidence.clone() };
-        let mut remarks = (self.settings.next_pass)(request, cluster, &evidence).remarks;
-        remarks.retain(|remark| matches!(remark, Remark::Warning(_)));
-        remarks
-    }
-
     async fn accept(&mut self, origin: &Origin) -> Result<Consent, NotStarted> {
         self.user.accept(&origin.loss().unwrap_or_default()).await?;
         self.has_warned_since_question = false;
@@ -328,48 +266,6 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         !*self.settings.stop.borrow() && run.exit() != ExitStatus::Interrupted && !has_lost_lock
     }
 
-    /// Has the engine run the pass's playbook, and adds the result.
-    async fn play(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
-        let played = if outcome.dry {
-            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
-            let report = |event| {
-                if Preview::<S::World>::reports(&event) {
-                    self.emit(event);
-                }
-            };
-            let played = self.play_in(&world, &pass, &report, None).await;
-            played.map(|run| Run { changes: 0, touched: false, turns: Turns::default(), ..run })
-        } else {
-            self.play_in(self.site.world(), &pass, &|event| self.emit(event), self.settings.ask).await
-        };
-        let mut run = match played {
-            Ok(run) => run,
-            Err(mut error) => {
-                self.check_advice(error.refusal_mut(), &pass.scope).await;
-                return Err(NotStarted::Failed(error));
-            }
-        };
-        self.report_refusals(&mut run, &pass.scope).await;
-        run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
-        let failures = run.failures.iter().map(|failure| (failure.host.clone(), line(&failure.source))).collect();
-        outcome.passes.push(Planned { plan: run.plan.clone(), pass, failures });
-        outcome.run.add(run);
-        Ok(())
-    }
-
-    /// Reports the events that the engine has withheld, with checked commands.
-    async fn report_refusals(&mut self, run: &mut Run, scope: &Scope) {
-        let of_events = run.withheld.iter_mut().map(|(_, refusal)| refusal);
-        let of_failures = run.failures.iter_mut().filter_map(|failure| failure.source.refusal_mut());
-        self.check_advice(of_events.chain(of_failures), scope).await;
-        for (mut event, refusal) in run.withheld.drain(..) {
-            if let Event::TaskFinished { outcome: report::Outcome::Failed { hint, .. }, .. } = &mut event {
-                *hint = refusal.hint();
-            }
-            self.emit(event);
-        }
-    }
-
     /// Checks the commands of refusals against the user's inventory and the real cluster, and returns to `scope`. The commands
     /// stay as they are if that fails, or if the user stops the run.
     async fn check_advice(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
@@ -391,32 +287,6 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
         // The refusal is the result of the pass, also if a lock is lost by now.
         _ = self.site.enter(scope).await;
-    }
-
-    async fn play_in(
-        &self,
-        world: &impl World,
-        pass: &Pass,
-        report: &dyn Fn(Event),
-        ask: Option<&Ask>,
-    ) -> Result<Run, TaskError> {
-        let Settings { health_timeout, forks, ref stop, gate, .. } = *self.settings;
-        let engine = Engine {
-            world,
-            inventory: &pass.scope.inventory,
-            report,
-            health_timeout,
-            gate,
-            outage: pass.outage,
-            restriction: pass.restriction.as_ref(),
-            playbook: &pass.playbook,
-            forks,
-            limit: &pass.limit,
-            unreached_hosts: &pass.unreached_hosts,
-            ask,
-            stop: stop.clone(),
-        };
-        engine.run().await
     }
 
     fn emit(&self, event: Event) {

@@ -1,0 +1,80 @@
+//! Hands one pass to the engine, on the hosts or on the model of a preview.
+
+use super::{Runner, Settings};
+use crate::engine::{Ask, Engine, Preview, Run, Turns, World};
+use crate::planner::pass::{Pass, Scope};
+use crate::run::outcome::{NotStarted, Outcome, Planned};
+use crate::run::site::{Site, User};
+use common::error::{Explain as _, line};
+use hosts::fleet::TaskError;
+use report::Event;
+
+impl<S: Site, U: User> Runner<'_, S, U> {
+    /// Has the engine run the pass's playbook, and adds the result.
+    pub(super) async fn play(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
+        let played = if outcome.dry {
+            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
+            let report = |event| {
+                if Preview::<S::World>::reports(&event) {
+                    self.emit(event);
+                }
+            };
+            let played = self.play_in(&world, &pass, &report, None).await;
+            played.map(|run| Run { changes: 0, touched: false, turns: Turns::default(), ..run })
+        } else {
+            self.play_in(self.site.world(), &pass, &|event| self.emit(event), self.settings.ask).await
+        };
+        let mut run = match played {
+            Ok(run) => run,
+            Err(mut error) => {
+                self.check_advice(error.refusal_mut(), &pass.scope).await;
+                return Err(NotStarted::Failed(error));
+            }
+        };
+        self.report_refusals(&mut run, &pass.scope).await;
+        run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
+        let failures = run.failures.iter().map(|failure| (failure.host.clone(), line(&failure.source))).collect();
+        outcome.passes.push(Planned { plan: run.plan.clone(), pass, failures });
+        outcome.run.add(run);
+        Ok(())
+    }
+
+    /// Reports the events that the engine has withheld, with checked commands.
+    async fn report_refusals(&mut self, run: &mut Run, scope: &Scope) {
+        let of_events = run.withheld.iter_mut().map(|(_, refusal)| refusal);
+        let of_failures = run.failures.iter_mut().filter_map(|failure| failure.source.refusal_mut());
+        self.check_advice(of_events.chain(of_failures), scope).await;
+        for (mut event, refusal) in run.withheld.drain(..) {
+            if let Event::TaskFinished { outcome: report::Outcome::Failed { hint, .. }, .. } = &mut event {
+                *hint = refusal.hint();
+            }
+            self.emit(event);
+        }
+    }
+
+    async fn play_in(
+        &self,
+        world: &impl World,
+        pass: &Pass,
+        report: &dyn Fn(Event),
+        ask: Option<&Ask>,
+    ) -> Result<Run, TaskError> {
+        let Settings { health_timeout, forks, ref stop, gate, .. } = *self.settings;
+        let engine = Engine {
+            world,
+            inventory: &pass.scope.inventory,
+            report,
+            health_timeout,
+            gate,
+            outage: pass.outage,
+            restriction: pass.restriction.as_ref(),
+            playbook: &pass.playbook,
+            forks,
+            limit: &pass.limit,
+            unreached_hosts: &pass.unreached_hosts,
+            ask,
+            stop: stop.clone(),
+        };
+        engine.run().await
+    }
+}
