@@ -1,110 +1,32 @@
 //! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
 
+mod halt;
+mod need;
 mod snapshot;
+mod unseen_quorum;
 
+pub use halt::Halt;
+pub(super) use halt::{or_ask, refused};
+pub use need::Need;
 pub use snapshot::{Origin, Snapshot};
 
 use super::pass::Step;
 use crate::tasks::ChangePki;
 use backup::{PutBack, Wanted};
-use common::error::Explain;
-use diagnosis::cause::Obstacle;
-use diagnosis::refusal::Refusal;
 use etcd::api::Report;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
 use hosts::fleet::{TaskError, V2Keys};
+use model::cluster::Needs;
 use model::cluster::offer::ClientConnection;
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
-use model::cluster::replacement::Refused;
-use model::cluster::restore::Unfinished;
-use model::cluster::{Cluster, ExpiredCa, Needs, Restriction, health};
 use model::desired::upgrade::Candidates;
 use model::host::{HostFacts, OtherHost};
-use model::inventory::{Host, NoSuchHost};
-use model::yaml::DocumentError;
+use model::inventory::Host;
 use pki::Connected;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// Why no pass can begin now.
-#[derive(Debug)]
-pub enum Halt {
-    /// The run has to find this out, and ask again.
-    Needs(Need),
-    Refused(TaskError),
-}
-
-impl From<TaskError> for Halt {
-    fn from(error: TaskError) -> Self {
-        Self::Refused(error)
-    }
-}
-
-/// Ends the planning with this refusal.
-pub(super) fn refused(refusal: impl Into<Refusal>) -> Halt {
-    Halt::Refused(TaskError::refused(refusal))
-}
-
-/// Lets `?` turn these errors into a [`Halt`].
-macro_rules! halt_from {
-    ($convert:expr; $($error:ty),+) => {$(
-        impl From<$error> for Halt {
-            fn from(error: $error) -> Self {
-                Self::Refused($convert(error))
-            }
-        }
-    )+};
-}
-
-fn typed(error: impl Into<Refusal>) -> TaskError {
-    TaskError::from(error.into())
-}
-
-fn in_words(error: impl Explain) -> TaskError {
-    TaskError::explained(&error)
-}
-
-halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused, health::AccessDenial);
-halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost);
-
-/// The question behind each field of [`Evidence`].
-#[derive(Debug, Clone, PartialEq)]
-pub enum Need {
-    Observation(Needs),
-    Hosts(Vec<Host>),
-    Answers(Vec<OtherHost>),
-    Logs,
-    Revision,
-    Snapshot(Origin),
-    Proof,
-    /// After a bump to this revision, if there is one.
-    Hash(Option<i64>),
-    Quorum,
-    Auth,
-    Users,
-    PutBack {
-        wanted: Box<Wanted>,
-        dry: bool,
-    },
-    V2Keys,
-    /// On these hosts: in their members' data, or in the data that the restore with this folder has put aside.
-    V2KeysOn(Vec<Host>, Option<String>),
-    /// Which of these releases to take from the user's source.
-    Release(Candidates),
-    Clients,
-    /// Of the inventory's hosts, and of these.
-    Connections(Vec<Host>),
-    /// Whether there is any backup of the cluster.
-    Backup,
-    /// A backup with later writes than this host's member has, or than the revision if that is known.
-    NewerBackup(Box<Host>, Option<i64>),
-    OwnWrites(Box<Suspect>),
-    FailedDeploys,
-    /// Whether the user agrees to a takeover that the request lacks.
-    TakeOver,
-}
 
 /// The v2 keys on a host, if it has any, or why the search has failed.
 pub type V2Search = Result<Option<V2Keys>, String>;
@@ -173,11 +95,6 @@ pub struct Evidence {
     pub takes_over: Option<bool>,
     /// Whether the run is the preview of an advised command. Its own advice is never shown, and so is not checked.
     pub is_for_advice: bool,
-}
-
-/// Returns the `known` answer. If there is none, halts the planning with `need`: the run then finds it out, and plans again.
-pub(super) fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
-    known.ok_or_else(|| Halt::Needs(need()))
 }
 
 impl Evidence {
@@ -306,33 +223,6 @@ impl Evidence {
         self.answers.retain(|_, report| report.is_none());
     }
 
-    /// Returns a message if the members have a quorum, but refuse this machine's login or do not answer it.
-    pub(crate) fn describe_unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
-        if let Some(health) = cluster.members.as_deref() {
-            if health.has_undisputed_quorum()
-                && let Some(refusal) = health.refused_login()
-            {
-                return Ok(Some(format!("the members have a quorum, but {refusal}")));
-            }
-            let members_contradict_each_other = health.undecided().is_some();
-            if health.has_quorum() || members_contradict_each_other {
-                // This machine sees the cluster's real state.
-                return Ok(None);
-            }
-        }
-        if !has_running_member_without_answer(cluster) {
-            return Ok(None);
-        }
-        // This check runs on the hosts, so it works even if this machine cannot call etcd.
-        let names_in_quorum = self.ask_for_hosts_in_quorum()?;
-        for host in names_in_quorum.iter().filter_map(|name| cluster.inventory.host(name)) {
-            if let Some(why) = explain_missing_answer(cluster, host) {
-                return Ok(Some(format!("the members have a quorum, but do not answer this machine: {why}")));
-            }
-        }
-        Ok(None)
-    }
-
     /// Returns the state of etcd's authentication, or `None` if no member tells it.
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_auth_state(&self) -> Result<Option<&Auth>, Halt> {
@@ -400,16 +290,4 @@ impl Evidence {
         let known = self.newer_backups.get(&revision).map(Option::as_deref);
         or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
     }
-}
-
-/// Whether systemd reports some member as ready, although this machine gets no answer from that member.
-fn has_running_member_without_answer(cluster: &Cluster<'_>) -> bool {
-    cluster.observed().any(|(host, facts)| facts.unit.ready() && explain_missing_answer(cluster, host).is_some())
-}
-
-/// Returns why this machine has no answer from the host's member: it could not call any member, or this call has failed.
-fn explain_missing_answer(cluster: &Cluster<'_>, host: &Host) -> Option<String> {
-    let Some(health) = cluster.members.as_deref() else { return Some("it has no valid certificates".to_owned()) };
-    let issue = health.member(&host.name)?.issue.as_ref()?;
-    issue.error().map(ToString::to_string)
 }

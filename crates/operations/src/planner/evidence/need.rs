@@ -1,0 +1,46 @@
+//! What the planner can ask a run to find out.
+
+use super::Origin;
+use backup::Wanted;
+use model::cluster::Needs;
+use model::cluster::own_writes::Suspect;
+use model::desired::upgrade::Candidates;
+use model::host::OtherHost;
+use model::inventory::Host;
+
+/// The question behind each field of [`Evidence`](super::Evidence).
+#[derive(Debug, Clone, PartialEq)]
+pub enum Need {
+    Observation(Needs),
+    Hosts(Vec<Host>),
+    Answers(Vec<OtherHost>),
+    Logs,
+    Revision,
+    Snapshot(Origin),
+    Proof,
+    /// After a bump to this revision, if there is one.
+    Hash(Option<i64>),
+    Quorum,
+    Auth,
+    Users,
+    PutBack {
+        wanted: Box<Wanted>,
+        dry: bool,
+    },
+    V2Keys,
+    /// On these hosts: in their members' data, or in the data that the restore with this folder has put aside.
+    V2KeysOn(Vec<Host>, Option<String>),
+    /// Which of these releases to take from the user's source.
+    Release(Candidates),
+    Clients,
+    /// Of the inventory's hosts, and of these.
+    Connections(Vec<Host>),
+    /// Whether there is any backup of the cluster.
+    Backup,
+    /// A backup with later writes than this host's member has, or than the revision if that is known.
+    NewerBackup(Box<Host>, Option<i64>),
+    OwnWrites(Box<Suspect>),
+    FailedDeploys,
+    /// Whether the user agrees to a takeover that the request lacks.
+    TakeOver,
+}
