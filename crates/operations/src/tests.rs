@@ -9,6 +9,7 @@ mod repairs;
 mod restores;
 
 use super::*;
+use crate::advice::repair_findings::check_findings_of_repair;
 use crate::playbook::{Playbook, embedded};
 use common::error::line;
 use model::cluster::own_writes::OwnWrites;
@@ -34,6 +35,12 @@ fn request(scene: &Scene, intent: Intent) -> Request {
     }
 }
 
+/// The planner's result after the check that a run makes of its findings.
+fn plan_and_check(request: &Request, scene: &Scene, evidence: &Evidence) -> Result<Vec<Pass>, Halt> {
+    let cluster = scene.cluster();
+    check_findings_of_repair(next_pass(request, &cluster, evidence), &cluster, evidence).passes
+}
+
 /// The passes for a scene, and what the decision has asked for. Other hosts have these facts, or cannot be reached.
 fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Result<Vec<Pass>, String>, Vec<Need>) {
     decide_on(&request(scene, intent), scene, others)
@@ -56,9 +63,10 @@ fn decide_with(
 ) -> (Result<Vec<Pass>, String>, Vec<Need>) {
     let (mut evidence, mut asked) = (Evidence::default(), Vec::new());
     loop {
-        let need = match next_pass(request, &scene.cluster(), &evidence).passes {
+        let need = match plan_and_check(request, scene, &evidence) {
             Ok(passes) => return (Ok(passes), asked),
             Err(Halt::Refused(error)) => return (Err(line(&error)), asked),
+            Err(Halt::LeftToUser(choices)) => return (Err(line(&choices.into_error(&scene.inventory))), asked),
             Err(Halt::Needs(need)) => need,
         };
         assert!(!asked.contains(&need), "asked twice: {need:?}");

@@ -36,9 +36,7 @@ pub(super) fn answer_need(
     match need {
         // These are cheap. The caller has the answer, or finds it out.
         Need::Observation(needs) => {
-            if !is_observed_with(known, needs) {
-                return Err(Gap::Ask(need));
-            }
+            require_observation(known, &request.intent, needs)?;
             answers.needs = needs;
         }
         Need::Quorum => {
@@ -94,6 +92,20 @@ fn answer_with_made_up_snapshot(cluster: &Cluster<'_>, origin: Origin, answers: 
     };
     answers.set_snapshot(origin, snapshot);
     Ok(())
+}
+
+/// Has the caller observe again, unless its observation has the parts that the planner `needs`, or a stand-in will do.
+fn require_observation(known: Knowledge<'_>, intent: &Intent, mut needs: Needs) -> Result<(), Gap> {
+    if !depends_on_pki_folder(intent) {
+        needs.pki = known.evidence.needs.pki;
+    }
+    if is_observed_with(known, needs) { Ok(()) } else { Err(Gap::Ask(Need::Observation(needs))) }
+}
+
+/// Whether the PKI folder decides if the command is accepted. A restore, and the deploy that migrates an old cluster by one, read the
+/// folder only to warn of a new CA, so a made-up one will do.
+fn depends_on_pki_folder(intent: &Intent) -> bool {
+    !matches!(intent, Intent::Restore { .. } | Intent::Deploy { prune: false, .. })
 }
 
 /// Whether the observation has all optional parts that the planner `needs`.

@@ -75,10 +75,7 @@ fn is_choice_of_surviving_data(command: &Command) -> bool {
 }
 
 /// Takes the commands that would be refused out of a finding. If none is left, the finding says why.
-pub(crate) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
-    if evidence.is_for_advice {
-        return Ok(());
-    }
+pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     let mut refused = None;
     for remedy in std::mem::take(&mut finding.remedies) {
         if let Remedy::Hint(refusal) = &remedy {

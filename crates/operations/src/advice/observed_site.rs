@@ -6,7 +6,7 @@ use super::stand_ins::{estimate_desired_files, make_up_fitting_pki};
 use crate::engine::World;
 use crate::planner::evidence::{Evidence, Need};
 use crate::planner::pass::Scope;
-use crate::request::Request;
+use crate::request::{Intent, Request};
 use crate::run::site::Site;
 use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use hosts::fleet::TaskError;
@@ -64,6 +64,10 @@ impl Site for ObservedSite<'_> {
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
         answer_need(self.known, self.request, need, evidence).map_err(|gap| self.interrupt_for(gap))
     }
+
+    fn copies_data(&self) -> bool {
+        false
+    }
 }
 
 impl World for ObservedSite<'_> {
@@ -75,6 +79,7 @@ impl World for ObservedSite<'_> {
         }
         cluster.local.downgrade = self.request.intent.allows_downgrade();
         fill_in_controller_state(&mut cluster, needs);
+        assume_no_signs_of_other_data(&mut cluster, &self.request.intent);
         if let Some(host) = host.and_then(|host| self.scope.inventory.host(&host.name)) {
             fill_in_host_details(&mut cluster, host, needs)?;
         }
@@ -127,6 +132,15 @@ fn fill_in_controller_state(cluster: &mut Cluster<'_>, needs: Needs) {
     cluster.local.kept = Fact::Known(Vec::new());
     cluster.local.wals = Fact::Known(BTreeMap::new());
     cluster.local.backup_job = Fact::Known(None);
+}
+
+/// Spares the search for backups, and the calls to former members, where they lead only to warnings: before a new cluster, and before
+/// the undo of a restore. A repair needs the real search, since backups are among its choices.
+fn assume_no_signs_of_other_data(cluster: &mut Cluster<'_>, intent: &Intent) {
+    cluster.local.member_certificates.clear();
+    if !matches!(intent, Intent::Repair) {
+        cluster.local.backup_search.get_or_insert_default();
+    }
 }
 
 /// Fills in the desired and the installed files of a host, as far as a task `needs` them. Fails if the host was not reached.

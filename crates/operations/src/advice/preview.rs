@@ -5,16 +5,20 @@ use super::observed_site::ObservedSite;
 use super::requests::request_for;
 use crate::engine::{Failure, Plan, RaisedBy};
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::next_pass::{Remark, next_pass};
+use crate::planner::guards::adopted::find_restriction;
+use crate::planner::next_pass::{Next, Remark, next_pass};
 use crate::planner::pass::Pass;
+use crate::request::{Intent, Request, TakeOver};
+use crate::run::advice_check::Unchecked;
 use crate::run::outcome::{NotStarted, Outcome};
-use crate::run::passes::{Settings, run_with_evidence};
+use crate::run::passes::{Settings, run_passes};
 use crate::run::site::User;
 use crate::tasks::ControllerTaskKind;
 use common::error::{Error, ExitStatus, Explain as _};
 use diagnosis::command::Command;
 use futures::FutureExt as _;
 use hosts::fleet::TaskError;
+use model::cluster::Cluster;
 use model::cluster::gate::gate;
 use report::Reporter;
 use std::time::Duration;
@@ -32,7 +36,8 @@ pub(super) enum DryRun {
     CutShort,
 }
 
-/// Previews a command as `--dry-run` does, without any I/O. Halts if the caller has to find out more first.
+/// Previews a command as `--dry-run` does, without any I/O, and without a check of the advice that the command gives itself.
+/// Halts if the caller has to find out more first.
 pub(super) fn preview_command(command: &Command, known: Knowledge<'_>) -> Result<DryRun, Halt> {
     let request = match request_for(command, known.cluster.inventory) {
         Err(Halt::Refused(error)) => return Ok(DryRun::NotStarted(error)),
@@ -48,10 +53,10 @@ pub(super) fn preview_command(command: &Command, known: Knowledge<'_>) -> Result
         ask: None,
         stop,
         gate,
-        next_pass,
+        next_pass: plan_without_implied_takeover,
     };
     let evidence = pass_on_evidence(known.evidence);
-    let dry_run = Box::pin(run_with_evidence(&request, &mut site, &AbsentUser, &settings, evidence));
+    let dry_run = Box::pin(run_passes(&request, &mut site, &AbsentUser, &settings, &Unchecked, evidence));
     // Nothing waits, so one poll completes the run, unless tokio makes it yield to other tasks.
     let result = tokio::task::unconstrained(dry_run).now_or_never();
     debug_assert!(result.is_some(), "the preview of `{command}` has waited");
@@ -64,10 +69,20 @@ pub(super) fn preview_command(command: &Command, known: Knowledge<'_>) -> Result
     }
 }
 
+/// Plans as a dry run does, except for a deploy to adopted members without `--take-over`. Its dry run shows the plan of the takeover,
+/// but advice is about the real deploy, which is refused.
+fn plan_without_implied_takeover(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let is_plain_deploy = matches!(request.intent, Intent::Deploy { .. }) && request.take_over == TakeOver::No;
+    if is_plain_deploy && find_restriction(cluster).is_some() {
+        let real_request = Request { dry_run: false, ..request.clone() };
+        return next_pass(&real_request, cluster, evidence);
+    }
+    next_pass(request, cluster, evidence)
+}
+
 /// Returns what the preview of the next command may reuse: the answers of the hosts, but not the progress of the present run.
 fn pass_on_evidence(present: &Evidence) -> Evidence {
     Evidence {
-        is_for_advice: true,
         done: Vec::new(),
         takes_over: Some(false),
         // A recovery says how to lift sudo's log. Without it, the advice would only have a restore, which loses more.

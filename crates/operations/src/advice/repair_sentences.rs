@@ -2,14 +2,13 @@
 
 use super::answers::Knowledge;
 use super::preview::{DryRun, find_endless_wait, preview_command};
-use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::evidence::Halt;
 use crate::planner::pass::Step;
 use crate::run::outcome::{Outcome, Planned};
 use common::error::line;
 use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
-use model::cluster::Cluster;
 
 /// What the preview of `repair` does about one finding.
 enum Treatment {
@@ -100,26 +99,19 @@ fn replace_fixes(finding: &mut Finding, treatment: Treatment) {
     }
 }
 
-/// Returns the findings as `repair` announces them: a fix that fails in the preview is not promised.
-pub(crate) fn withdraw_failing_fixes(
-    findings: &[Finding],
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-) -> Result<Vec<Finding>, Halt> {
-    let mut announced_findings = findings.to_vec();
+/// Prepares the findings for the announcement by `repair` itself: a fix that fails in the preview is not promised.
+pub(super) fn withdraw_failing_fixes(findings: &mut [Finding], known: Knowledge<'_>) -> Result<(), Halt> {
     // A preview begins a new repair, which would try again what the present one has tried.
-    let has_begun = !evidence.done.is_empty();
-    if evidence.is_for_advice || has_begun || !findings.iter().any(promises_fix) {
-        return Ok(announced_findings);
+    let has_begun = !known.evidence.done.is_empty();
+    if has_begun || !findings.iter().any(promises_fix) {
+        return Ok(());
     }
-    let DryRun::Ended(preview) = preview_command(&Command::Repair, Knowledge { cluster, evidence })? else {
-        return Ok(announced_findings);
-    };
-    for finding in &mut announced_findings {
+    let DryRun::Ended(preview) = preview_command(&Command::Repair, known)? else { return Ok(()) };
+    for finding in findings {
         let treatment = find_treatment(&preview, finding);
         if matches!(treatment, Treatment::Fails(_)) {
             replace_fixes(finding, treatment);
         }
     }
-    Ok(announced_findings)
+    Ok(())
 }

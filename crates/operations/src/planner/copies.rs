@@ -1,6 +1,6 @@
 //! Which copy of the data advice names first: the one that loses least, also if `latest` leaves it out.
 
-use super::evidence::{Evidence, Halt, Need, or_ask};
+use super::evidence::{Halt, Need, or_ask};
 use super::next_pass::Remark;
 use crate::request::{Data, Intent, Request};
 use diagnosis::command::{Command, Source, command_line};
@@ -88,12 +88,11 @@ pub(super) fn describe_backups_beside_new_cluster(search: &BackupSearch, invento
 pub(super) fn advise_put_back_before_undo(
     request: &Request,
     cluster: &Cluster<'_>,
-    evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     let is_undo = matches!(request.intent, Intent::Restore { data: Data::Before { .. }, .. });
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
-    if !is_undo || !has_quorum || evidence.is_for_advice {
+    if !is_undo || !has_quorum {
         return Ok(());
     }
     let Some(last) = cluster.last_restore().filter(|last| last.is_at(Stage::Done) && !last.record.undoes) else {

@@ -93,8 +93,6 @@ pub struct Evidence {
     pub failed_deploys: Option<BTreeSet<i64>>,
     /// The user's answer to the offer of a takeover.
     pub takes_over: Option<bool>,
-    /// Whether the run is the preview of an advised command. Its own advice is never shown, and so is not checked.
-    pub is_for_advice: bool,
 }
 
 impl Evidence {

@@ -3,6 +3,8 @@
 //! `next_pass.rs` lists the steps. Each intent has a file, with a folder for its parts, and `guards/` has what several intents require.
 //! A function that takes the `Evidence` may end the planning with a question, and one that takes `remarks` may tell the user
 //! something, so the order of such calls is visible to the user.
+//!
+//! The commands in findings and refusals are proposals. The run checks them, so nothing here uses `advice` or `run`.
 
 mod absent_hosts;
 mod as_running;

@@ -30,6 +30,7 @@ use super::users::{add_pass_for_users, explain_change_of_own_password};
 use crate::request::{Intent, Request};
 use backup::PutBack;
 use common::error::ExitStatus;
+use diagnosis::finding::Finding;
 use hosts::fleet::TaskError;
 use model::cluster::Cluster;
 use model::cluster::offer::ClientEffect;
@@ -40,6 +41,8 @@ use std::sync::Arc;
 pub struct Next {
     /// The next pass, and those that follow as far as that is known. Empty if the request is fulfilled.
     pub passes: Result<Vec<Pass>, Halt>,
+    /// What a repair has found, which the user reads before the remarks. Their advice is a proposal, which the run checks.
+    pub findings: Vec<Finding>,
     /// What the user should know, also if there is no pass.
     pub remarks: Vec<Remark>,
 }
@@ -62,9 +65,10 @@ pub type NextPassFn = fn(&Request, &Cluster<'_>, &Evidence) -> Next;
 /// This is a pure function. If it lacks a fact, it ends with [`Halt::Needs`]; the caller adds the fact to `evidence`, and calls again.
 #[must_use]
 pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let mut findings = Vec::new();
     let mut remarks = Vec::new();
-    let passes = plan_request(request, cluster, evidence, &mut remarks);
-    Next { passes, remarks }
+    let passes = plan_request(request, cluster, evidence, &mut findings, &mut remarks);
+    Next { passes, findings, remarks }
 }
 
 /// Refuses changes to a cluster whose minor version is later than all known ones.
@@ -84,6 +88,7 @@ fn plan_request(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
+    findings: &mut Vec<Finding>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
     let Request { inventory, intent, .. } = request;
@@ -100,9 +105,9 @@ fn plan_request(
     refuse_deploy_without_login(request, cluster, remarks)?;
     refuse_change_of_frozen_pki(intent, cluster, evidence)?;
     report_own_writes_before_data_loss(intent, cluster, evidence, remarks)?;
-    advise_put_back_before_undo(request, cluster, evidence, remarks)?;
+    advise_put_back_before_undo(request, cluster, remarks)?;
 
-    let mut passes = plan_intent(request, cluster, evidence, remarks)?;
+    let mut passes = plan_intent(request, cluster, evidence, findings, remarks)?;
 
     if inventory.has_pods() {
         adapt_passes_to_pods(inventory, cluster, &mut passes);
@@ -135,6 +140,7 @@ fn plan_intent(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
+    findings: &mut Vec<Finding>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
     let passes = match &request.intent {
@@ -151,7 +157,7 @@ fn plan_intent(
         Intent::Rollback { last_applied } => plan_rollback(request, cluster, evidence, *last_applied, remarks)?,
         Intent::Remove { host, forget } => plan_remove(request, cluster, evidence, host, *forget, remarks)?,
         Intent::Replace { host, with } => plan_replace(request, cluster, evidence, host, with.as_ref(), remarks)?,
-        Intent::Repair => vec![plan_repair(request, cluster, evidence, remarks)?],
+        Intent::Repair => vec![plan_repair(request, cluster, evidence, findings, remarks)?],
         Intent::Certificates { action, allow_outage } => {
             plan_certificates(request, cluster, evidence, action, *allow_outage, remarks)?
         }

@@ -71,18 +71,12 @@ pub(super) fn plan_restore(
     check_hosts_declared_gone(cluster, evidence, gone_hosts, remarks)?;
 
     let planned = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks);
-    // The preview of an advised command shows no warnings.
-    let shows_warnings = !evidence.is_for_advice;
-    if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))))) = &planned
-        && shows_warnings
-    {
+    if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))))) = &planned {
         announce_before_copy(cluster, evidence, origin, remarks)?;
     }
     let mut pass = planned?;
     if let Some(restore) = &mut pass.scope.restore {
-        if shows_warnings {
-            announce_and_record(cluster, evidence, &pass.scope.inventory, restore, remarks)?;
-        }
+        announce_and_record(cluster, evidence, &pass.scope.inventory, restore, remarks)?;
         add_left_out_hosts(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
         // An undo or a cancellation leaves the inventory's file as it is.
         if restore.action == Action::Restore {

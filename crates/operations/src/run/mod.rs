@@ -1,6 +1,8 @@
 //! Runs a request: the preview, the consent, the loop over passes, and the real hosts.
 
+pub(crate) mod advice_check;
 pub mod attempts;
+pub(crate) mod checked;
 pub(crate) mod consent;
 pub mod existing;
 pub(crate) mod outcome;

@@ -4,22 +4,20 @@ mod decide;
 mod failed_restore;
 mod play;
 
+use super::advice_check::AdviceCheck;
 use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
-use super::side_steps::{list_steps_at_end, list_steps_before, take_side_steps};
+use super::side_steps::{list_steps_before, take_side_steps};
 use super::site::{Site, User};
-use crate::advice::search::check_refusals;
 use crate::engine::{Ask, Failure, RaisedBy, Run, World as _};
 use crate::planner::evidence::{Evidence, Origin};
 use crate::planner::next_pass::{NextPassFn, Remark};
 use crate::planner::pass::{Pass, Scope, Step};
 use crate::request::{Intent, Request, TakeOver};
 use common::error::{ExitStatus, Explain as _, line};
-use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
 use model::cluster::Foreseen;
 use model::cluster::gate::GateFn;
-use model::cluster::own_writes::Effort;
 use model::inventory::Inventory;
 use report::{Event, Reporter};
 use std::cell::RefCell;
@@ -51,11 +49,12 @@ enum Ended {
     Refused(#[from] TaskError),
 }
 
-struct Runner<'a, S, U> {
+struct Runner<'a, S, U, C> {
     request: &'a Request,
     site: &'a mut S,
     user: &'a U,
     settings: &'a Settings<'a>,
+    advice_check: &'a C,
     /// The inventory as the user's next command will find it.
     inventory: Arc<Inventory>,
     evidence: Evidence,
@@ -66,28 +65,13 @@ struct Runner<'a, S, U> {
     foreseen: RefCell<Foreseen>,
 }
 
-/// Runs a request. The hosts stay locked over all passes, and until the site is closed.
-///
-/// # Errors
-/// Nothing was changed.
-pub async fn run(
+/// Runs a request, and passes all advice through `advice_check`. `evidence` has what the caller has found out already.
+pub(crate) async fn run_passes(
     request: &Request,
     site: &mut impl Site,
     user: &impl User,
     settings: &Settings<'_>,
-) -> Result<Outcome, NotStarted> {
-    let effort = if request.dry_run { Effort::Compare } else { Effort::CompareAndSave };
-    let outcome = run_with_evidence(request, site, user, settings, Evidence { effort, ..Evidence::default() }).await?;
-    take_side_steps(site, list_steps_at_end(request, &outcome), settings.reporter).await;
-    Ok(outcome)
-}
-
-/// Like [`run`], for a caller that has found out some of what the planner will ask for.
-pub(crate) async fn run_with_evidence(
-    request: &Request,
-    site: &mut impl Site,
-    user: &impl User,
-    settings: &Settings<'_>,
+    advice_check: &impl AdviceCheck,
     evidence: Evidence,
 ) -> Result<Outcome, NotStarted> {
     let mut runner = Runner {
@@ -95,6 +79,7 @@ pub(crate) async fn run_with_evidence(
         site,
         user,
         settings,
+        advice_check,
         inventory: request.inventory.clone(),
         evidence,
         consent: Consent::All,
@@ -122,7 +107,7 @@ pub(crate) async fn run_with_evidence(
     runner.passes(false).await
 }
 
-impl<S: Site, U: User> Runner<'_, S, U> {
+impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
     /// The whole run on a model, with all its warnings.
     async fn preview(&mut self) -> Result<Outcome, NotStarted> {
         let preview = self.passes(true).await?;
@@ -264,29 +249,6 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     fn may_go_on(&self, run: &Run) -> bool {
         let has_lost_lock = run.failures.iter().any(|failure| failure.source.is_of_lock());
         !*self.settings.stop.borrow() && run.exit() != ExitStatus::Interrupted && !has_lost_lock
-    }
-
-    /// Checks the commands of refusals against the user's inventory and the real cluster, and returns to `scope`. The commands
-    /// stay as they are if that fails, or if the user stops the run.
-    async fn check_advice(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
-        let mut refusals: Vec<_> = refusals.into_iter().filter(|refusal| refusal.commands().next().is_some()).collect();
-        if refusals.is_empty() || self.evidence.is_for_advice {
-            return;
-        }
-        if let Intent::Restore { without, .. } = &self.request.intent {
-            let names: Vec<String> = without.iter().map(|host| host.name.clone()).collect();
-            refusals.iter_mut().for_each(|refusal| refusal.restore_without(&names));
-        }
-        if self.site.enter(&Scope::of(&self.inventory)).await.is_ok() {
-            let mut stop = self.settings.stop.clone();
-            tokio::select! {
-                biased;
-                Ok(_) = stop.wait_for(|is_stopped| *is_stopped) => {}
-                () = check_refusals(self.site, refusals) => {}
-            }
-        }
-        // The refusal is the result of the pass, also if a lock is lost by now.
-        _ = self.site.enter(scope).await;
     }
 
     fn emit(&self, event: Event) {

@@ -32,6 +32,12 @@ pub trait Site {
     /// Adds what a decision needs to the evidence.
     fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> impl Future<Output = Result<(), TaskError>>;
 
+    /// Whether [`Site::find_out`] gets the snapshot of a member's data by a copy on its host. That needs the user's consent, and a
+    /// dry run ends before it.
+    fn copies_data(&self) -> bool {
+        true
+    }
+
     /// The warning if the hosts' history suggests that this plan comes from an old copy of the inventory.
     fn warning_about(&self, _request: &Request, _plan: &Plan) -> impl Future<Output = Option<String>> {
         std::future::ready(None)

@@ -46,9 +46,10 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
     evidence.in_quorum = Some(Vec::new());
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
     evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
-    match next_pass(&request, &scene.cluster(), &evidence).passes {
+    match plan_and_check(&request, scene, &evidence) {
         Ok(passes) => format!("{:?}", passes[0].step),
         Err(Halt::Refused(error)) => error.hint().unwrap(),
+        Err(Halt::LeftToUser(choices)) => choices.into_error(&scene.inventory).hint().unwrap(),
         Err(Halt::Needs(need)) => panic!("{need:?}"),
     }
 }

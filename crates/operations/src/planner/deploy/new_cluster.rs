@@ -22,7 +22,7 @@ pub(crate) fn announce_new_cluster(
 ) -> Result<(), Halt> {
     let has_no_cluster = matches!(cluster.membership, Some(Ok(Membership::Founding(_))));
     // The engine refuses to create a cluster on some of its hosts.
-    if !has_no_cluster || !request.limit.is_empty() || evidence.is_for_advice {
+    if !has_no_cluster || !request.limit.is_empty() {
         return Ok(());
     }
     let Some(founding_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) else { return Ok(()) };

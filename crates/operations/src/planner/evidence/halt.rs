@@ -1,6 +1,7 @@
 //! How the planning ends without a pass.
 
 use super::Need;
+use crate::planner::repair::RepairChoices;
 use common::error::Explain;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::Refusal;
@@ -17,6 +18,8 @@ pub enum Halt {
     /// The run has to find this out, and ask again.
     Needs(Need),
     Refused(TaskError),
+    /// A repair has no fix for what is left. The run checks the commands among the choices, and ends with them.
+    LeftToUser(Box<RepairChoices>),
 }
 
 impl From<TaskError> for Halt {

@@ -148,8 +148,8 @@ fn check_takeover_by_intent(
         Intent::Certificates { .. } if is_first_takeover => {
             check_takeover_by_certs(request.take_over, cluster, evidence)
         }
-        // A deploy never asks for consent: it needs `--take-over`, except in a dry run. Advice is about the real run.
-        Intent::Deploy { upgrade, .. } if has_take_over_flag || (request.dry_run && !evidence.is_for_advice) => {
+        // A deploy never asks for consent: it needs `--take-over`, except in a dry run.
+        Intent::Deploy { upgrade, .. } if has_take_over_flag || request.dry_run => {
             check_takeover_by_deploy(request, cluster, upgrade, remarks)
         }
         _ => Err(restriction.into()),
@@ -290,14 +290,14 @@ fn require_consent_to_takeover(take_over: TakeOver, cluster: &Cluster<'_>, evide
         return Ok(());
     }
     let hint = "add `--take-over`: etcd-ha then replaces their units with its own, too, and keeps the old ones; `--dry-run` shows the steps";
-    Err(refuse_without_takeover(cluster, hint))
+    Err(refuse_without_takeover(cluster).text(Joint::Also, hint).into())
 }
 
-/// Builds the refusal that names the members that are not taken over, followed by `hint`.
-pub(crate) fn refuse_without_takeover(cluster: &Cluster<'_>, hint: &str) -> Halt {
+/// Builds the refusal that names the members that are not taken over.
+pub(crate) fn refuse_without_takeover(cluster: &Cluster<'_>) -> Refusal {
     let hosts = list_hosts_by_installation(cluster, Installation::is_foreign);
     let cause = Cause::Restricted(Restriction::NotTakenOver { hosts, file: String::new() });
-    Refusal::of(cause).text(Joint::Also, hint).into()
+    Refusal::of(cause)
 }
 
 /// Requires that the adopted members on these hosts can restart with etcd-ha's unit: their settings are known, their certificates

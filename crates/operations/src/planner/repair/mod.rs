@@ -5,11 +5,14 @@ mod credentials;
 mod deployed;
 mod findings;
 mod passes;
+mod report;
 mod start_order;
 mod suspects;
 mod takeover;
 mod waits;
 
+pub use self::report::RepairChoices;
+pub(crate) use self::report::describe_findings;
 pub(crate) use deployed::{build_deployed_inventory, with_deployed_hosts};
 pub(crate) use findings::findings;
 pub(super) use passes::plan_repair;

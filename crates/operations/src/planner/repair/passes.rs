@@ -2,16 +2,15 @@
 
 use super::deployed::{build_deployed_inventory, build_deployed_inventory_for_host};
 use super::findings::{blocks_success, findings};
+use super::report::RepairChoices;
 use super::start_order::keep_running_members_in_election;
 use super::takeover::{leave_takeover_fixes_to_user, needs_takeover};
 use super::waits::{build_waiting_playbook, can_fix_bring_quorum};
-use crate::advice::commands::drop_refused;
-use crate::advice::repair_sentences::withdraw_failing_fixes;
 use crate::planner::as_running::find_later_version_needed_to_join;
 use crate::planner::certificates::plan_pki_folder_change;
 use crate::planner::deploy::move_old::require_rolling_changes_possible;
 use crate::planner::evidence::{Evidence, Halt};
-use crate::planner::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts, refuse_without_takeover};
+use crate::planner::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
 use crate::planner::membership::plan_leave;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
@@ -19,12 +18,10 @@ use crate::planner::take_over::{ask_consent_to_takeover, has_agreed_to_takeover,
 use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request};
 use crate::tasks::{ChangePki, ForceRestart, HostTaskKind, Resume};
-use common::error::ExitStatus;
 use diagnosis::Details;
 use diagnosis::cause::Cause;
-use diagnosis::finding::{Finding, Severity};
+use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
-use hosts::fleet::TaskError;
 use model::cluster::Cluster;
 use model::inventory::Inventory;
 use std::sync::Arc;
@@ -32,12 +29,15 @@ use std::sync::Arc;
 /// Diagnoses the cluster, and plans the next pass (playbook run) of a repair.
 ///
 /// - If there are automatic fixes, the pass applies the most urgent one.
-/// - If only the user can solve what is left, this refuses with a list of choices.
+/// - If only the user can solve what is left, this halts with a list of choices.
 /// - If all is well, the pass ends the repair.
+///
+/// Unless it halts with choices, it puts the diagnosis into `announced_findings`.
 pub(crate) fn plan_repair(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
+    announced_findings: &mut Vec<Finding>,
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
     let RepairDiagnosis { findings, is_stuck_without_takeover } =
@@ -45,10 +45,11 @@ pub(crate) fn plan_repair(
     // Fixes that others depend on sort first.
     let most_urgent_fix = findings.iter().filter_map(Finding::fix).min();
     if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
-        return Err(end_repair_with_choices(cluster, &evidence.done, &findings, is_stuck_without_takeover));
+        // The missing takeover is the headline only if it has kept the repair from doing anything.
+        let lacks_takeover = is_stuck_without_takeover && evidence.done.is_empty();
+        return Err(Halt::LeftToUser(Box::new(RepairChoices::new(cluster, findings, lacks_takeover))));
     }
-    let announced_findings = withdraw_failing_fixes(&findings, cluster, evidence)?;
-    remarks.extend(describe_findings(cluster.inventory, &announced_findings).into_iter().map(Remark::Note));
+    announced_findings.clone_from(&findings);
     let Some(fix) = most_urgent_fix else { return plan_end_of_repair(request, cluster, evidence, &findings, remarks) };
     let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, &findings, fix))?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
@@ -75,7 +76,6 @@ fn diagnose_with_allowed_remedies(
     if !has_agreed_to_takeover(request.take_over, evidence) {
         leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
     }
-    drop_advice_that_would_be_refused(cluster, evidence, &mut findings)?;
     Ok(RepairDiagnosis { findings, is_stuck_without_takeover })
 }
 
@@ -123,60 +123,6 @@ fn leave_takeover_to_user(cluster: &Cluster<'_>, findings: &mut [Finding], is_st
             finding.remedies.retain(|remedy| *remedy != Remedy::Repair(Fix::Wait));
         }
     }
-}
-
-/// Checks the commands that the findings without an automatic fix advise, and drops those that would be refused.
-fn drop_advice_that_would_be_refused(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    findings: &mut [Finding],
-) -> Result<(), Halt> {
-    for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
-        // Checking a command means planning it, so the check of `repair` would recurse.
-        let advises_repair =
-            finding.remedies.iter().any(|remedy| matches!(remedy, Remedy::Run(command, _) if command.is_repair()));
-        if !advises_repair {
-            drop_refused(finding, cluster, evidence)?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns a text for each finding, except for those that are only the effect of another one.
-fn describe_findings(inventory: &Inventory, findings: &[Finding]) -> Vec<String> {
-    let inventory_file = inventory.shell_path();
-    let causes = findings.iter().filter(|finding| finding.severity != Severity::Effect);
-    causes.map(|finding| finding.text(&inventory_file)).collect()
-}
-
-/// Builds the refusal with which a repair ends if it has no fix for these findings. It says whether a takeover is missing, the
-/// cluster is unhealthy, or only this machine has a problem, and lists what the user can do.
-fn end_repair_with_choices(
-    cluster: &Cluster<'_>,
-    done_steps: &[Step],
-    findings: &[Finding],
-    is_stuck_without_takeover: bool,
-) -> Halt {
-    let advice = describe_findings(cluster.inventory, findings).concat();
-    let hint = format!("`repair` risks no data. Choose a step, then run it again:\n{}", advice.trim_end());
-    // The missing takeover is the headline only if it has kept the repair from doing anything.
-    let has_done_nothing = done_steps.is_empty();
-    if is_stuck_without_takeover && has_done_nothing {
-        return refuse_without_takeover(cluster, &hint);
-    }
-    let problem = if findings.iter().any(is_fault_of_cluster) {
-        "the cluster is not healthy yet: take one of the steps below"
-    } else {
-        "the repair cannot go on from this machine: take one of the steps below"
-    };
-    Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, problem, hint))
-}
-
-/// Whether the finding is a fault of the cluster, and not of this machine's credentials or network.
-fn is_fault_of_cluster(finding: &Finding) -> bool {
-    let is_about_this_machine =
-        matches!(finding.cause, Cause::Credentials { .. } | Cause::NoCredentials | Cause::NoHostReached { .. });
-    finding.is_fault() && !is_about_this_machine
 }
 
 /// Plans what follows the last fix of a repair: the takeover of adopted members if the user wants it, or else a final health check.

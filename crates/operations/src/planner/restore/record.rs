@@ -137,8 +137,7 @@ fn warn_of_side_effects(
             auth_may_be_on,
         ));
     }
-    // The preview of an advised command shows no warnings, and so need not read the PKI folder.
-    if !evidence.is_for_advice && creates_ca(cluster, evidence, inventory)? {
+    if creates_ca(cluster, evidence, inventory)? {
         warnings.push(NEW_CA_WARNING.to_owned());
     }
     remarks.extend(warnings.into_iter().map(Remark::Warning));

@@ -5,13 +5,15 @@ use crate::engine::{Preview, World as _};
 use crate::planner::evidence::{Evidence, Halt, Need, Origin};
 use crate::planner::next_pass::{Next, Remark};
 use crate::planner::pass::{Pass, Scope};
+use crate::planner::repair::describe_findings;
 use crate::request::Request;
+use crate::run::advice_check::AdviceCheck;
 use crate::run::consent::Consent;
 use crate::run::outcome::Outcome;
 use crate::run::site::{Site, User};
 use model::cluster::Cluster;
 
-impl<S: Site, U: User> Runner<'_, S, U> {
+impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
     /// Observes the cluster, and finds out what the decision asks for.
     pub(super) async fn decide(&mut self, request: &Request, outcome: &mut Outcome) -> Result<Vec<Pass>, Ended> {
         self.site.enter(&Scope::of(&request.inventory)).await?;
@@ -19,7 +21,9 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             // Outside of a preview, nothing is foreseen.
             let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
             let cluster = world.observe(None, self.evidence.needs, None).await?;
-            let Next { passes, mut remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
+            let proposal = (self.settings.next_pass)(request, &cluster, &self.evidence);
+            let Next { passes, findings, mut remarks } =
+                self.advice_check.check_findings(proposal, &cluster, &self.evidence);
             if matches!(passes, Err(Halt::Needs(Need::TakeOver)))
                 && !request.dry_run
                 && self.user.is_asked_about_takeover()
@@ -27,13 +31,15 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 remarks.extend(self.warnings_of_takeover(request, &cluster));
             }
             drop(cluster);
+            self.tell(describe_findings(&request.inventory, &findings).into_iter().map(Remark::Note));
             self.tell(remarks);
             let need = match passes {
                 Ok(passes) => return Ok(passes),
                 Err(Halt::Refused(mut error)) => {
-                    self.check_advice(error.refusal_mut(), &Scope::of(&request.inventory)).await;
+                    self.check_refusals(error.refusal_mut(), &Scope::of(&request.inventory)).await;
                     return Err(error.into());
                 }
+                Err(Halt::LeftToUser(choices)) => return Err(choices.into_error(&request.inventory).into()),
                 Err(Halt::Needs(Need::TakeOver)) => {
                     self.evidence.takes_over = Some(!request.dry_run && self.user.allows_takeover().await?);
                     continue;
@@ -41,7 +47,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 Err(Halt::Needs(need)) => need,
             };
             if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need
-                && !self.evidence.is_for_advice
+                && self.site.copies_data()
             {
                 if outcome.dry {
                     outcome.copy = Some(origin.clone());

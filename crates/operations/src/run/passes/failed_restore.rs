@@ -4,6 +4,7 @@ use super::Runner;
 use crate::engine::{Failure, RaisedBy, World as _};
 use crate::planner::pass::{Pass, Scope};
 use crate::planner::restore::failure::{Outage, Phase, RestoreEnd};
+use crate::run::advice_check::AdviceCheck;
 use crate::run::outcome::{NotStarted, Outcome};
 use crate::run::site::{Site, User};
 use common::error::{ExitStatus, line};
@@ -11,7 +12,7 @@ use hosts::fleet::TaskError;
 use model::cluster::{Cluster, Needs};
 use report::{Event, TaskName};
 
-impl<S: Site, U: User> Runner<'_, S, U> {
+impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
     /// If `pass` is a restore that has failed after it stopped a serving cluster, lets clients in again as far as possible, and adds
     /// the result to `outcome`. The failure of `pass` stays the first one.
     pub(super) async fn end_outage_of_failed_restore(&mut self, pass: &Pass, outcome: &mut Outcome) {

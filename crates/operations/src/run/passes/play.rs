@@ -3,13 +3,15 @@
 use super::{Runner, Settings};
 use crate::engine::{Ask, Engine, Preview, Run, Turns, World};
 use crate::planner::pass::{Pass, Scope};
+use crate::run::advice_check::AdviceCheck;
 use crate::run::outcome::{NotStarted, Outcome, Planned};
 use crate::run::site::{Site, User};
 use common::error::{Explain as _, line};
+use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
 use report::Event;
 
-impl<S: Site, U: User> Runner<'_, S, U> {
+impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
     /// Has the engine run the pass's playbook, and adds the result.
     pub(super) async fn play(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
         let played = if outcome.dry {
@@ -27,7 +29,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         let mut run = match played {
             Ok(run) => run,
             Err(mut error) => {
-                self.check_advice(error.refusal_mut(), &pass.scope).await;
+                self.check_refusals(error.refusal_mut(), &pass.scope).await;
                 return Err(NotStarted::Failed(error));
             }
         };
@@ -43,13 +45,19 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     async fn report_refusals(&mut self, run: &mut Run, scope: &Scope) {
         let of_events = run.withheld.iter_mut().map(|(_, refusal)| refusal);
         let of_failures = run.failures.iter_mut().filter_map(|failure| failure.source.refusal_mut());
-        self.check_advice(of_events.chain(of_failures), scope).await;
+        self.check_refusals(of_events.chain(of_failures), scope).await;
         for (mut event, refusal) in run.withheld.drain(..) {
             if let Event::TaskFinished { outcome: report::Outcome::Failed { hint, .. }, .. } = &mut event {
                 *hint = refusal.hint();
             }
             self.emit(event);
         }
+    }
+
+    /// Has the commands of refusals checked against the user's inventory. The site is in `scope` before and afterwards.
+    pub(super) async fn check_refusals(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
+        let users_scope = Scope::of(&self.inventory);
+        self.advice_check.check_refusals(self.site, Vec::from_iter(refusals), &users_scope, scope).await;
     }
 
     async fn play_in(
