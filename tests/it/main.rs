@@ -7,6 +7,7 @@ mod edits;
 mod faults;
 mod fuzz;
 mod hostile;
+mod layers;
 mod local_programs;
 mod many_hosts;
 mod program;
