@@ -162,7 +162,6 @@ impl Operation {
         }
         host_options.health_timeout = health_timeout;
         host_options.snapshots = snapshots;
-        host_options.downgrade = options.intent.allows_downgrade();
         host_options.run = Some(RunName { id: run_id(), by: user, command: options.command.to_owned() });
         host_options.bandwidth = provisioning.and_then(|provisioning| provisioning.bandwidth.clone());
         host_options.passphrase_provider = ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone()));

@@ -175,7 +175,7 @@ pub fn activate(
     join: Option<String>,
     record: Option<SpecRecord>,
 ) -> Vec<Step> {
-    let takes_over = node.facts.installation().is_foreign() && !newer && node.cluster.local.restore.is_none();
+    let takes_over = node.facts.installation().is_foreign() && !newer && node.cluster.pass.restore.is_none();
     let mut steps = if takes_over { vec![Step::StopTimer, Step::KeepFound] } else { Vec::new() };
     steps.push(Step::BeginActivation(generation.clone(), record.map(Arc::new)));
     let turn = node

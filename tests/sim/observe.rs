@@ -210,7 +210,6 @@ impl Sim<'_> {
         };
         let job = self.workplace().filter(|_| needs.backup_job).and_then(|own| own.backup_job(&self.scope.inventory));
         Local {
-            restore: self.scope.restore.as_ref(),
             backup_job: Fact::requested(needs.backup_job, "backup_job", job),
             pki: Fact::requested(needs.pki || is_other, "pki", pki),
             missing_releases: Fact::requested(
@@ -222,7 +221,6 @@ impl Sim<'_> {
             snapshot: None,
             kept: Fact::requested(needs.snapshots, "snapshots", Vec::new()),
             wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
-            downgrade: false,
             frozen_pki: false,
             client_names: Vec::new(),
             password_problem: None,
@@ -230,7 +228,6 @@ impl Sim<'_> {
             // No simulated command keeps a snapshot, so `latest` leaves out no copy.
             backup_search: Some(Default::default()),
             lacks_ca_key: self.scope.inventory.pki.is_without_ca_key(),
-            leaving: self.scope.leaving.as_deref(),
             rotation: folder.stage(),
             begun: self.begun,
         }
@@ -273,6 +270,7 @@ impl Sim<'_> {
         }
         let mut cluster = Cluster {
             inventory: &self.scope.inventory,
+            pass: self.scope.goal(),
             facts: self.places().filter_map(|(place, host)| Some((host.name.as_str(), seen(place)?))).collect(),
             desired,
             installed: files,

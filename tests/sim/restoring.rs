@@ -78,7 +78,7 @@ pub enum RestoreStep {
 pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
     use RestoreStep::*;
     let own = |steps: &[RestoreStep]| steps.iter().cloned().map(Step::Restore).collect::<Vec<_>>();
-    let restore = || node.cluster.local.restore.expect("the task needs it");
+    let restore = || node.cluster.pass.restore.expect("the task needs it");
     let cancel = [Write(Stage::Staging), DeleteFolder, DropNote, Reinstate];
     let swap = || {
         let generation = node.desired().expect("the task needs it").generation_on(node.host, node.facts);

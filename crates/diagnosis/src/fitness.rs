@@ -136,7 +136,7 @@ pub fn version_objection(node: &HostNode<'_>) -> Option<Objection> {
     let version = |member: &MemberHealth| member.probe.report.as_ref().ok()?.status.version.parse().ok();
     let answering: Vec<Version> = node.cluster.answering().collect();
     let desired = &node.cluster.inventory.version;
-    let why = upgrade::unreachable(&version(node.member()?)?, desired, &answering, node.cluster.local.downgrade)?;
+    let why = upgrade::unreachable(&version(node.member()?)?, desired, &answering, node.cluster.pass.downgrade)?;
     Some(Objection::failed(Subject::Version, why.message).hint(why.help))
 }
 

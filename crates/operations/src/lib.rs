@@ -15,9 +15,10 @@ pub mod tasks;
 mod tests;
 
 pub use advice::search::{advise, evidence_of, verify};
+pub use model::cluster::Scope;
 pub use planner::evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use planner::next_pass::{Next, NextPassFn, Remark, next_pass, require_known_version};
-pub use planner::pass::{Edit, Pass, Scope, Step};
+pub use planner::pass::{Edit, Pass, Step};
 pub use planner::repair::RepairChoices;
 pub use planner::restore::failure::{FailedRestore, RestoreEnd};
 pub use request::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};

@@ -2,6 +2,7 @@
 
 use crate::playbook::Playbook;
 use backup::Wanted;
+use model::cluster::Scope;
 use model::desired::upgrade::Choice;
 use model::inventory::{Host, Inventory};
 use std::str::FromStr;
@@ -27,6 +28,13 @@ pub struct Request {
     pub dry_run: bool,
     /// Random for each run. A restored cluster's ID follows from it.
     pub nonce: u64,
+}
+
+impl Request {
+    /// Returns the scope in which a run looks at the hosts of `inventory` between its passes.
+    pub(crate) fn scope_between_passes(&self, inventory: &Arc<Inventory>) -> Scope {
+        Scope { downgrade: self.intent.allows_downgrade(), ..Scope::of(inventory) }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -129,8 +137,7 @@ impl Intent {
     }
 
     /// Whether members may go down a minor version.
-    #[must_use]
-    pub fn allows_downgrade(&self) -> bool {
+    pub(crate) fn allows_downgrade(&self) -> bool {
         match self {
             Self::Rollback { .. } => true,
             Self::Deploy { upgrade, .. } => upgrade.downgrade,

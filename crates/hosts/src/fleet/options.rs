@@ -1,10 +1,9 @@
-//! How a run reaches its hosts, and what it works on.
+//! How a run reaches its hosts.
 
 use crate::fleet::Purpose;
 use crate::fleet::controller::passwords::OwnPasswordCache;
 use crate::host::Password;
 use model::cluster::SnapshotPlace;
-use model::cluster::restore::Restore;
 use model::host::RunName;
 use pki::PassphraseProvider;
 use ssh::{Bandwidth, Connector, Credentials};
@@ -36,12 +35,6 @@ pub struct FleetOptions {
     pub health_timeout: Duration,
     /// The folder for snapshots on the controller.
     pub snapshots: SnapshotPlace,
-    /// Whether members may go down a minor version by etcd's downgrade procedure.
-    pub downgrade: bool,
-    /// The host whose member is to leave the cluster.
-    pub leaving: Option<String>,
-    /// The restore that the run works on.
-    pub restore: Option<Restore>,
     /// The password for sudo or doas on the hosts.
     pub become_password: Option<Arc<Password>>,
     /// Connects to the hosts, so the command line must not get it.
@@ -77,9 +70,6 @@ impl FleetOptions {
             call_limit,
             health_timeout: call_limit,
             snapshots: SnapshotPlace::Unwanted,
-            downgrade: false,
-            leaving: None,
-            restore: None,
             become_password,
             connector: Connector::new(credentials),
             forks,

@@ -10,6 +10,7 @@ pub mod health;
 mod members;
 pub mod offer;
 pub mod problem;
+mod scope;
 mod state;
 mod versions;
 
@@ -29,6 +30,7 @@ pub use members::member_state::{MemberState, member_state};
 pub use members::node::Node;
 pub use members::restriction::Restriction;
 pub use members::{adopted, left_out, pods, replacement, start_hazard};
+pub use scope::{Goal, Scope};
 pub use state::{Cluster, Disruption, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn};
 pub use versions::running::member_version;
 pub use versions::{downgrade, found_version};

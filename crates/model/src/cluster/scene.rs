@@ -11,7 +11,9 @@ use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::restore::Restore;
 use crate::cluster::testing::{State, cluster, id, inventory};
-use crate::cluster::{Change, Cluster, Disruption, Fact, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn, after};
+use crate::cluster::{
+    Change, Cluster, Disruption, Fact, Goal, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn, after,
+};
 use crate::desired::{BackupJob, Desired, Founding, Membership};
 use crate::host::facts::{Login, Mounts, System};
 use crate::host::{DataDir, FileKind, FileState, HostFacts, InstalledFiles, Process, Release, Space, UnitState};
@@ -257,6 +259,7 @@ impl Scene {
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {
             inventory: &self.inventory,
+            pass: Goal { leaving: self.leaving.as_deref(), restore: self.restore.as_ref(), downgrade: self.downgrade },
             facts: self.facts.iter().map(|(host, facts)| (host.as_str(), facts.clone())).collect(),
             desired: self
                 .desired
@@ -275,7 +278,6 @@ impl Scene {
             agreed_version: self.version.clone(),
             local: Local {
                 rotation: None,
-                restore: self.restore.as_ref(),
                 backup_job: Fact::requested(needs.backup_job, "backup_job", self.backup_job.as_ref()),
                 pki: Fact::requested(needs.pki, "pki", pki),
                 missing_releases: Fact::requested(needs.releases, "releases", self.missing_releases.clone()),
@@ -289,8 +291,6 @@ impl Scene {
                 member_certificates: self.member_certificates.clone(),
                 backup_search: Some(self.backup_search.clone()),
                 lacks_ca_key: self.inventory.pki.is_without_ca_key(),
-                downgrade: self.downgrade,
-                leaving: self.leaving.as_deref(),
                 begun: datetime!(2026-11-24 02:15:00 UTC),
             },
         }

@@ -4,7 +4,7 @@ use super::BackupSearch;
 use super::bootstrap::BootstrapError;
 use super::fact::{Fact, Facts, Reason};
 use super::health::{ClusterHealth, MemberHealth};
-use super::restore::Restore;
+use super::scope::Goal;
 use crate::desired::{BackupJob, Desired, Membership};
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
@@ -48,6 +48,8 @@ pub struct Needs {
 #[derive(Clone)]
 pub struct Cluster<'a> {
     pub inventory: &'a Inventory,
+    /// What the current pass works towards. This is decided, not observed.
+    pub pass: Goal<'a>,
     pub facts: Facts<'a>,
     /// The files that hosts should have, by host.
     pub desired: BTreeMap<&'a str, Arc<Desired>>,
@@ -81,12 +83,6 @@ pub struct Local<'a> {
     pub kept: Fact<Vec<Manifest>>,
     /// The end of each member's WAL that could be read, by host.
     pub wals: Fact<BTreeMap<String, Wal>>,
-    /// Whether members may go down a minor version by etcd's downgrade procedure.
-    pub downgrade: bool,
-    /// The host whose member is to leave the cluster.
-    pub leaving: Option<&'a str>,
-    /// The restore that this run works on.
-    pub restore: Option<&'a Restore>,
     /// The members' backup job, if the inventory has a schedule.
     pub backup_job: Fact<Option<&'a BackupJob>>,
     /// The stage of the CA rotation that is under way.
@@ -186,7 +182,7 @@ impl<'a> Cluster<'a> {
     /// The host whose member is to leave the cluster.
     #[must_use]
     pub fn leaving(&self) -> Option<&'a Host> {
-        self.inventory.hosts.iter().find(|host| Some(host.name.as_str()) == self.local.leaving)
+        self.inventory.hosts.iter().find(|host| Some(host.name.as_str()) == self.pass.leaving)
     }
 }
 

@@ -5,12 +5,11 @@ use super::rescope::{infer_health_without_processes, is_host_known, view_in_scop
 use super::stand_ins::{estimate_desired_files, make_up_fitting_pki};
 use crate::engine::World;
 use crate::planner::evidence::{Evidence, Need};
-use crate::planner::pass::Scope;
 use crate::request::{Intent, Request};
 use crate::run::site::Site;
 use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use hosts::fleet::TaskError;
-use model::cluster::{Cluster, Fact, HostNode, Needs};
+use model::cluster::{Cluster, Fact, HostNode, Needs, Scope};
 use model::desired::Membership;
 use model::inventory::{Host, Inventory};
 use std::cell::OnceCell;
@@ -77,7 +76,6 @@ impl World for ObservedSite<'_> {
             let health = infer_health_without_processes(&cluster).ok_or_else(|| self.interrupt_for(Gap::TooCostly))?;
             cluster.members = Some(Arc::new(health));
         }
-        cluster.local.downgrade = self.request.intent.allows_downgrade();
         fill_in_controller_state(&mut cluster, needs);
         assume_no_signs_of_other_data(&mut cluster, &self.request.intent);
         if let Some(host) = host.and_then(|host| self.scope.inventory.host(&host.name)) {

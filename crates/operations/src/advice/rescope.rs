@@ -1,12 +1,11 @@
 //! Derives from one observation what a pass with other hosts would observe.
 
 use super::stand_ins::{is_fresh_host, make_up_fresh_facts};
-use crate::planner::pass::Scope;
 use etcd::api::{CallError, Report};
 use etcd::identity::{ClusterId, MemberId};
 use model::cluster::health::{ClusterHealth, MemberProbe};
 use model::cluster::problem::Problem;
-use model::cluster::{Cluster, Facts};
+use model::cluster::{Cluster, Facts, Scope};
 use model::desired::Membership;
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeMap;
@@ -14,9 +13,7 @@ use std::sync::Arc;
 
 /// Returns the observed cluster as a pass with this scope would see it: hosts may have been added to the inventory, or taken out.
 pub(super) fn view_in_scope<'a>(observed: &Cluster<'a>, scope: &'a Scope) -> Cluster<'a> {
-    let mut cluster = Cluster { inventory: &scope.inventory, ..observed.clone() };
-    cluster.local.leaving = scope.leaving.as_deref();
-    cluster.local.restore = scope.restore.as_ref();
+    let mut cluster = Cluster { inventory: &scope.inventory, pass: scope.goal(), ..observed.clone() };
     if scope.inventory.hosts != observed.inventory.hosts {
         cluster.facts = carry_over_facts(observed, &scope.inventory);
         cluster.membership = cluster.decide_membership();

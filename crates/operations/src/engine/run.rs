@@ -128,7 +128,7 @@ impl<W: World> Engine<'_, W> {
             if number == 0 {
                 // The tasks report what cannot be observed.
                 let cluster = self.world.observe(None, Needs::default(), None).await.ok();
-                let other = cluster.as_ref().filter(|cluster| cluster.local.restore.is_none());
+                let other = cluster.as_ref().filter(|cluster| cluster.pass.restore.is_none());
                 if let Some(restore) = other.and_then(Cluster::unfinished_restore) {
                     return Err(Refusal::from(restore).into());
                 }

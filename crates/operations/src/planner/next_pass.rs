@@ -131,6 +131,7 @@ fn plan_request(
     announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
+        pass.scope.downgrade = intent.allows_downgrade();
     }
     Ok(passes)
 }

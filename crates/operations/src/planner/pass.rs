@@ -4,9 +4,9 @@ use crate::engine::UnreachedHost;
 use crate::playbook::Playbook;
 use crate::tasks::{ChangePki, HostTaskKind};
 use diagnosis::remedy::Fix;
-use model::cluster::Restriction;
 use model::cluster::offer::ClientEffect;
-use model::cluster::restore::{Action, Restore};
+use model::cluster::restore::Action;
+use model::cluster::{Restriction, Scope};
 use model::inventory::{Host, Inventory, KeyChange};
 use semver::Version;
 use std::sync::Arc;
@@ -75,16 +75,6 @@ pub enum Step {
     Restore { action: Action, number: u64, sha256: String },
 }
 
-/// The cluster that a pass works towards.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Scope {
-    /// The user's inventory, or one with other hosts or another version.
-    pub inventory: Arc<Inventory>,
-    /// The host whose member is to leave the cluster.
-    pub leaving: Option<String>,
-    pub restore: Option<Restore>,
-}
-
 /// A change of the inventory's text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Edit {
@@ -115,19 +105,6 @@ impl Step {
     /// Whether it is a remedy that changes something.
     pub(crate) fn repairs(&self) -> bool {
         matches!(self, Self::Repair(fix, _) if *fix != Fix::Wait)
-    }
-}
-
-impl Scope {
-    #[must_use]
-    pub fn of(inventory: &Arc<Inventory>) -> Self {
-        Self { inventory: inventory.clone(), leaving: None, restore: None }
-    }
-
-    /// Its hosts without the one that leaves.
-    #[must_use]
-    pub fn staying(&self) -> Vec<Host> {
-        self.inventory.hosts.iter().filter(|host| Some(&host.name) != self.leaving.as_ref()).cloned().collect()
     }
 }
 

@@ -6,9 +6,8 @@
 use super::site::Site;
 use crate::planner::evidence::Evidence;
 use crate::planner::next_pass::Next;
-use crate::planner::pass::Scope;
 use diagnosis::refusal::Refusal;
-use model::cluster::Cluster;
+use model::cluster::{Cluster, Scope};
 
 pub(crate) trait AdviceCheck {
     /// Returns the planner's result with the advice that its findings may give. Like the planner, this may halt with a question.

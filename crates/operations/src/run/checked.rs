@@ -9,11 +9,10 @@ use crate::advice::repair_findings::check_findings_of_repair;
 use crate::advice::search::check_refusals;
 use crate::planner::evidence::Evidence;
 use crate::planner::next_pass::Next;
-use crate::planner::pass::Scope;
 use crate::request::{Intent, Request};
 use diagnosis::refusal::Refusal;
-use model::cluster::Cluster;
 use model::cluster::own_writes::Effort;
+use model::cluster::{Cluster, Scope};
 use tokio::sync::watch;
 
 /// Runs a request. The hosts stay locked over all passes, and until the site is closed.

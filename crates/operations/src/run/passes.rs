@@ -12,7 +12,7 @@ use super::site::{Site, User};
 use crate::engine::{Ask, Failure, RaisedBy, Run, World as _};
 use crate::planner::evidence::{Evidence, Origin};
 use crate::planner::next_pass::{NextPassFn, Remark};
-use crate::planner::pass::{Pass, Scope, Step};
+use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request, TakeOver};
 use common::error::{ExitStatus, Explain as _, line};
 use hosts::fleet::TaskError;
@@ -87,6 +87,8 @@ pub(crate) async fn run_passes(
         has_warned_since_question: false,
         foreseen: RefCell::default(),
     };
+    let first_scope = request.scope_between_passes(&request.inventory);
+    runner.site.enter(&first_scope).await.map_err(NotStarted::Failed)?;
     if request.dry_run {
         return runner.preview().await;
     }
@@ -101,8 +103,8 @@ pub(crate) async fn run_passes(
         runner.has_warned_since_question = false;
         runner.evidence.forget_members();
         runner.foreseen.take();
+        runner.site.enter(&first_scope).await.map_err(NotStarted::Failed)?;
     }
-    runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::Failed)?;
     runner.site.lock().await.map_err(NotStarted::Failed)?;
     runner.passes(false).await
 }
@@ -224,7 +226,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
         if matches!(pass.step, Step::Repair(..)) && self.may_go_on(&outcome.run) {
             self.evidence.forget_answers();
             // The next decision is about all hosts, and about what this pass has done to the others.
-            self.site.enter(&Scope::of(&self.request.inventory)).await?;
+            self.site.enter(&self.request.scope_between_passes(&self.request.inventory)).await?;
             for host in self.request.inventory.hosts.iter().filter(|_| !outcome.dry) {
                 self.site.world().forget(host, true).await;
             }

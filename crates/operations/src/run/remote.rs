@@ -11,12 +11,13 @@ use super::side_steps::SideStep;
 use super::site::Site;
 use crate::engine::{Failure, Plan};
 use crate::planner::evidence::{Evidence, Need};
-use crate::planner::pass::{Pass, Scope, Step};
+use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request};
 use backup::{Notice, Opened};
 use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::finding::Finding;
-use hosts::fleet::{Fleet, FleetOptions, TaskError, list_recorded_clients, reboot_controller_if_requested};
+use hosts::fleet::{Fleet, TaskError, list_recorded_clients, reboot_controller_if_requested};
+use model::cluster::Scope;
 use model::cluster::health::{ClusterHealth, Verdict};
 use model::host::HostFacts;
 use model::inventory::Inventory;
@@ -114,7 +115,7 @@ impl<'a> Remote<'a> {
     /// The fleets of all scopes, the newest first. Those in which a member leaves come last, since their inventories are not the user's.
     fn fleets(&self) -> Vec<Arc<Fleet>> {
         let mut fleets: Vec<Arc<Fleet>> = [&self.fleet].into_iter().chain(self.earlier.iter().rev()).cloned().collect();
-        fleets.sort_by_key(|fleet| fleet.options.leaving.is_some());
+        fleets.sort_by_key(|fleet| fleet.scope.leaving.is_some());
         fleets
     }
 
@@ -137,13 +138,10 @@ impl Site for Remote<'_> {
     }
 
     async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
-        let Fleet { inventory, options, .. } = &*self.fleet;
-        if *inventory == scope.inventory && options.leaving == scope.leaving && options.restore == scope.restore {
+        if *self.fleet.scope == *scope {
             return Ok(());
         }
-        let options =
-            FleetOptions { leaving: scope.leaving.clone(), restore: scope.restore.clone(), ..options.clone() };
-        let next = self.fleet.continued(scope.inventory.clone(), options).await;
+        let next = self.fleet.continued(scope.clone()).await;
         self.turn_to(next);
         if self.is_locked { self.fleet.connections.lock().await.map_err(TaskError::Host) } else { Ok(()) }
     }

@@ -6,6 +6,7 @@ use common::boxed;
 use etcd::api::CallError;
 use etcd::identity::MemberId;
 use futures::future::join_all;
+use model::cluster::Scope;
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::misplaced::set_apart_misplaced;
 use model::cluster::bootstrap::strays::{set_apart, strays};
@@ -23,6 +24,7 @@ use tokio::time::Instant;
 
 /// The health of a pass's cluster: the members' answers, and the results of comparing their data.
 pub struct HealthCache {
+    pub(super) scope: Arc<Scope>,
     pub(super) inventory: Arc<Inventory>,
     pub(super) options: FleetOptions,
     pub(super) facts_cache: Arc<FactsCache>,
@@ -48,14 +50,15 @@ impl CachedHealth {
 impl HealthCache {
     /// Creates an empty cache, without asking any member.
     pub(crate) fn new(
-        inventory: &Arc<Inventory>,
+        scope: &Arc<Scope>,
         options: &FleetOptions,
         facts_cache: &Arc<FactsCache>,
         credentials: &Arc<MemberCredentials>,
         clients: &Arc<MemberClients>,
     ) -> Self {
         Self {
-            inventory: inventory.clone(),
+            scope: scope.clone(),
+            inventory: scope.inventory.clone(),
             options: options.clone(),
             facts_cache: facts_cache.clone(),
             credentials: credentials.clone(),
@@ -138,7 +141,7 @@ impl HealthCache {
         let probes = set_apart(probes, &strays(&data_dirs));
         let probes = set_apart_misplaced(probes, &data_dirs);
         let mut health = ClusterHealth::assess(probes);
-        if let Some(leaving_host) = &self.options.leaving {
+        if let Some(leaving_host) = &self.scope.leaving {
             health = health.after_leaving(leaving_host);
         }
         self.ignore_undeployed_peer_ports(&mut health).await;
@@ -160,7 +163,7 @@ impl HealthCache {
     /// Returns the observed data directories, which show whose data each host has. Empty during a restore, when the hosts are
     /// expected to have the data of two clusters.
     async fn list_data_dirs_to_check(&self) -> Vec<Found> {
-        if self.options.restore.is_some() {
+        if self.scope.restore.is_some() {
             return Vec::new();
         }
         self.facts_cache.observed_data_dirs().await

@@ -81,7 +81,7 @@ impl HealthCache {
 
     /// Whether the observed hosts have the data of more than one cluster. False during a restore, when that is expected.
     pub(super) async fn has_several_clusters(&self) -> bool {
-        if self.options.restore.is_some() {
+        if self.scope.restore.is_some() {
             return false;
         }
         let observed_hosts = self.facts_cache.observed_hosts().await;

@@ -6,6 +6,7 @@ use common::boxed;
 use common::error::line;
 use etcd::api::{CallError, MemberAddress};
 use futures::future::join_all;
+use model::cluster::Scope;
 use model::desired::config::{fence_address, ways_to};
 use model::inventory::{Host, Inventory};
 use rpc::{Access, MemberClient};
@@ -20,6 +21,7 @@ pub(crate) type ClientSlot = Mutex<Option<MemberClient>>;
 
 /// Connects to the members of a pass, and keeps one connection to each.
 pub struct MemberClients {
+    scope: Arc<Scope>,
     pub(super) inventory: Arc<Inventory>,
     pub(super) options: FleetOptions,
     pub(super) connections: Arc<Connections>,
@@ -32,7 +34,7 @@ pub struct MemberClients {
 impl MemberClients {
     /// Connects to no member yet. `slots` has an entry for each host name, with any client that the run has opened before.
     pub(crate) fn new(
-        inventory: &Arc<Inventory>,
+        scope: &Arc<Scope>,
         options: &FleetOptions,
         connections: &Arc<Connections>,
         facts_cache: &Arc<FactsCache>,
@@ -40,7 +42,8 @@ impl MemberClients {
         slots: BTreeMap<String, Arc<ClientSlot>>,
     ) -> Self {
         Self {
-            inventory: inventory.clone(),
+            scope: scope.clone(),
+            inventory: scope.inventory.clone(),
             options: options.clone(),
             connections: connections.clone(),
             facts_cache: facts_cache.clone(),
@@ -74,7 +77,7 @@ impl MemberClients {
             Ok(client) => client,
             // A restore may have fenced the member: it then listens on a private address, hidden from clients. If it is not
             // there either, report the error of its usual address.
-            Err(error) if self.options.restore.is_some() => {
+            Err(error) if self.scope.restore.is_some() => {
                 self.connect_to_fenced(host, access).await.map_err(|_| error)?
             }
             Err(error) => return Err(error),

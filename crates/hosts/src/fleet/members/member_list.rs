@@ -19,7 +19,7 @@ pub async fn change_member_list(
     fleet: &Fleet,
     call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
 ) -> Result<(), TaskError> {
-    let host = choose_host_for_change(&fleet.inventory, &fleet.health_cache, fleet.options.leaving.as_deref()).await?;
+    let host = choose_host_for_change(&fleet.inventory, &fleet.health_cache, fleet.scope.leaving.as_deref()).await?;
     fleet.change_member(host, call).await
 }
 

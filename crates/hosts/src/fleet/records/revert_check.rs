@@ -2,8 +2,9 @@
 
 use super::last_inventory;
 use super::recorder::deploys_inventory;
-use crate::fleet::{Connections, FactsCache, FleetOptions, HealthCache, read_past_runs};
+use crate::fleet::{Connections, FactsCache, HealthCache, read_past_runs};
 use futures::future::join_all;
+use model::cluster::Scope;
 use model::desired::next_record::digest_of_specs;
 use model::desired::{Founding, config};
 use model::host::RunName;
@@ -22,22 +23,21 @@ pub(crate) struct RevertCheck {
 }
 
 impl RevertCheck {
-    /// Prepares the check of whether `inventory` is an old copy. Contacts no host yet.
+    /// Prepares the check of whether the inventory of `scope` is an old copy. Contacts no host yet.
     pub(crate) fn new(
-        inventory: &Arc<Inventory>,
-        options: &FleetOptions,
+        scope: &Scope,
         connections: &Arc<Connections>,
         facts_cache: &Arc<FactsCache>,
         health_cache: &Arc<HealthCache>,
         new_cluster_settings: &Founding,
     ) -> Self {
         Self {
-            inventory: inventory.clone(),
+            inventory: scope.inventory.clone(),
             connections: connections.clone(),
             facts_cache: facts_cache.clone(),
             health_cache: health_cache.clone(),
-            is_downgrade: options.downgrade,
-            leaving_host: options.leaving.clone(),
+            is_downgrade: scope.downgrade,
+            leaving_host: scope.leaving.clone(),
             new_cluster_settings: new_cluster_settings.clone(),
         }
     }

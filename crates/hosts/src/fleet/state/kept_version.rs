@@ -4,7 +4,7 @@ use crate::fleet::{Connections, Controller, FactsCache, Fleet, Note, TaskError, 
 use common::error::ExitStatus;
 use etcd::version;
 use model::cluster::restore::{Action, Restore};
-use model::cluster::{Cluster, Needs};
+use model::cluster::{Cluster, Needs, Scope};
 use model::desired::kept_version::{Evidence, kept_version};
 use model::desired::upgrade::Candidates;
 use model::inventory::DocumentError;
@@ -32,7 +32,7 @@ impl Fleet {
             return Ok(None);
         }
         let cluster = observe_or_use_cache(self).await?;
-        let evidence = collect_version_evidence(&self.connections, &cluster, self.options.restore.as_ref()).await;
+        let evidence = collect_version_evidence(&self.connections, &cluster, self.scope.restore.as_ref()).await;
         let ImpliedVersion { version, warnings } =
             choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
         require_supported_or_newer(&version)?;
@@ -43,7 +43,8 @@ impl Fleet {
         if inventory == *self.inventory {
             return Ok(None);
         }
-        Ok(Some(self.continued(Arc::new(inventory), self.options.clone()).await))
+        let scope = Scope { inventory: Arc::new(inventory), ..Scope::clone(&self.scope) };
+        Ok(Some(self.continued(scope).await))
     }
 }
 

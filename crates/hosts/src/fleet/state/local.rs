@@ -19,9 +19,6 @@ impl Fleet {
         let snapshot_taken_by_this_run = self.controller.snapshot.get().cloned();
         Ok(Local {
             snapshot: snapshot_taken_by_this_run,
-            downgrade: self.options.downgrade,
-            leaving: self.options.leaving.as_deref(),
-            restore: self.options.restore.as_ref(),
             rotation: pki::Stage::read(&self.inventory.pki)?,
             // A folder that cannot be read is reported where its certificates are needed.
             client_names: pki::client_names(&self.inventory.pki).unwrap_or_default(),
@@ -64,7 +61,7 @@ impl Fleet {
         Ok(state)
     }
 
-    /// Returns a state of this machine in which all that has to be loaded from files is unknown, and no change is under way.
+    /// Returns a state of this machine in which all that has to be loaded from files is unknown.
     pub(super) fn controller_state_without_files(&self) -> Local<'_> {
         Local {
             pki: Fact::Unknown(Reason::NotRequested("pki")),
@@ -75,9 +72,6 @@ impl Fleet {
             snapshot: None,
             kept: Fact::Unknown(Reason::NotRequested("snapshots")),
             wals: Fact::Unknown(Reason::NotRequested("snapshots")),
-            downgrade: false,
-            leaving: None,
-            restore: None,
             backup_job: Fact::Unknown(Reason::NotRequested("backup_job")),
             rotation: None,
             client_names: Vec::new(),

@@ -21,8 +21,8 @@ use crate::fleet::{
 use crate::host::Connection;
 use crate::probe::EarlyProbes;
 use common::boxed;
-use model::cluster::BackupSearch;
 use model::cluster::health::ClusterHealth;
+use model::cluster::{BackupSearch, Scope};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
 use report::Reporter;
@@ -38,6 +38,9 @@ use tokio::time::Instant;
 ///
 /// Each part from `controller` to `recorder` uses only parts that stand before it.
 pub struct Fleet {
+    /// What the pass works towards.
+    pub scope: Arc<Scope>,
+    /// Short for the inventory of `scope`.
     pub inventory: Arc<Inventory>,
     /// Receives the events of the run.
     pub reporter: Reporter,

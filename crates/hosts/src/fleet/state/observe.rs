@@ -85,6 +85,7 @@ impl Fleet {
     pub async fn read_cached_and_local_state(&self, needs: Needs) -> Result<Cluster<'_>, TaskError> {
         Ok(Cluster {
             inventory: &self.inventory,
+            pass: self.scope.goal(),
             facts: self.facts_cache.current_facts_by_host().into_iter().collect(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
@@ -130,7 +131,7 @@ impl Fleet {
 
     /// False for a run that restores a backup. Such a run has no reason to compare the data that it replaces.
     fn keeps_data_of_members(&self) -> bool {
-        match &self.options.restore {
+        match &self.scope.restore {
             // A recovery is a restore from a surviving member's own data.
             Some(restore) => restore.recovers(),
             None => true,

@@ -12,6 +12,7 @@ use crate::fleet::{
     RunRecorder, ports,
 };
 use crate::probe::EarlyProbes;
+use model::cluster::Scope;
 use model::desired::Founding;
 use model::host::{HostLayout, OtherHost};
 use model::inventory::{Host, Inventory};
@@ -80,19 +81,20 @@ impl Fleet {
             founding: generate_new_cluster_settings(&inventory),
             started: OffsetDateTime::now_utc(),
         };
-        Self::assemble(inventory, reporter, options, &hosts, shared)
+        Self::assemble(Scope::of(&inventory), reporter, options, &hosts, shared)
     }
 
-    /// Creates the fleet for the next pass, that is the next playbook of this run, which may have another inventory.
+    /// Creates the fleet for the next pass, that is the next playbook of this run, which may have another scope.
     /// Hosts of earlier passes keep their connections and locks, and their facts as far as those are still valid.
-    pub async fn continued(&self, inventory: Arc<Inventory>, options: FleetOptions) -> Self {
+    pub async fn continued(&self, scope: Scope) -> Self {
+        let inventory = scope.inventory.clone();
         let mut shared = self.shared.clone();
         let hosts = reuse_or_add_pooled_hosts(&mut shared.pool, &self.inventory, &inventory);
         if !have_same_hosts(&self.inventory, &inventory) {
             // The settings for a new cluster list its hosts, so other hosts need new settings.
             shared.founding = generate_new_cluster_settings(&inventory);
         }
-        let next = Self::assemble(inventory, self.reporter.clone(), options, &hosts, shared);
+        let next = Self::assemble(scope, self.reporter.clone(), self.options.clone(), &hosts, shared);
 
         for host in find_hosts_to_observe_again(&self.inventory, &next.inventory) {
             next.facts_cache.mark_outdated(host).await;
@@ -113,12 +115,14 @@ impl Fleet {
 
     /// Creates the parts of a fleet, each from the parts that it uses. `hosts` has an entry for each host of the inventory.
     fn assemble(
-        inventory: Arc<Inventory>,
+        scope: Scope,
         reporter: Reporter,
         options: FleetOptions,
         hosts: &[PooledHost],
         shared: SharedByPasses,
     ) -> Self {
+        let scope = Arc::new(scope);
+        let inventory = scope.inventory.clone();
         let links = hosts.iter().map(|host| (host.id.name.clone(), host.link.clone())).collect();
         let cached_hosts = hosts.iter().map(|host| (host.id.name.clone(), host.facts.clone())).collect();
         let client_slots = hosts.iter().map(|host| (host.id.name.clone(), host.client.clone())).collect();
@@ -126,14 +130,13 @@ impl Fleet {
         let controller = Arc::new(Controller::new(&inventory, &reporter, &options, &shared.pki_memory));
         let connections = Arc::new(Connections::new(&inventory, &reporter, &options, links, &shared.connection_rules));
         let facts_cache = Arc::new(FactsCache::new(&inventory, &controller, &connections, cached_hosts));
-        let membership = MembershipCache::new(&facts_cache, options.restore.as_ref(), &shared.founding);
+        let membership = MembershipCache::new(&facts_cache, scope.restore.as_ref(), &shared.founding);
         let credentials =
             Arc::new(MemberCredentials::new(&inventory, &options, &controller, &connections, &facts_cache));
         let clients =
-            Arc::new(MemberClients::new(&inventory, &options, &connections, &facts_cache, &credentials, client_slots));
-        let health_cache = Arc::new(HealthCache::new(&inventory, &options, &facts_cache, &credentials, &clients));
-        let revert_check =
-            RevertCheck::new(&inventory, &options, &connections, &facts_cache, &health_cache, &shared.founding);
+            Arc::new(MemberClients::new(&scope, &options, &connections, &facts_cache, &credentials, client_slots));
+        let health_cache = Arc::new(HealthCache::new(&scope, &options, &facts_cache, &credentials, &clients));
+        let revert_check = RevertCheck::new(&scope, &connections, &facts_cache, &health_cache, &shared.founding);
         let recorder = RunRecorder {
             inventory: inventory.clone(),
             reporter: reporter.clone(),
@@ -144,6 +147,7 @@ impl Fleet {
             revert_check,
         };
         Self {
+            scope,
             inventory,
             reporter,
             options,

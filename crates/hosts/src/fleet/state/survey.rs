@@ -36,6 +36,7 @@ impl Fleet {
         };
         let mut cluster = Cluster {
             inventory: &self.inventory,
+            pass: self.scope.goal(),
             membership: self.membership.find_membership_or_conflicts().await,
             facts: self.facts_cache.current_facts_by_host().into_iter().collect(),
             desired: BTreeMap::new(),

@@ -264,7 +264,7 @@ impl Foreseen {
         }
         let probes = probes.into_iter().map(|(probe, _)| probe).collect();
         let mut health = ClusterHealth::assess(set_apart_misplaced(probes, &cluster.found()));
-        if let Some(host) = cluster.local.leaving {
+        if let Some(host) = cluster.pass.leaving {
             health = health.after_leaving(host);
         }
         let mut findings = observed.map(ClusterHealth::findings).unwrap_or_default();
@@ -298,7 +298,7 @@ impl Cluster<'_> {
         Foreseen::foresee_crashes(&mut self);
         let new = foreseen.come_up(&mut self, list);
         // During a restore, the hosts have data of two clusters.
-        if self.local.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {
+        if self.pass.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {
             self.membership = self.decide_membership();
         }
         if !list.is_empty() {

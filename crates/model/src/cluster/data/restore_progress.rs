@@ -15,7 +15,7 @@ impl Cluster<'_> {
     #[must_use]
     pub fn unfinished_restore(&self) -> Option<Unfinished> {
         let last = self.last_restore()?;
-        let staying = self.observed().filter(|(host, _)| Some(host.name.as_str()) != self.local.leaving);
+        let staying = self.observed().filter(|(host, _)| Some(host.name.as_str()) != self.pass.leaving);
         let is_complete = |others: LastRestore<'_>| {
             others.record == last.record && (others.is_at(Stage::Done) || others.is_at(Stage::Undone))
         };
@@ -33,7 +33,7 @@ impl Cluster<'_> {
     /// Whether the members still have the data that the restore or undo of this run replaces, and clients may have written to it.
     #[must_use]
     pub fn is_before_swap(&self) -> bool {
-        match self.local.restore.map(|restore| restore.action) {
+        match self.pass.restore.map(|restore| restore.action) {
             Some(Action::Undo) => self.restore_reached(Stage::Verified) && !self.restore_reached(Stage::Undoing),
             _ => !self.restore_reached(Stage::Swapped) && self.observed().all(|(_, facts)| !facts.restores.fenced),
         }
@@ -43,7 +43,7 @@ impl Cluster<'_> {
     #[must_use]
     pub fn restore_reached(&self, stage: Stage) -> bool {
         self.last_restore()
-            .zip(self.local.restore)
+            .zip(self.pass.restore)
             .is_some_and(|(last, own)| *last.record == own.record && last.reached(stage))
     }
 }
@@ -59,7 +59,7 @@ impl HostNode<'_> {
     /// How far the host has come with the restore of this run.
     #[must_use]
     pub fn restore_stage(&self) -> Option<Stage> {
-        let (host, own) = self.facts.restores.last.as_ref().zip(self.cluster.local.restore)?;
+        let (host, own) = self.facts.restores.last.as_ref().zip(self.cluster.pass.restore)?;
         (host.record == own.record).then_some(host.stage)
     }
 }

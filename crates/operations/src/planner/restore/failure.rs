@@ -2,7 +2,7 @@
 //! back. After that, clients may have written to the restored data, so only the user may undo the restore.
 
 use crate::engine::Run;
-use crate::planner::pass::{Pass, Scope, Step};
+use crate::planner::pass::{Pass, Step};
 use crate::playbook::{Hooks, NamedTask, Play, Playbook, Tasks};
 use crate::request::{Intent, Request, TakeOver};
 use crate::tasks::{ControllerTaskKind, HostTaskKind, Mode, is_closed_to_clients};
@@ -11,7 +11,7 @@ use etcd::identity::ClusterId;
 use model::cluster::bootstrap::wal_head;
 use model::cluster::health::quorum;
 use model::cluster::restore::{Action, OldCluster, Restore};
-use model::cluster::{Cluster, Fact};
+use model::cluster::{Cluster, Fact, Scope};
 use model::host::{HostFacts, HostRestore, Manifest, RestoreRecord, Stage};
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeMap;

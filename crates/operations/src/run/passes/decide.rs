@@ -4,7 +4,7 @@ use super::{Ended, Runner};
 use crate::engine::{Preview, World as _};
 use crate::planner::evidence::{Evidence, Halt, Need, Origin};
 use crate::planner::next_pass::{Next, Remark};
-use crate::planner::pass::{Pass, Scope};
+use crate::planner::pass::Pass;
 use crate::planner::repair::describe_findings;
 use crate::request::Request;
 use crate::run::advice_check::AdviceCheck;
@@ -16,7 +16,8 @@ use model::cluster::Cluster;
 impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
     /// Observes the cluster, and finds out what the decision asks for.
     pub(super) async fn decide(&mut self, request: &Request, outcome: &mut Outcome) -> Result<Vec<Pass>, Ended> {
-        self.site.enter(&Scope::of(&request.inventory)).await?;
+        let scope = request.scope_between_passes(&request.inventory);
+        self.site.enter(&scope).await?;
         loop {
             // Outside of a preview, nothing is foreseen.
             let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
@@ -36,7 +37,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
             let need = match passes {
                 Ok(passes) => return Ok(passes),
                 Err(Halt::Refused(mut error)) => {
-                    self.check_refusals(error.refusal_mut(), &Scope::of(&request.inventory)).await;
+                    self.check_refusals(error.refusal_mut(), &scope).await;
                     return Err(error.into());
                 }
                 Err(Halt::LeftToUser(choices)) => return Err(choices.into_error(&request.inventory).into()),

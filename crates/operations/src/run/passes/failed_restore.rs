@@ -2,14 +2,14 @@
 
 use super::Runner;
 use crate::engine::{Failure, RaisedBy, World as _};
-use crate::planner::pass::{Pass, Scope};
+use crate::planner::pass::Pass;
 use crate::planner::restore::failure::{Outage, Phase, RestoreEnd};
 use crate::run::advice_check::AdviceCheck;
 use crate::run::outcome::{NotStarted, Outcome};
 use crate::run::site::{Site, User};
 use common::error::{ExitStatus, line};
 use hosts::fleet::TaskError;
-use model::cluster::{Cluster, Needs};
+use model::cluster::{Cluster, Needs, Scope};
 use report::{Event, TaskName};
 
 impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {

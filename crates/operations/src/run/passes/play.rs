@@ -2,13 +2,14 @@
 
 use super::{Runner, Settings};
 use crate::engine::{Ask, Engine, Preview, Run, Turns, World};
-use crate::planner::pass::{Pass, Scope};
+use crate::planner::pass::Pass;
 use crate::run::advice_check::AdviceCheck;
 use crate::run::outcome::{NotStarted, Outcome, Planned};
 use crate::run::site::{Site, User};
 use common::error::{Explain as _, line};
 use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
+use model::cluster::Scope;
 use report::Event;
 
 impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
@@ -56,7 +57,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
 
     /// Has the commands of refusals checked against the user's inventory. The site is in `scope` before and afterwards.
     pub(super) async fn check_refusals(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
-        let users_scope = Scope::of(&self.inventory);
+        let users_scope = self.request.scope_between_passes(&self.inventory);
         self.advice_check.check_refusals(self.site, Vec::from_iter(refusals), &users_scope, scope).await;
     }
 

@@ -54,7 +54,7 @@ impl Remote<'_> {
     /// What `repair` would find, if the cluster is not healthy, and the run has ended on the hosts of the user's inventory.
     async fn diagnose(&mut self, users_inventory: &Inventory) -> Vec<Finding> {
         let fleet = self.fleet.clone();
-        if fleet.options.leaving.is_some() || fleet.inventory.hosts != users_inventory.hosts {
+        if fleet.scope.leaving.is_some() || fleet.inventory.hosts != users_inventory.hosts {
             return Vec::new();
         }
         match fleet.get_health_not_older_than(None).await {

@@ -59,7 +59,7 @@ impl ScheduleBackups {
     fn file_change(&self, node: &HostNode<'_>) -> Decision {
         let stays = node.cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
         let schedule = node.cluster.inventory.backup.schedule.as_ref().filter(|_| !self.remove);
-        let restores = node.cluster.local.restore.is_some();
+        let restores = node.cluster.pass.restore.is_some();
         match (schedule, &node.facts.backups.timer) {
             // The user may have stopped it for the restore.
             (_, Some(timer)) if restores && timer.paused && timer.untried.is_none() => Decision::Nothing,
@@ -83,7 +83,7 @@ impl ScheduleBackups {
             );
         }
         // A finished restore has nothing left to do.
-        if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {
+        if self.installed(node).is_some_and(fails) && node.cluster.pass.restore.is_none() {
             return Decision::one(Change::Harmless, "try the backup job again");
         }
         self.file_change(node)

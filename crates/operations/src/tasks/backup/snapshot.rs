@@ -50,7 +50,7 @@ pub enum Occasion {
 
 /// The cluster whose data is at stake: for an undo the restored one, and otherwise that of most members.
 fn cluster_to_save(cluster: &Cluster<'_>, members: &ClusterHealth) -> Option<ClusterId> {
-    let undone = cluster.local.restore.filter(|restore| restore.action == Action::Undo);
+    let undone = cluster.pass.restore.filter(|restore| restore.action == Action::Undo);
     undone.map(|restore| ClusterId(restore.record.cluster_id)).or_else(|| find_cluster_with_most_answers(members))
 }
 
@@ -162,7 +162,7 @@ impl Snapshot {
                 let stopping = cluster.restore_reached(Stage::Stopped)
                     && cluster.observed().any(|(_, facts)| facts.unit.is_stopping());
                 let recovers = cluster
-                    .local
+                    .pass
                     .restore
                     .is_some_and(|restore| restore.recovers() && !restore.record.former.is_overruled);
                 let is_late = stopping || recovers || !cluster.is_before_swap();
@@ -205,7 +205,7 @@ impl Snapshot {
         if id.is_none() && members.reports().next().is_some() {
             return Err(TaskError::refused(BackupObstacle::NoMainCluster));
         }
-        let restore = local.restore.filter(|restore| restore.action == Action::Restore);
+        let restore = cluster.pass.restore.filter(|restore| restore.action == Action::Restore);
         let agreed = restore.map_or(&[][..], |restore| &restore.record.former.served);
         let Some(from) = source(members, id, &change, agreed) else {
             let problem = "all members that answer have the alarm CORRUPT";

@@ -31,7 +31,7 @@ impl ControllerTask for CheckPeers {
         }
         reach.check()?;
         // Between members that run, each turn tests real handshakes. A restore must not wait for new certificates.
-        if cluster.local.restore.is_none() {
+        if cluster.pass.restore.is_none() {
             let hosts: Vec<_> = fleet.inventory.hosts.iter().collect();
             for (host, rejection) in Box::pin(rejected_peers(fleet, &hosts, |facts| !facts.has_wal())).await {
                 reach.failures.push(format!("host `{}`: {rejection}", host.name));

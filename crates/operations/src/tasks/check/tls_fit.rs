@@ -156,7 +156,7 @@ fn require_names(
         names: lost.iter().map(ToString::to_string).collect(),
     };
     let has_chosen_names = !host.extra_names.is_empty() || !host.coming_names.is_empty();
-    if issued.is_none() || has_chosen_names || cluster.local.restore.is_some() {
+    if issued.is_none() || has_chosen_names || cluster.pass.restore.is_some() {
         return Ok(Some(obstacle.to_string()));
     }
     Err(TaskError::refused(obstacle))
@@ -197,7 +197,7 @@ pub(crate) fn require_tls_fit(
     let (known, next) = (conflicts(&before), conflicts(&after));
     let is_known = |new: &Conflict| {
         let joins = before.iter().all(|member| member.host != new.host);
-        cluster.local.restore.is_some()
+        cluster.pass.restore.is_some()
             || known.iter().any(|old| old.kind == new.kind && (joins || old.host == new.host))
     };
     match next.iter().find(|conflict| !is_known(conflict)) {

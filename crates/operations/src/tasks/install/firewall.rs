@@ -43,7 +43,7 @@ pub enum Close {
 }
 
 fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Host> {
-    cluster.inventory.hosts.iter().filter(|host| Some(host.name.as_str()) != cluster.local.leaving)
+    cluster.inventory.hosts.iter().filter(|host| Some(host.name.as_str()) != cluster.pass.leaving)
 }
 
 /// The addresses at which other machines reach the member, also the one from which it is about to move.

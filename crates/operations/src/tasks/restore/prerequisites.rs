@@ -216,7 +216,7 @@ struct Swap {
 impl Swap {
     /// `None` if the data is swapped already, or an undo would stop no cluster that serves: nothing may hold that undo up.
     fn ahead_of(node: &HostNode<'_>) -> Option<Self> {
-        let restore = node.cluster.local.restore?;
+        let restore = node.cluster.pass.restore?;
         let is_ahead = match restore.action {
             Action::Restore => node.restore_stage() < Some(Stage::Swapped),
             Action::Undo => {

@@ -47,7 +47,7 @@ impl ControllerTask for ReadmitLeftOut {
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let hosts = cluster.local.restore.into_iter().flat_map(|restore| &restore.stay_retired);
+        let hosts = cluster.pass.restore.into_iter().flat_map(|restore| &restore.stay_retired);
         hosts.map(|host| stays_retired(host, "it cannot be reached")).collect()
     }
 

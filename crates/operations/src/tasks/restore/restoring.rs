@@ -17,7 +17,7 @@ pub(super) const LIMIT: Duration = Duration::from_secs(1800);
 /// The restore of this run.
 pub(crate) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskError> {
     let hint = "only `etcd-ha restore` and `etcd-ha recover` can run this task";
-    cluster.local.restore.ok_or_else(|| TaskError::problem(ExitStatus::Usage, "there is nothing to restore", hint))
+    cluster.pass.restore.ok_or_else(|| TaskError::problem(ExitStatus::Usage, "there is nothing to restore", hint))
 }
 
 /// Whether the swap gives the data of another unit's member to our user.
@@ -37,7 +37,7 @@ pub fn restoring_script(node: &HostNode<'_>, calls: &str) -> String {
         take_data: &take_data.unwrap_or_default(),
         data: &node.host.paths.data,
         wal: &node.host.paths.wal.as_deref().unwrap_or_default(),
-        aside: &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder()),
+        aside: &node.cluster.pass.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder()),
         leads: &if leads { "yes" } else { "" },
     };
     member_script(node.host, script.section()) + calls + "\n"

@@ -214,7 +214,7 @@ fn a_host_may_leave_if_the_others_have_completed_the_restore() {
     ] {
         let scene = at(&stages);
         let mut cluster = scene.cluster();
-        cluster.local.leaving = leaving;
+        cluster.pass.leaving = leaving;
         assert_eq!(cluster.unfinished_restore().is_some(), is_unfinished, "{stages:?} {leaving:?}");
     }
 }

@@ -42,7 +42,7 @@ impl ControllerTask for Downgrade {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let due = due_now(cluster);
         if let Due::Enable { from } = &due
-            && let Some(why) = unreachable(from, &cluster.inventory.version, &[], cluster.local.downgrade)
+            && let Some(why) = unreachable(from, &cluster.inventory.version, &[], cluster.pass.downgrade)
         {
             return Err(why.into());
         }
