@@ -131,7 +131,7 @@ pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, Refusal> 
     if last.is_at(Stage::Undone) {
         return swap_back(false);
     }
-    let was_open = last.record.undoes || (last.reached(Stage::Verified) && !last.reached(Stage::Undoing));
+    let was_open = last.was_open_to_clients();
     if let Some(refusal) = outage(cluster, record, last.is_at(Stage::Done)) {
         return if allow_outage { swap_back(was_open) } else { Err(refusal) };
     }

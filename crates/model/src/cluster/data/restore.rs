@@ -110,6 +110,12 @@ impl<'a> LastRestore<'a> {
         self.stages.iter().all(|other| *other == stage)
     }
 
+    /// Whether clients may have had access to the restored data. An undo counts, since it follows a restore that was open.
+    #[must_use]
+    pub fn was_open_to_clients(&self) -> bool {
+        self.record.undoes || (self.reached(Stage::Verified) && !self.reached(Stage::Undoing))
+    }
+
     /// Whether another restore may begin. Once clients had access, an undo would lose their writes, so it must not be the only way on.
     #[must_use]
     pub fn allows_another(&self) -> bool {

@@ -5,7 +5,7 @@ use crate::planner::next_pass::Remark;
 use etcd::snapshot::Auth;
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, member_version};
-use model::host::{LeftV2Keys, Logins, RESTORE_DATA, Remembered, RestoreRecord, Stage, has_lost_certificates};
+use model::host::{LeftV2Keys, Logins, RESTORE_DATA, Remembered, RestoreRecord, has_lost_certificates};
 use model::inventory::{Host, Inventory, certificates_name_users};
 use semver::Version;
 
@@ -118,8 +118,7 @@ fn list_known_logins(inventory: &Inventory, evidence: &Evidence) -> Result<Login
 /// Only members that were open to clients have given out tokens.
 fn find_logins_of_swap_back(cluster: &Cluster<'_>, record: &RestoreRecord) -> Option<Logins> {
     let last = cluster.last_restore()?;
-    let was_open = last.record.undoes || (last.reached(Stage::Verified) && !last.reached(Stage::Undoing));
-    if !was_open {
+    if !last.was_open_to_clients() {
         return None;
     }
     record.former.remembered.logins_after_swap_back(cluster.inventory)
