@@ -13,7 +13,7 @@ pub struct ReturnManifest;
 
 impl HostTask for ReturnManifest {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        if !has_temporary_manifest(node) || node.facts.restores.fenced {
+        if !has_temporary_manifest(node.facts) || node.facts.restores.fenced {
             return Ok(Decision::Nothing);
         }
         match readiness(node)? {

@@ -1,11 +1,12 @@
 //! `open_fence`: stops a verified member, so that its next start listens for clients.
 
 use super::restoring::{request, run};
+use crate::tasks::service::pod::has_temporary_manifest;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::desired::config::fence_address;
-use model::host::{HostFacts, Manifest, Stage};
+use model::host::{HostFacts, Stage};
 use model::inventory::Host;
 use serde::Deserialize;
 
@@ -18,8 +19,7 @@ pub(crate) fn is_closed_to_clients(host: &Host, facts: &HostFacts) -> bool {
     let fence = fence_address(host).url();
     let mut variables = facts.process.iter().flat_map(|process| &process.variables);
     let runs_behind_fence = variables.any(|line| line.ends_with(&fence));
-    let has_temporary_manifest = facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Temporary);
-    facts.restores.fenced || runs_behind_fence || has_temporary_manifest
+    facts.restores.fenced || runs_behind_fence || has_temporary_manifest(facts)
 }
 
 impl HostTask for OpenFence {

@@ -10,7 +10,7 @@ use hosts::host::{Script, member_script};
 use model::cluster::HostNode;
 use model::cluster::health::MemberHealth;
 use model::cluster::pods::has_expected_cluster_id;
-use model::host::{ApiServer, Manifest, Stage};
+use model::host::{ApiServer, HostFacts, Manifest, Stage};
 use std::time::Duration;
 
 /// The time limit for stopping both pods and starting etcd's.
@@ -31,15 +31,15 @@ pub(crate) fn require_startable_pod(node: &HostNode<'_>) -> Result<(), TaskError
 }
 
 /// Whether the member's pod runs from a manifest that etcd-ha has derived from kubeadm's.
-pub(crate) fn has_temporary_manifest(node: &HostNode<'_>) -> bool {
-    node.facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Temporary)
+pub(crate) fn has_temporary_manifest(facts: &HostFacts) -> bool {
+    facts.managed_pod().is_some_and(|pod| pod.manifest == Manifest::Temporary)
 }
 
 /// Whether the API server may use the member: a voter that serves the cluster's verified data, and runs from kubeadm's manifest.
 pub(crate) fn is_fit_for_api_server(node: &HostNode<'_>) -> bool {
     let restore_stage = node.facts.restores.last.as_ref().map(|restore| restore.stage);
     let is_data_being_swapped = matches!(restore_stage, Some(Stage::Stopped | Stage::Swapped | Stage::Undoing));
-    if is_data_being_swapped || has_temporary_manifest(node) {
+    if is_data_being_swapped || has_temporary_manifest(node.facts) {
         return false;
     }
     node.member().is_some_and(MemberHealth::serves) && has_expected_cluster_id(node.cluster, node.facts)
