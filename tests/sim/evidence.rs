@@ -112,7 +112,6 @@ impl operations::Site for Sim<'_> {
                 evidence.own_writes.push((*suspect, found));
             }
             Need::Release(candidates) => evidence.assume_preferred_release(candidates),
-            Need::V2Keys => evidence.v2_keys = Some(None),
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::FailedDeploys => {

@@ -84,7 +84,6 @@ fn decide_with(
             Need::Auth => evidence.auth = Some(None),
             Need::PutBack { .. } => evidence.put_back = Some(None),
             Need::Release(candidates) => evidence.assume_preferred_release(candidates),
-            Need::V2Keys => evidence.v2_keys = Some(None),
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::Logs => evidence.logs = Some(scene.wals.clone()),
             Need::Revision => evidence.revision = Some(40),

@@ -55,7 +55,6 @@ pub(super) fn answer_need(
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.connections = Some(Default::default()),
         Need::Users => answers.users = Some(None),
-        Need::V2Keys => answers.v2_keys = Some(None),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
         Need::Release(candidates) => answers.assume_preferred_release(candidates),
         Need::OwnWrites(suspect) => {

@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The v2 keys on a host, if it has any, or why the search has failed.
-pub type V2Search = Result<Option<V2Keys>, String>;
+pub type V2Search = Result<Option<V2Keys>, Arc<TaskError>>;
 
 /// What a run has done and found out so far.
 ///
@@ -69,9 +69,7 @@ pub struct Evidence {
     pub users: Option<Option<model::users::UserSurvey>>,
     /// The keys to write, if the backup has any of those that are wanted.
     pub put_back: Option<Option<Arc<PutBack>>>,
-    /// The keys in etcd's v2 store, if there are any.
-    pub v2_keys: Option<Option<V2Keys>>,
-    /// The same for each host, or why it could not be searched.
+    /// The result of each search for keys in etcd's v2 store, by the host and the folder of [`Need::V2KeysOn`].
     pub v2_keys_by_host: BTreeMap<(String, Option<String>), V2Search>,
     /// The release to take, by its candidates.
     pub releases: BTreeMap<Candidates, Version>,
@@ -231,12 +229,6 @@ impl Evidence {
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_keys_to_put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
         or_ask(self.put_back.clone(), || Need::PutBack { wanted: Box::new(wanted.clone()), dry })
-    }
-
-    /// Returns the keys in etcd's v2 store, or `None` if there are none.
-    /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
-    pub(crate) fn ask_for_v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
-        or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
     }
 
     /// Returns the result of the search for v2 keys on each of `hosts`. See [`Need::V2KeysOn`].

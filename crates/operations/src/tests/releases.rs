@@ -8,13 +8,9 @@ use model::cluster::scene::Scene;
 
 fn passes_with_old_mirror(scene: &Scene) -> Vec<Pass> {
     let request = Request { take_over: TakeOver::Rolling, ..request(scene, deploy(false)) };
-    let mut evidence = Evidence {
-        clients: Some(Vec::new()),
-        connections: Some([].into()),
-        auth: Some(None),
-        v2_keys: Some(None),
-        ..Evidence::default()
-    };
+    let mut evidence =
+        Evidence { clients: Some(Vec::new()), connections: Some([].into()), auth: Some(None), ..Evidence::default() };
+    evidence.assume_no_v2_keys(scene.inventory.hosts.clone(), None);
     loop {
         match next_pass(&request, &scene.cluster(), &evidence).passes {
             Err(Halt::Needs(Need::Observation(needs))) => evidence.needs = needs,

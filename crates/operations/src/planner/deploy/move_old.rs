@@ -11,7 +11,7 @@ use crate::request::{Request, TakeOver};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
-use hosts::fleet::survivors;
+use hosts::fleet::{TaskError, V2Keys, survivors};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, member_version};
 use model::desired::upgrade::Candidates;
@@ -150,10 +150,23 @@ fn refuse_loss_of_wanted_v2_keys(inventory: &Inventory, evidence: &Evidence) -> 
     if !inventory.hosts.iter().any(enables_v2) {
         return Ok(());
     }
-    match evidence.ask_for_v2_keys()? {
+    match ask_for_v2_keys_of_members(inventory, evidence)? {
         Some(keys) => Err(refused(AdoptionObstacle::V2KeysWouldStay { keys: keys.to_string() })),
         None => Ok(()),
     }
+}
+
+/// Returns the v2 keys of the first member that has any. Fails if a host cannot be searched, since its keys could be lost unnoticed.
+fn ask_for_v2_keys_of_members<'e>(inventory: &Inventory, evidence: &'e Evidence) -> Result<Option<&'e V2Keys>, Halt> {
+    let hosts = Vec::from_iter(&inventory.hosts);
+    let mut first_keys = None;
+    for search in evidence.ask_for_v2_keys_on(&hosts, None)? {
+        match search {
+            Ok(keys) => first_keys = first_keys.or(keys.as_ref()),
+            Err(error) => return Err(TaskError::explained(&**error).into()),
+        }
+    }
+    Ok(first_keys)
 }
 
 /// Whether all adopted members are stopped, and their data has the right owner.
@@ -173,7 +186,7 @@ fn plan_stop_of_old_members(
     let new_version = &inventory.version;
     pass.warnings
         .push(format!("the members are down until the data of etcd {old_version} is restored into {new_version}"));
-    if let Some(v2_keys) = evidence.ask_for_v2_keys()? {
+    if let Some(v2_keys) = ask_for_v2_keys_of_members(inventory, evidence)? {
         pass.warnings.push(format!("the new members will lack {v2_keys}"));
     }
     Ok(pass)

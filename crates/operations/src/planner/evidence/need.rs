@@ -27,7 +27,6 @@ pub enum Need {
         wanted: Box<Wanted>,
         dry: bool,
     },
-    V2Keys,
     /// On these hosts: in their members' data, or in the data that the restore with this folder has put aside.
     V2KeysOn(Vec<Host>, Option<String>),
     /// Which of these releases to take from the user's source.

@@ -2,6 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, Origin};
 use crate::planner::next_pass::Remark;
+use common::error::line;
 use etcd::snapshot::Auth;
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, member_version};
@@ -180,8 +181,9 @@ fn search<'h>(
         match answer {
             Ok(Some(keys)) => return Ok(Some((host, keys.to_string()))),
             Ok(None) => {}
-            Err(why) => {
+            Err(error) => {
                 let name = &host.name;
+                let why = line(&**error);
                 remarks.push(Remark::Warning(format!("{name} may have v2 keys, which the restored data lacks: {why}")));
             }
         }

@@ -105,18 +105,13 @@ impl Remote<'_> {
                     self.unless_stopped(plan_put_back(fleet, &workspace, &wanted, dry, self.stop.clone())).await?;
                 evidence.put_back = Some(planned.map(Arc::new));
             }
-            Need::V2Keys => {
-                let keys =
-                    join_all(fleet.inventory.hosts.iter().map(|host| find_v2_keys(&fleet.connections, host))).await;
-                evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
-            }
             Need::V2KeysOn(hosts, old_folder) => {
                 let searches = hosts.iter().map(async |host| {
                     let keys = match &old_folder {
                         Some(folder) => find_old_v2_keys(&fleet.connections, host, folder).await,
                         None => find_v2_keys(&fleet.connections, host).await,
                     };
-                    ((host.name.clone(), old_folder.clone()), keys.map_err(|error| line(&error)))
+                    ((host.name.clone(), old_folder.clone()), keys.map_err(Arc::new))
                 });
                 evidence.v2_keys_by_host.extend(join_all(searches).await);
             }
