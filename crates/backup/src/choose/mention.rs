@@ -25,15 +25,10 @@ pub async fn find_time_of_last_manual_backup(catalog: &Catalog<'_>) -> Option<Of
     manual_backups.filter_map(Stored::taken).max()
 }
 
-/// Finds the backups and snapshots to suggest for a restore: those at `places` that have data, and were taken before a time. A place
-/// gets a few seconds to answer.
+/// Finds the backups and snapshots to suggest for a restore: those at `places` that have data, and are not dated in the future. A
+/// place gets a few seconds to answer.
 #[boxed(?Send)]
-pub async fn find_copies_with_data(
-    catalog: &Catalog<'_>,
-    inventory: &Inventory,
-    places: &[Place],
-    before: OffsetDateTime,
-) -> BackupSearch {
+pub async fn find_copies_with_data(catalog: &Catalog<'_>, inventory: &Inventory, places: &[Place]) -> BackupSearch {
     let mut backups = Vec::new();
     let mut problem = None;
     for (place, answer) in places.iter().zip(catalog.sample_backups_with_timeout(places, ADVICE_LIMIT).await) {
@@ -44,7 +39,8 @@ pub async fn find_copies_with_data(
             None => problem = Some(one_line(&format!("`{place}` could not be searched for backups of this cluster"))),
         }
     }
-    backups.retain(|backup| may_be_older_than(backup, before));
+    let now = OffsetDateTime::now_utc();
+    backups.retain(|backup| may_be_older_than(backup, now));
     backups.retain(may_have_data);
     drop_backups_before_adoption(&mut backups, inventory);
     BackupSearch { problem, ..rank_copies(&backups, &catalog.workspace.folder.snapshot_places()) }

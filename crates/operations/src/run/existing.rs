@@ -11,7 +11,6 @@ use diagnosis::remedy::Remedy;
 use hosts::fleet::Fleet;
 use model::cluster::BackupSearch;
 use std::time::Duration;
-use time::OffsetDateTime;
 
 /// How long the hosts may take to name their folders with backups.
 const FOLDERS_LIMIT: Duration = Duration::from_secs(4);
@@ -43,7 +42,7 @@ async fn search(fleet: &Fleet) -> BackupSearch {
             }
         }
     }
-    let found = find_copies_with_data(&catalog, &fleet.inventory, &places, OffsetDateTime::now_utc()).await;
+    let found = find_copies_with_data(&catalog, &fleet.inventory, &places).await;
     BackupSearch { problem: found.problem.or(problem_with_hosts), ..found }
 }
 
