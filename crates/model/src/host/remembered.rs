@@ -31,8 +31,13 @@ impl Remembered {
     /// members. The records of earlier releases name none, so the inventory counts, too.
     #[must_use]
     pub fn logins_after_swap_back(&self, inventory: &Inventory) -> Option<Logins> {
-        let declared = || Logins::declared_in(inventory).filter(|_| Logins::can_hang_on(&inventory.hosts));
-        self.logins.clone().or_else(declared)
+        if self.logins.is_some() {
+            return self.logins.clone();
+        }
+        if !Logins::can_hang_on(&inventory.hosts) {
+            return None;
+        }
+        Logins::declared_in(inventory)
     }
 
     /// One sentence for each thing that the user has to know.

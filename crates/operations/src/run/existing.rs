@@ -70,7 +70,10 @@ pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Fin
     let list = Remedy::Shell(list_command(&fleet.inventory));
     let found = search(fleet).await;
     let Some(best) = found.best.first() else {
-        let problem = found.problem.filter(|_| !serves)?;
+        if serves {
+            return None;
+        }
+        let problem = found.problem?;
         return Some(Finding::notice(Cause::BackupsUnknown { error: problem }).next([list]));
     };
     let lead = "if no member has the data any more, restore a backup; that also sets up empty hosts:";

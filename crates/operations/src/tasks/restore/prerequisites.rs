@@ -164,7 +164,8 @@ impl Prerequisites {
             self.add_changeable("is_changeable_tree", &format!("{unit_file}.d"), "has a file that cannot be deleted");
         }
         for program in BINARIES {
-            let (link, target) = (format!("{}/{program}", paths.bin), format!("{}/active/bin/{program}", paths.config));
+            let link = format!("{}/{program}", paths.bin);
+            let target = format!("{}/active/bin/{program}", paths.config);
             let problem = format!("`{link}` cannot be replaced by a link to the member's program");
             let hint = "make that file and its folder writable, or choose another `paths.bin`";
             self.add(&["can_link", &link, &target], problem, hint);

@@ -133,7 +133,9 @@ fn require_equal(host: &str, hash: KeyHash, keys: Option<u64>, record: &RestoreR
     if hash.hash == record.hash && keys.is_none_or(|keys| keys == record.keys) {
         return Ok(Finding::Equal);
     }
-    let (host, hash, backup_hash) = (host.to_owned(), hash.hash, record.hash);
+    let host = host.to_owned();
+    let hash = hash.hash;
+    let backup_hash = record.hash;
     Err(match keys {
         Some(keys) => Obstacle::UnlikeBackup { host, keys, hash, backup_keys: record.keys, backup_hash },
         None => {
