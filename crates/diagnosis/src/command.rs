@@ -62,7 +62,7 @@ pub enum Source {
     Latest,
     /// The backup with this name.
     Backup(String),
-    /// The same, even if it was restored before, or another restore is unfinished.
+    /// The backup with this name, even if it was restored before, or another restore is unfinished.
     BackupAgain(String),
     /// A backup whose name the user fills in. With `again`, it takes the place of an unfinished restore.
     File { again: bool },

@@ -145,7 +145,7 @@ impl Intent {
         }
     }
 
-    /// Whether the run goes on if `auth.password` cannot be read. The way back from a restore must not depend on a secret store.
+    /// Whether the run goes on if `auth.password` cannot be read. The undo of a restore must not depend on a secret store.
     #[must_use]
     pub fn works_without_password(&self) -> bool {
         matches!(self, Self::Restore { data: Data::Before { .. } | Data::Current, .. })

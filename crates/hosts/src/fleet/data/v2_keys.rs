@@ -53,7 +53,7 @@ pub async fn find_v2_keys(connections: &Connections, host: &Host) -> Result<Opti
     search(connections, host, &format!("{}/member/snap", host.paths.data), &HostLayout::of(host).wal).await
 }
 
-/// The same for the data that a restore has put aside. `folder` is the name of that restore's folder.
+/// Searches the data that a restore has put aside for keys of etcd's v2 store. `folder` is the name of that restore's folder.
 ///
 /// # Errors
 /// The host cannot be reached.

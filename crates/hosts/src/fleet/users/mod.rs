@@ -46,7 +46,7 @@ pub fn find_obstacle_to_passwords(cluster: &Cluster<'_>, planned: &PlannedVersio
     Some(TaskError::refused(ConnectionObstacle::PasswordOnMixedVersions { members }))
 }
 
-/// The same for a password that is set now.
+/// Observes the cluster, and returns why a password that is set now would not reach all members, or `None` if it would.
 ///
 /// # Errors
 /// The cluster cannot be observed.

@@ -18,7 +18,7 @@ pub(crate) fn refuse_edits_that_hide_members(cluster_name: &str, cluster: &Clust
         if is_member_found {
             continue;
         }
-        // If the data is looked for in another place, too, only the spec shows that the member is ours.
+        // If `paths.data` has changed, too, only the spec shows that the member is ours.
         if let Some(deployed) = find_spec_with_other_config(host, facts).filter(|spec| spec.cluster == cluster_name) {
             let edits = list_edited_paths(host, deployed);
             if edits.len() > 1 {
