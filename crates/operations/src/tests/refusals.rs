@@ -11,7 +11,7 @@ use diagnosis::command::{Command, Source};
 use diagnosis::refusal::{Joint, Refusal};
 use model::cluster::scene::{CLUSTER, Scene, stop};
 use model::cluster::testing::State::{Down, Follows, Leads, NoLeader};
-use model::cluster::{BackupSearch, DataCopy};
+use model::cluster::{BackupSearch, DataCopy, Fact, Needs, Reason};
 
 /// The hint of a refusal that offers these commands, after the check.
 fn hint(scene: &Scene, commands: &[Command]) -> String {
@@ -89,5 +89,21 @@ fn a_refusal_names_the_copy_that_loses_least_first() {
             hint.split("`etcd-ha restore ").skip(1).filter_map(|rest| rest.split('`').next()).collect();
         assert_eq!(names.join(" "), want, "{what}: {hint}");
         assert!(!hint.contains("loses nothing"), "{what}: {hint}");
+    }
+}
+
+#[test]
+fn the_check_of_advice_asks_for_nothing_that_leads_only_to_a_warning() {
+    let mut scene = Scene::fresh();
+    let former_member = pki::Profile { names: vec!["10.0.0.9".to_owned()], ..Default::default() };
+    scene.member_certificates = vec![former_member];
+    let mut cluster = scene.cluster();
+    cluster.local.backup_search = None;
+    cluster.local.pki = Fact::Unknown(Reason::NotRequested("pki"));
+    let evidence = Evidence { needs: Needs { hashes: true, ..Needs::default() }, ..Evidence::default() };
+    for command in [Command::DEPLOY, Command::Restore(Source::Backup("a.db".to_owned()), Vec::new())] {
+        let refusal = Refusal::of(Cause::NotDeployed).run(Joint::Or, "", command.clone(), "");
+        let checked_refusal = checked(&refusal, &cluster, &evidence).unwrap();
+        assert_eq!(Vec::from_iter(checked_refusal.commands()), [&command]);
     }
 }
