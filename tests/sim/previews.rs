@@ -1,4 +1,5 @@
-//! Advice previews a command on the observation at hand. That has to accept and refuse what `--dry-run` does on the hosts.
+//! Advice previews a command on the observation at hand. It has to keep exactly the commands that help, as their dry
+//! runs, their real runs and the simulated hosts show.
 
 use crate::breakage::{BREAKAGES, SPARE, index_of_fault};
 use crate::command::Command;
@@ -9,12 +10,12 @@ use crate::random::Random;
 use crate::runner::Runner;
 use crate::screens::Reader;
 use crate::sequence::{Sequence, take_backup};
-use common::error::{ExitStatus, Explain as _, line};
+use crate::style::{Ended, exit_of};
+use common::error::{ExitStatus, line};
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command as Printed, Source};
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
-use operations::engine::{Failure, RaisedBy};
 use operations::{Evidence, Request, verify};
 
 /// Consecutive seeds go through all faults.
@@ -64,19 +65,34 @@ fn list_commands(broken_host: &str, other_host: &str) -> Vec<Printed> {
     ]
 }
 
-/// Reports a violation unless advice keeps the `printed` command exactly if the dry run of the `typed` one succeeds.
-async fn compare_verdicts(sequence: &Sequence<'_>, printed: &Printed, typed: &Command) {
+/// What the user gets from a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trial {
+    /// The real run is refused, at once or after a wait in vain.
+    Refused,
+    /// Its dry run succeeds. The real run may still fail, which no preview can know.
+    Accepted,
+    /// Its dry run fails, but the real run does its job. Only other faults remain.
+    HelpsDespiteFailure,
+    /// Its dry run fails, and the real run achieves nothing.
+    Useless,
+}
+
+/// Reports a violation unless advice keeps the `printed` command exactly if the `typed` one helps. Returns how that one has fared, or
+/// `None` after an earlier violation.
+async fn compare_verdicts(sequence: &Sequence<'_>, printed: &Printed, typed: &Command) -> Option<Trial> {
     if sequence.site.borrow().invariants.violation.is_some() {
-        return;
+        return None;
     }
     let remedy = check_as_advice(sequence, printed).await;
     let is_advised = remedy.command() == Some(printed);
-    let failure = find_failure_of_dry_run(sequence, typed).await;
-    if is_advised != failure.is_none() {
+    let trial = try_command(sequence, typed).await;
+    if is_advised != matches!(trial, Trial::Accepted | Trial::HelpsDespiteFailure) {
         let advice = remedy.line("prod.yaml");
-        let what = format!("for `{printed}`, the advice is \"{advice}\", but the dry run fails with {failure:?}");
+        let what = format!("for `{printed}`, the advice is \"{advice}\", but the command is {trial:?}");
         sequence.site.borrow_mut().invariants.report(13, what);
     }
+    Some(trial)
 }
 
 /// Returns what becomes of a command when a finding advises it.
@@ -90,27 +106,60 @@ async fn check_as_advice(sequence: &Sequence<'_>, command: &Printed) -> Remedy {
     checked_findings[0].remedies[0].clone()
 }
 
-/// Returns why the dry run of a command fails or would wait. Faults that remain after its changes do not count.
-async fn find_failure_of_dry_run(sequence: &Sequence<'_>, command: &Command) -> Option<String> {
+/// Runs the command on copies of the site, with and without `--dry-run`. Only exit codes and the simulated hosts decide.
+async fn try_command(sequence: &Sequence<'_>, command: &Command) -> Trial {
+    let dry_exit = exit_of(&dry_run(sequence, command).await);
+    let with_run = sequence.twin();
+    let real_exit = with_run.run(command, true).await;
+    if matches!(real_exit, Some(ExitStatus::Refused | ExitStatus::Usage)) {
+        return Trial::Refused;
+    }
+    if dry_exit == ExitStatus::Done {
+        return Trial::Accepted;
+    }
+    if is_fulfilled_once_faults_end(sequence, &with_run, command).await {
+        let without_run = sequence.twin();
+        if !is_fulfilled_once_faults_end(sequence, &without_run, command).await {
+            return Trial::HelpsDespiteFailure;
+        }
+    }
+    Trial::Useless
+}
+
+async fn dry_run(sequence: &Sequence<'_>, command: &Command) -> Ended {
     let twin = sequence.twin();
     let inventory = sequence.runner.cache.parsed(&twin.site.borrow().inventory);
     let request = Request { dry_run: true, ..command.request(inventory, 0) };
     let ended = sequence.runner.execute(&twin.site, &request, Variant::Base, &Reader::default(), &twin.shared).await;
-    let run = match ended.expect("nothing kills the controller") {
-        Ok(outcome) => outcome.run,
-        Err(error) => return Some(line(&error)),
-    };
-    match run.failures.first() {
-        Some(failure) if is_fault_after_changes(failure) && !run.plan.is_empty() => None,
-        Some(failure) => Some(line(failure)),
-        None => run.plan.rolling.into_iter().find(|member| !member.is_open).map(|member| member.gate),
-    }
+    ended.expect("nothing kills the controller")
 }
 
-/// Whether the planner or the final health check reports an unhealthy cluster. Any other task that does so cannot make its change.
-fn is_fault_after_changes(failure: &Failure) -> bool {
-    let follows_the_changes = failure.raised_by == RaisedBy::Planner || failure.task == "health";
-    follows_the_changes && failure.exit() == ExitStatus::Unhealthy
+/// Ends the faults of hosts and links and all alarms in `twin`, a copy of `original`. Returns whether it then is as the command asks.
+async fn is_fulfilled_once_faults_end(original: &Sequence<'_>, twin: &Sequence<'_>, command: &Command) -> bool {
+    twin.site.borrow_mut().end_all_faults();
+    for machine in &mut twin.site.borrow_mut().machines {
+        machine.alarm = false;
+    }
+    twin.pause(30_000).await;
+    twin.runner.fulfils(command, &original.site.borrow(), &twin.site.borrow()).is_ok()
+}
+
+/// An alarm fails the last health check of a command, whatever that has mended before. No single fault leads there.
+#[test]
+fn beside_an_alarm_a_command_is_advised_if_it_mends_another_fault() {
+    let runner = Runner::new();
+    let mut trials = Vec::new();
+    for fault in ["stopped", "unit-deleted", "learner-added"] {
+        let (violation, _) = runner.on_cluster(5, 1, false, async |sequence| {
+            sequence.pause(1000).await;
+            sequence.break_cluster(&[(index_of_fault(fault), 1), (index_of_fault("corrupt-alarm"), 0)]).await;
+            for printed in [Printed::DEPLOY, Printed::Prune, Printed::Replace(name(1)), Printed::Start(vec![name(1)])] {
+                trials.extend(compare_verdicts(sequence, &printed, &Command::printed(&printed)).await);
+            }
+        });
+        assert_eq!(violation.map(|violation| violation.what), None, "{fault}");
+    }
+    assert!(trials.contains(&Trial::HelpsDespiteFailure), "{trials:?}");
 }
 
 /// A voter that was added by hand and never started blocks each join but that of its own host.
@@ -123,7 +172,8 @@ fn beside_a_voter_that_never_started_a_member_can_move_only_to_that_voters_host(
             sequence.break_cluster(&[(voter_added, 1)]).await;
 
             let to_fresh_host = Command::Replace { host: 1, with: find_fresh_host(sequence) };
-            let failure = find_failure_of_dry_run(sequence, &to_fresh_host).await.expect("a refusal");
+            let outcome = dry_run(sequence, &to_fresh_host).await.expect("the dry run begins");
+            let failure = line(outcome.run.failures.first().expect("a refusal"));
             assert!(failure.contains("all voters have to be up to add a member"), "{failure}");
             compare_verdicts(sequence, &Printed::ReplaceWithNew(name(1)), &to_fresh_host).await;
 
