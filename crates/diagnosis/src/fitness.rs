@@ -12,6 +12,7 @@ pub mod surroundings;
 pub mod taken_ports;
 pub mod warnings;
 
+use crate::cause::ProcessFault;
 use crate::refusal::Refusal;
 use common::error::Explain as _;
 use common::release::Arch;
@@ -322,6 +323,9 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         let hint = "delete its `ExecStart=` lines, or the whole file, and run `systemctl daemon-reload` on the host; options of etcd \
                     belong into the inventory's `etcd.settings`";
         failed(Subject::Foreign, message, Some(hint));
+    }
+    if facts.service.stays_frozen {
+        failed(Subject::Systemd, ProcessFault::StaysFrozen.to_string(), Some("reboot that host"));
     }
     if facts.system.hides_nothing && host.hardening == Hardening::Full {
         let message =

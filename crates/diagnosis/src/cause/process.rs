@@ -8,6 +8,8 @@ use model::host::facts::Suspension;
 pub enum ProcessFault {
     #[error("etcd is suspended: {}", describe_suspension(*.0))]
     Suspended(Suspension),
+    #[error("its process has ended while its unit was frozen, and systemd can neither thaw nor start that unit")]
+    StaysFrozen,
     #[error("etcd is defragmenting its database, and answers again afterwards")]
     Defragmenting,
     #[error("etcd does not answer, since it waits for its disk")]
@@ -18,6 +20,8 @@ pub enum ProcessFault {
     OpenFiles { limit: u64 },
     #[error("etcd needs more memory than its unit's limit of {}", human_bytes(*.limit))]
     Memory { limit: u64 },
+    #[error("the kernel has killed etcd, since its slice or container has reached a memory limit of {}", human_bytes(*.limit))]
+    OuterMemory { limit: u64 },
     #[error("the kernel has killed etcd, since the host ran out of memory")]
     HostMemory,
     #[error("something has killed etcd with SIGKILL, and systemd has not started it again")]
@@ -45,6 +49,7 @@ impl ProcessFault {
             self,
             Self::OpenFiles { .. }
                 | Self::Memory { .. }
+                | Self::OuterMemory { .. }
                 | Self::Tasks { .. }
                 | Self::CpuQuota { .. }
                 | Self::FileSize { .. }
@@ -57,11 +62,12 @@ impl ProcessFault {
         match self {
             // Released versions report these states under the name of any member that does not answer.
             Self::Suspended(_) | Self::WaitsForDisk => "silent",
+            Self::StaysFrozen => "frozen-unit",
             Self::Killed => "killed",
             Self::Defragmenting => "defragmenting",
             Self::ReadOnlyDisk => "read-only-disk",
             Self::OpenFiles { .. } => "open-files",
-            Self::Memory { .. } | Self::HostMemory => "out-of-memory",
+            Self::Memory { .. } | Self::OuterMemory { .. } | Self::HostMemory => "out-of-memory",
             Self::Tasks { .. } => "task-limit",
             Self::CpuQuota { .. } => "cpu-quota",
             Self::FileSize { .. } => "file-size-limit",

@@ -1,6 +1,6 @@
 //! Faults of a host's disk, unit and firewall.
 
-use super::limits::diagnose_read_only_disk;
+use super::limits::{diagnose_read_only_disk, diagnose_unit_that_stays_frozen};
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
@@ -33,6 +33,7 @@ pub(super) fn obstacles(observation: &Observation<'_>, node: &HostNode<'_>) -> V
         findings.push(finding.next(make_room(observation, node)));
     }
     findings.extend(diagnose_read_only_disk(node));
+    findings.extend(diagnose_unit_that_stays_frozen(node));
     if facts.unit.is_masked() {
         let unit = node.layout().unit;
         let unmask = observation.exec(host, &format!("systemctl unmask {unit}"));

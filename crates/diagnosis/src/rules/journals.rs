@@ -38,7 +38,7 @@ pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut fin
         return finding.refined_by(precise.next((!has_fix).then_some(Remedy::REPAIR)));
     }
     let precise = match finding.cause {
-        Cause::Crashing => diagnose_crash_at_limit(node)
+        Cause::Crashing => diagnose_crash_at_limit(observation, node)
             .or_else(|| of_crash(observation, node))
             .or_else(|| Some(of_unknown_crash(observation, node))),
         Cause::FilesMissing if node.facts.unit.keeps_crashing() => of_crash(observation, node),
@@ -103,7 +103,7 @@ fn of_unknown_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Findi
     let steps = [observation.line("logs", &node.host.name), observation.line("plan", "")];
     Finding::of(node.host, Cause::Crashing)
         .because(last_message(observation, node))
-        .because(describe_unit_limits(&node.facts.limits))
+        .because(describe_unit_limits(node.facts))
         .next(steps)
 }
 

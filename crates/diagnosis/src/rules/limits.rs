@@ -4,18 +4,21 @@ use crate::cause::{Cause, ProcessFault};
 use crate::command::Command;
 use crate::finding::Finding;
 use crate::manual_step::ManualStep;
+use crate::observation::Observation;
 use common::text::human_bytes;
 use etcd::journal::exit_reason;
 use model::cluster::HostNode;
 use model::cluster::health::MemberHealth;
 use model::desired::unit::OPEN_FILES;
 use model::host::HostFacts;
-use model::host::facts::Limits;
+use model::host::facts::OomKill;
 
 /// etcd keeps this many descriptors for itself, and accepts clients only with the rest.
 const RESERVED_FILES: u64 = 150;
 /// The memory that etcd needs for its program's pages. With less, it reads them from the disk again and again.
 const PROGRAM_MEMORY: u64 = 32 << 20;
+/// The kernel rounds a limit of memory down to whole pages, which have at most this size.
+const LARGEST_PAGE: u64 = 64 << 10;
 /// The CPU quota, in percent, up to which it explains that a member does not answer for seconds.
 const STARVING_CPU_PERCENT: u64 = 10;
 /// The most addresses of clients that a finding names.
@@ -33,6 +36,14 @@ pub(super) fn diagnose_read_only_disk(node: &HostNode<'_>) -> Option<Finding> {
     let mount_point = mounts.space.get(folder).map_or(folder, |space| &space.mount);
     let evidence = format!("not even root can write to {folder}, on the file system at {mount_point}");
     Some(describe_obstacle(node, ProcessFault::ReadOnlyDisk).because([evidence]))
+}
+
+/// Returns the finding if systemd keeps the unit frozen after the end of its process.
+pub(super) fn diagnose_unit_that_stays_frozen(node: &HostNode<'_>) -> Option<Finding> {
+    if !node.facts.service.stays_frozen {
+        return None;
+    }
+    Some(describe_obstacle(node, ProcessFault::StaysFrozen))
 }
 
 /// Returns the finding if the member has so many open files that it accepts no more clients. It names who holds the connections.
@@ -56,7 +67,7 @@ pub(super) fn diagnose_open_files(node: &HostNode<'_>) -> Option<Finding> {
 }
 
 /// Returns the finding if a limit or the disk explains why a running member does not answer. A restart would not help then.
-pub(super) fn diagnose_starved_process(node: &HostNode<'_>) -> Option<Finding> {
+pub(super) fn diagnose_starved_process(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     if let Some(finding) = diagnose_open_files(node) {
         return Some(finding);
     }
@@ -66,7 +77,7 @@ pub(super) fn diagnose_starved_process(node: &HostNode<'_>) -> Option<Finding> {
     {
         let evidence =
             format!("it uses {}, without its program and its database", human_bytes(limits.anonymous_memory));
-        return Some(describe_obstacle(node, ProcessFault::Memory { limit }).because([evidence]));
+        return Some(describe_memory_limit(observation, node, limit).because([evidence]));
     }
     if let Some(percent) = limits.cpu_quota_percent
         && percent <= STARVING_CPU_PERCENT
@@ -81,18 +92,78 @@ pub(super) fn diagnose_starved_process(node: &HostNode<'_>) -> Option<Finding> {
 }
 
 /// Returns the finding if the member's last process has ended at a limit.
-pub(super) fn diagnose_crash_at_limit(node: &HostNode<'_>) -> Option<Finding> {
+pub(super) fn diagnose_crash_at_limit(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
+    if let Some(finding) = diagnose_oom_kill(observation, node) {
+        return Some(finding);
+    }
     let last_error = exit_reason(node.facts.service.journal.lines());
     let fault = find_fatal_limit(node.facts, last_error.as_deref().unwrap_or_default())?;
     Some(describe_obstacle(node, fault).because(last_error.map(|error| format!("its last message: {error}"))))
 }
 
-/// Returns the limit that has ended the last process, by systemd's result and by the error of the kernel or the Go runtime.
+/// Returns the finding if the kernel has killed the member's last process for lack of memory.
+fn diagnose_oom_kill(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
+    let finding = match find_oom_kill(node.facts)? {
+        OomKill::Unit { limit } if is_raised_since(node.facts, limit) => {
+            let evidence = "the kernel has killed its last process, but that limit has been raised since".to_owned();
+            return Some(Finding::of(node.host, Cause::Process(ProcessFault::Memory { limit })).because([evidence]));
+        }
+        OomKill::Unit { limit } => describe_memory_limit(observation, node, limit)
+            .because(["the kernel has killed its last process at that limit".to_owned()]),
+        OomKill::OuterGroup { limit } => describe_obstacle(node, ProcessFault::OuterMemory { limit }),
+        OomKill::Host => describe_obstacle(node, ProcessFault::HostMemory),
+    };
+    Some(finding)
+}
+
+/// Returns the kill of the last process by the kernel's log. A container has no such log; systemd then tells of a kill only on
+/// cgroups v2, and does not say whose limit was reached.
+fn find_oom_kill(facts: &HostFacts) -> Option<OomKill> {
+    if facts.limits.oom_kill.is_some() {
+        return facts.limits.oom_kill;
+    }
+    let last_error = exit_reason(facts.service.journal.lines()).unwrap_or_default();
+    if facts.unit.result != "oom-kill" && !last_error.contains("OOM killer") {
+        return None;
+    }
+    Some(facts.limits.max_memory.map_or(OomKill::Host, |limit| OomKill::Unit { limit }))
+}
+
+/// Whether the unit now allows more memory than this limit.
+fn is_raised_since(facts: &HostFacts, earlier_limit: u64) -> bool {
+    facts.limits.max_memory.is_none_or(|limit| limit >= earlier_limit.saturating_add(LARGEST_PAGE))
+}
+
+/// Whether the last process has ended at a limit of memory that still applies, and that is in no file of etcd-ha.
+pub(super) fn is_killed_at_foreign_limit(facts: &HostFacts) -> bool {
+    match find_oom_kill(facts) {
+        Some(OomKill::Unit { limit }) => {
+            !is_raised_since(facts, limit) && !facts.service.drop_ins.find_memory_limits().is_empty()
+        }
+        Some(OomKill::OuterGroup { .. } | OomKill::Host) => true,
+        None => false,
+    }
+}
+
+/// Builds the finding for a unit with too little memory, with the command that applies a new limit.
+fn describe_memory_limit(observation: &Observation<'_>, node: &HostNode<'_>, limit: u64) -> Finding {
+    let reload = observation.exec(node.host, "systemctl daemon-reload");
+    describe_obstacle(node, ProcessFault::Memory { limit }).next([reload])
+}
+
+/// Names the settings with which drop-ins limit the memory, and their files. `None` if there are none.
+fn name_memory_settings(facts: &HostFacts) -> Option<String> {
+    let limits = facts.service.drop_ins.find_memory_limits();
+    if limits.is_empty() {
+        return None;
+    }
+    let settings: Vec<String> = limits.iter().map(|(setting, path)| format!("`{setting}` in {path}")).collect();
+    Some(settings.join(" and "))
+}
+
+/// Returns the limit that has ended the last process, by the error of the kernel or the Go runtime.
 fn find_fatal_limit(facts: &HostFacts, last_error: &str) -> Option<ProcessFault> {
     let limits = &facts.limits;
-    if facts.unit.result == "oom-kill" || last_error.contains("OOM killer") {
-        return Some(limits.max_memory.map_or(ProcessFault::HostMemory, |limit| ProcessFault::Memory { limit }));
-    }
     if last_error.contains("read-only file system") {
         return Some(ProcessFault::ReadOnlyDisk);
     }
@@ -120,7 +191,14 @@ fn describe_obstacle(node: &HostNode<'_>, fault: ProcessFault) -> Finding {
         ProcessFault::OpenFiles { .. } => format!(
             "have the clients close their connections, or raise `LimitNOFILE` of {unit}, which applies from its next start"
         ),
-        ProcessFault::Memory { .. } => format!("raise `MemoryMax` and `MemoryHigh` of {unit}"),
+        ProcessFault::Memory { .. } => match name_memory_settings(node.facts) {
+            Some(settings) => format!("raise or remove {settings} on the host, then:"),
+            None => format!("raise `MemoryMax` and `MemoryHigh` of {unit}, then:"),
+        },
+        ProcessFault::OuterMemory { .. } => {
+            format!("raise `MemoryMax` of the slice that {unit} is in, or give the container more memory")
+        }
+        ProcessFault::StaysFrozen => "reboot the host".to_owned(),
         ProcessFault::HostMemory => "give the host more memory, or stop other programs there".to_owned(),
         ProcessFault::Tasks { .. } => format!("raise `TasksMax` of {unit}, and `LimitNPROC` if that is set"),
         ProcessFault::CpuQuota { .. } => format!("raise or remove `CPUQuota` of {unit}"),
@@ -134,9 +212,13 @@ fn describe_obstacle(node: &HostNode<'_>, fault: ProcessFault) -> Finding {
 }
 
 /// Lists the limits that someone has set on the unit, as evidence for a fault whose cause is unknown. `None` if there are none.
-pub(super) fn describe_unit_limits(limits: &Limits) -> Option<String> {
+pub(super) fn describe_unit_limits(facts: &HostFacts) -> Option<String> {
+    let limits = &facts.limits;
     let mut parts = Vec::new();
-    parts.extend(limits.max_memory.map(|bytes| format!("{} of memory", human_bytes(bytes))));
+    if let Some(bytes) = limits.max_memory {
+        let origin = name_memory_settings(facts).map(|settings| format!(" ({settings})")).unwrap_or_default();
+        parts.push(format!("{} of memory{origin}", human_bytes(bytes)));
+    }
     parts.extend(limits.cpu_quota_percent.map(|percent| format!("{percent} % of one CPU")));
     parts.extend(limits.max_file_size.map(|bytes| format!("files of {}", human_bytes(bytes))));
     if parts.is_empty() {

@@ -1,7 +1,7 @@
 //! Members that have their data, but do not run or do not serve.
 
 use super::host::{has_files, unit_state};
-use super::limits::diagnose_open_files;
+use super::limits::{diagnose_open_files, is_killed_at_foreign_limit};
 use super::running_process::{diagnose_process_state, diagnose_silent_process};
 use crate::cause::Cause;
 use crate::command::Command;
@@ -80,7 +80,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
                 .because([format!("client port {}: {error}", host.client_port)])
         }
         issue @ HealthIssue::Unreachable(CallError::Timeout { .. }) if facts.unit.ready() => {
-            diagnose_silent_process(node, issue)
+            diagnose_silent_process(observation, node, issue)
         }
         HealthIssue::Unreachable(error @ (CallError::Ssh(_) | CallError::Forbidden(_))) => {
             Finding::of(host, Cause::NotAsked(error.clone()))
@@ -132,6 +132,11 @@ fn crashing(node: &HostNode<'_>) -> Finding {
     } else {
         vec![Fix::RestoreFiles, Fix::Wait]
     };
+    // New files would meet the same limit.
+    let lacks_memory = is_killed_at_foreign_limit(facts);
+    if lacks_memory {
+        fixes.retain(|fix| *fix != Fix::RestoreFiles);
+    }
     // The cause may be gone since systemd gave up, and a start needs no takeover.
     if facts.unconfirmed().is_none() && (facts.unit.active == "failed" || facts.installation().is_foreign()) {
         fixes.insert(0, Fix::Start);
@@ -142,7 +147,7 @@ fn crashing(node: &HostNode<'_>) -> Finding {
     let finding = Finding::of(host, Cause::Crashing)
         .because([format!("etcd does not stay up: {}", facts.unit.describe())])
         .run(fixes);
-    if starts_as_desired(cluster.inventory, host, facts) {
+    if lacks_memory || starts_as_desired(cluster.inventory, host, facts) {
         return finding;
     }
     finding.choose(Command::Deploy(vec![host.name.clone()]), APPLIES_CHANGES)

@@ -5,6 +5,7 @@ use super::limits::{describe_unit_limits, diagnose_starved_process};
 use crate::cause::{Cause, ProcessFault};
 use crate::finding::Finding;
 use crate::manual_step::ManualStep;
+use crate::observation::Observation;
 use crate::remedy::{Fix, SEE_ATTEMPT};
 use model::cluster::HostNode;
 use model::cluster::bootstrap::wal_head;
@@ -65,15 +66,19 @@ pub(super) fn diagnose_process_state(node: &HostNode<'_>) -> Option<Finding> {
 
 /// Returns the finding for a member that accepts connections, but does not answer. It is restarted only if no limit explains
 /// that, and if it has the data for a start.
-pub(super) fn diagnose_silent_process(node: &HostNode<'_>, issue: &HealthIssue) -> Finding {
+pub(super) fn diagnose_silent_process(
+    observation: &Observation<'_>,
+    node: &HostNode<'_>,
+    issue: &HealthIssue,
+) -> Finding {
     let HostNode { host, facts, .. } = *node;
-    if let Some(finding) = diagnose_starved_process(node) {
+    if let Some(finding) = diagnose_starved_process(observation, node) {
         return finding.because([issue.to_string()]);
     }
     let finding = Finding::of(host, Cause::Frozen)
         .because(facts.runtime.tracer.map(|tracer| format!("a debugger has stopped it: process {tracer}")))
         .because([issue.to_string(), format!("{}, process {}", unit_state(facts), facts.unit.main_pid)])
-        .because(describe_unit_limits(&facts.limits));
+        .because(describe_unit_limits(facts));
     if !facts.has_data() || wal_head(facts).is_none() || facts.runtime.holds_replaced_files {
         return finding.outside("do not restart it: its data on the disk is not intact");
     }

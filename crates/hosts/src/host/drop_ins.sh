@@ -1,11 +1,13 @@
 # shellcheck shell=sh
 # inputs: CONFIG UNIT UNIT_FILE
-# Reports what the unit's drop-ins do to etcd's variables. It reads the files, since systemd may not have loaded them yet.
+# Reports what the unit's drop-ins do to etcd's variables and memory. It reads the files, since systemd may not have loaded them yet.
 
 # report_drop_ins: reports each drop-in of the unit. Of two with the same name, the one that systemd uses comes first.
 report_drop_ins() {
   for unit_name in "$UNIT" "${UNIT%%@*}@.service" "${UNIT%%-*}-.service" service; do
-    for folder in "${UNIT_FILE%/*}" /run/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
+    # `systemctl set-property` writes to the first two folders.
+    for folder in "${UNIT_FILE%/*}.control" /run/systemd/system.control \
+      "${UNIT_FILE%/*}" /run/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
       for drop_in in "$folder/$unit_name.d"/*.conf; do
         # A link to /dev/null has no lines, but hides a later file of its name.
         if [ -e "$drop_in" ]; then v drop-in "$drop_in"; fi
@@ -15,7 +17,7 @@ report_drop_ins() {
   done
 }
 
-# report_drop_in: reports the lines of its input that set or remove variables.
+# report_drop_in: reports the lines of its input that set or remove variables, or limit the memory.
 report_drop_in() {
   # Without `-r`, `read` joins continued lines, as systemd does. The last line may lack its end.
   # shellcheck disable=SC2162
@@ -24,6 +26,7 @@ report_drop_in() {
     case $directive in
       EnvironmentFile) report_environment_files "${value#-}";;
       UnsetEnvironment) v drop-in-unsets "$value";;
+      MemoryHigh|MemoryMax|MemoryLimit) v drop-in-memory "$directive=$value";;
       # Only the names, since the line may have secrets.
       Environment) for word in $value; do case $word in ETCD_*=*|?ETCD_*=*) v drop-in-default "${word%%=*}";; esac; done;;
     esac

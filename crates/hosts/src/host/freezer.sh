@@ -16,7 +16,8 @@ find_frozen_group() {
   while IFS=: read -r _ controllers group_path; do
     if [ "$controllers" = freezer ]; then
       frozen_group=/sys/fs/cgroup/freezer$group_path
-      if has_line "$frozen_group/freezer.state" FROZEN; then return 0; fi
+      # A group stays in the state FREEZING while one of its threads waits in the kernel.
+      if has_line "$frozen_group/freezer.state" FROZEN || has_line "$frozen_group/freezer.state" FREEZING; then return 0; fi
     elif [ -z "$controllers" ]; then
       for frozen_group in "/sys/fs/cgroup$group_path" "/sys/fs/cgroup/unified$group_path"; do
         if has_line "$frozen_group/cgroup.events" 'frozen 1'; then return 0; fi

@@ -23,7 +23,6 @@ pub fn installed_files_script(layout: &HostLayout) -> String {
         trash: &TRASH_DIR,
         old_data: &OLD_DATA,
         restore_data: &RESTORE_DATA,
-        unit: &layout.unit,
     };
     script.text()
 }

@@ -30,6 +30,8 @@ if [ -d /run/systemd/system ]; then
   report_runtime
   report_other_etcd_processes
   report_crash_journal
+  report_oom_kill
+  report_unit_that_stays_frozen
 fi
 
 report_free_space

@@ -40,6 +40,7 @@ receiving() {
 start() {
   if [ -n "$idle" ]; then return; fi
   stop_dependents
+  thaw_unit
   hasten_stop &
   timeout 20 systemctl stop "$UNIT" || { systemctl kill -s KILL "$UNIT"; timeout 20 systemctl stop "$UNIT"; }
   if [ -d active/drop-ins ]; then reload; fi

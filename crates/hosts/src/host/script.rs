@@ -22,7 +22,7 @@ pub const ORIGIN: &str = include_str!("origin.sh");
 pub const STARTED: &str = include_str!("started.sh");
 /// `retire KIND CAUSE`, `is_retired_by KIND` and `unretire`: write, read and remove the mark at `$RETIRED`.
 pub const RETIRE: &str = include_str!("retire.sh");
-/// `block_start FILE`, `unblock_start` and `stop_unit`: keep other units from starting a stopped member.
+/// `block_start FILE` and `unblock_start`: keep other units from starting a stopped member.
 pub const START_BLOCK: &str = include_str!("start_block.sh");
 /// `file_contexts` and `path_in_policy`: where and under which path the SELinux policy has the rule for a folder.
 pub const SELINUX: &str = include_str!("selinux.sh");
@@ -38,6 +38,8 @@ pub const WORK: &str = include_str!("work.sh");
 pub const DELETED_FILES: &str = include_str!("deleted_files.sh");
 /// `find_frozen_group PID`: the control group of a process, if it is frozen.
 pub const FREEZER: &str = include_str!("freezer.sh");
+/// `thaw_process PID`, `thaw_unit` and `stop_unit`. They need [`FREEZER`].
+pub const STOP_UNIT: &str = include_str!("stop_unit.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// The functions of each script that works on a member.

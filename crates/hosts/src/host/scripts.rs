@@ -1,8 +1,8 @@
 //! The scripts that reach, lock, observe and probe a host, with their inputs.
 
 use super::script::{
-    AS_USER, DELETED_FILES, FREEZER, LAYOUT1, OF_DISK, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, UNTRUSTED,
-    VISIBLE, WAL_HEAD, WORK,
+    AS_USER, DELETED_FILES, FREEZER, LAYOUT1, OF_DISK, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED, STOP_UNIT,
+    UNTRUSTED, VISIBLE, WAL_HEAD, WORK,
 };
 use model::host::{ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, SYNC};
 
@@ -69,6 +69,7 @@ common::scripts! {
         include_str!("observe/unit.sh"),
         include_str!("observe/processes.sh"),
         include_str!("observe/runtime.sh"),
+        include_str!("observe/oom_kill.sh"),
         include_str!("observe/paths.sh"),
         include_str!("observe/config.sh"),
         include_str!("observe/data.sh"),
@@ -88,7 +89,7 @@ common::scripts! {
 
     /// Prints a member's files.
     InstalledFilesScript {
-        install, config, data, wal, bin, unit_file, spec_file, mark, layout1_mark, trash, old_data, restore_data, unit,
+        install, config, data, wal, bin, unit_file, spec_file, mark, layout1_mark, trash, old_data, restore_data,
     } = [OF_DISK, LAYOUT1, RETIRE, START_BLOCK, include_str!("installed.sh")];
 
     /// Prints the host's memory, limits and mounts.
@@ -108,6 +109,8 @@ common::scripts! {
         SPAWNING,
         DEPENDENTS,
         START_BLOCK,
+        FREEZER,
+        STOP_UNIT,
         MEMBER,
         include_str!("unit.sh"),
         RETIRE,
@@ -138,6 +141,8 @@ common::scripts! {
         SPAWNING,
         DEPENDENTS,
         START_BLOCK,
+        FREEZER,
+        STOP_UNIT,
         MEMBER,
         WORK,
         include_str!("rollback.sh"),

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: UNIT UNIT_FILE
+# inputs: UNIT_FILE
 # Keeps a stopped member down. `systemctl disable` is not enough: each restart of a unit with `Wants=etcd.service` starts etcd, too.
 # A block is a drop-in that asserts its own absence, so it holds for any unit, and deleting the file lifts the block.
 # systemd has to reload its units after `block_start` and `unblock_start`. Most callers have a step that does so anyway.
@@ -25,18 +25,5 @@ unblock_start() {
     rm -f "$block"
     sync "${block%/*}"
     rmdir "${block%/*}" 2>/dev/null || :
-  done
-}
-
-# stop_unit: stops the unit, and waits until its process has ended. Another unit's request to start it cancels the stop's job, even
-# if a block then fails that start. So the stop is requested again, at most as often as a client can restart during the slowest stop.
-stop_unit() {
-  requests_left=300
-  until complaint=$(systemctl stop "$UNIT" 2>&1); do
-    requests_left=$((requests_left - 1))
-    if [ "$requests_left" = 0 ] || [ "$(systemctl show "$UNIT" -p LoadState --value)" != loaded ]; then
-      printf '%s\n' "$complaint" >&2
-      return 1
-    fi
   done
 }

@@ -1,4 +1,4 @@
-//! What the drop-ins of a member's unit do to etcd's options (systemd.exec(5)).
+//! What the drop-ins of a member's unit do to etcd's options (systemd.exec(5)), and to its memory.
 
 use super::configured::{in_file, words};
 use super::started::decode;
@@ -10,10 +10,12 @@ use std::path::Path;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DropIns(Vec<DropIn>);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct DropIn {
     path: String,
     directives: Vec<Directive>,
+    /// The names and values of its limits of memory, such as `MemoryMax` and `20M`.
+    memory_limits: Vec<(String, String)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,7 +55,15 @@ impl DropIns {
     /// Adds a line of `drop_ins.sh`.
     pub(super) fn read(&mut self, key: &str, value: &str) {
         let directive = match key {
-            "drop-in" => return self.0.push(DropIn { path: value.to_owned(), directives: Vec::new() }),
+            "drop-in" => return self.0.push(DropIn { path: value.to_owned(), ..DropIn::default() }),
+            "drop-in-memory" => {
+                if let Some(drop_in) = self.0.last_mut()
+                    && let Some((name, limit)) = value.split_once('=')
+                {
+                    drop_in.memory_limits.push((name.to_owned(), limit.to_owned()));
+                }
+                return;
+            }
             "drop-in-reads" => {
                 let (text, path) = value.split_once(' ').unwrap_or_default();
                 Directive::ReadsFile { path: path.to_owned(), variables: in_file(&decode(text)) }
@@ -75,16 +85,37 @@ impl DropIns {
         self.0.iter().any(|drop_in| !drop_in.directives.is_empty())
     }
 
-    /// Each directive with the path of its drop-in, in the order in which systemd applies them: by the names of the files.
-    fn directives_in_order(&self) -> Vec<(&str, &Directive)> {
+    /// The drop-ins that systemd applies, in its order: by the names of the files.
+    fn in_order(&self) -> impl Iterator<Item = &DropIn> {
         let mut by_file_name = BTreeMap::new();
         for drop_in in &self.0 {
             let file_name = Path::new(&drop_in.path).file_name();
             // Of several files with one name, systemd uses only the one that the host has reported first.
             by_file_name.entry(file_name).or_insert(drop_in);
         }
+        by_file_name.into_values()
+    }
+
+    /// For each setting with which the drop-ins limit the memory, such as `MemoryMax`, the path of the one that has the last word.
+    #[must_use]
+    pub fn find_memory_limits(&self) -> BTreeMap<&str, &str> {
+        let mut paths_by_setting = BTreeMap::new();
+        for drop_in in self.in_order() {
+            for (setting, limit) in &drop_in.memory_limits {
+                if limit.is_empty() || limit == "infinity" {
+                    paths_by_setting.remove(setting.as_str());
+                } else {
+                    paths_by_setting.insert(setting.as_str(), drop_in.path.as_str());
+                }
+            }
+        }
+        paths_by_setting
+    }
+
+    /// Each directive with the path of its drop-in, in the order in which systemd applies them.
+    fn directives_in_order(&self) -> Vec<(&str, &Directive)> {
         let mut directives = Vec::new();
-        for drop_in in by_file_name.into_values() {
+        for drop_in in self.in_order() {
             directives.extend(drop_in.directives.iter().map(|directive| (drop_in.path.as_str(), directive)));
         }
         directives

@@ -16,7 +16,7 @@ mod tests;
 pub use config::{ConfigFolder, Generation, Release, TlsFiles, digest_of};
 pub use data::{BackupUnits, DataDir, DataFile, DataFiles, FileHealth, Restores, Retirement};
 pub use files::{FileKind, FileState, IN_MEMORY, Mounts, PathProblems, Space};
-pub use limits::{ConnectionCount, Limits};
+pub use limits::{ConnectionCount, Limits, OomKill};
 pub use machine::{Login, Package, Programs, Selinux, System};
 pub use network::Network;
 pub use runtime::{Runtime, Suspension};

@@ -40,7 +40,7 @@ impl UnitState {
     /// The properties to ask for.
     pub const PROPERTIES: &'static str = "LoadState,ActiveState,SubState,Result,ExecMainStatus,MainPID,NRestarts,\
          UnitFileState,FragmentPath,NeedDaemonReload,DropInPaths,Job,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,\
-         ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic";
+         ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic,FreezerState";
 
     /// What systemd says about a unit that does not exist.
     #[must_use]

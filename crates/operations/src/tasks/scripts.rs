@@ -1,11 +1,10 @@
 //! The scripts of the tasks, with their inputs.
 
 use hosts::host::scripts::MemberScript;
-use hosts::host::{AS_USER, DELETED_FILES, FREEZER, RETIRE, SELINUX, START_BLOCK, WORK};
+use hosts::host::{AS_USER, DELETED_FILES, FREEZER, RETIRE, SELINUX, START_BLOCK, STOP_UNIT, WORK};
 use model::host::{ENTER, OPEN_ETCDCTL};
 
 const SCHEDULE_RETURN: &str = "if [ -n \"$RETURN_AFTER\" ]; then schedule_return \"$RETURN_AFTER\"; fi\n";
-const THAW: &str = include_str!("service/thaw.sh");
 
 common::scripts! {
     /// Installs the backup job from its input, or removes the job.
@@ -79,7 +78,7 @@ common::scripts! {
     /// Stops the member permanently, and deletes its files.
     RemoveMemberFilesScript {
         unit_file, spec_file, timer, unit, units, data, files, folders, keeps_data, trash, config,
-    } = [ENTER, RETIRE, START_BLOCK, include_str!("install/remove_member_files.sh")];
+    } = [ENTER, RETIRE, START_BLOCK, FREEZER, STOP_UNIT, include_str!("install/remove_member_files.sh")];
 
     /// Keeps clients on other machines from a learner. A unit runs it.
     HoldClientsScript in MemberScript { addresses } = [include_str!("membership/hold_clients.sh")];
@@ -123,14 +122,14 @@ common::scripts! {
     RebootScript in MemberScript {} = [include_str!("service/reboot.sh")];
 
     /// Continues a process that is suspended.
-    ResumeScript { unit, etcd_pid } = [FREEZER, THAW, include_str!("service/resume.sh")];
+    ResumeScript { unit, etcd_pid } = [FREEZER, STOP_UNIT, include_str!("service/resume.sh")];
 
     /// Prints `idle` if the member's process makes no progress.
     IsWorkingScript { busy, data, wal, etcd_pid } = [WORK, include_str!("service/is_working.sh")];
 
     /// Writes the member's deleted, open files back, and kills it.
     KillMemberScript in MemberScript { aside, data, wal, etcd_pid } =
-        [AS_USER, DELETED_FILES, FREEZER, THAW, include_str!("service/kill_member.sh")];
+        [AS_USER, DELETED_FILES, include_str!("service/kill_member.sh")];
 
     /// Restarts the member.
     RestartScript in MemberScript { data, is_new_learner, limit, renew, wants_sample } =
@@ -150,7 +149,7 @@ common::scripts! {
     PrepareJoinScript in MemberScript { join } = [include_str!("membership/prepare_join.sh")];
 
     /// Lets systemd start the member again.
-    UnblockStartScript { unit_file, unit } = [START_BLOCK, "unblock_start\nsystemctl daemon-reload\n"];
+    UnblockStartScript { unit_file } = [START_BLOCK, "unblock_start\nsystemctl daemon-reload\n"];
 
     /// Starts the unit from any state, and waits until the member listens or has crashed.
     StartScript in MemberScript { stop, renew, rounds } =

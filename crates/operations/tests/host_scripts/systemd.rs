@@ -82,6 +82,7 @@ impl FakeSystemd {
             "show etcd.service -p MainPID --value" => "0",
             "show etcd.service -p LoadState --value" if self.loaded_unit.is_some() => "loaded",
             "show etcd.service -p LoadState --value" => "not-found",
+            "show etcd.service -p ControlGroup,FreezerState" => "FreezerState=running",
             "show etcd.service -p NeedDaemonReload --value" if self.needs_reload(disk) => "yes",
             "show etcd.service -p NeedDaemonReload --value" => "no",
             "show etcd.service -p ExecMainStartTimestampMonotonic --value" => {

@@ -17,6 +17,8 @@ fn with_observed(host: TestHost, lines: &str) -> TestHost {
     host.with(move |facts| {
         facts.runtime = observed.runtime.clone();
         facts.limits = observed.limits.clone();
+        facts.service.drop_ins = observed.service.drop_ins.clone();
+        facts.service.stays_frozen = observed.service.stays_frozen;
         facts.mounts.read_only.clone_from(&observed.mounts.read_only);
         facts.mounts.space.extend(observed.mounts.space.clone());
         facts.unit.result.clone_from(&observed.unit.result);
@@ -80,6 +82,47 @@ fn a_crash_at_a_limit_has_a_known_reason() {
         let hosts = vec![Ok(runs()), Ok(runs()), Ok(with_observed(crashing(message), observed))];
         assert_eq!(kinds(&explain(&view(&[Leads, Follows, Down], hosts))), [("node03", kind)], "{message}: {observed}");
     }
+}
+
+#[test]
+fn an_oom_loop_names_the_limit_that_was_reached_and_advises_no_repair() {
+    let drop_in = "drop-in /etc/limits.conf\ndrop-in-memory MemoryMax=20M\nunit MemoryMax=20971520";
+    for (observed, words) in [
+        ("usage-oom-kill unit 20480", "raise or remove `MemoryMax` in /etc/limits.conf"),
+        ("unit Result=oom-kill", "raise or remove `MemoryMax` in /etc/limits.conf"),
+        ("usage-oom-kill outer 10240", "its slice or container"),
+        ("usage-oom-kill host", "the host ran out of memory"),
+    ] {
+        let host = with_observed(crashing("out of luck"), &format!("{drop_in}\n{observed}"));
+        let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));
+        assert_eq!(kinds(&explanation), [("node03", "out-of-memory")], "{observed}");
+        assert!(text(&explanation).contains(words), "{}", text(&explanation));
+        assert!(explanation.findings[0].steps().all(|step| step.command().is_none()), "{}", text(&explanation));
+    }
+}
+
+#[test]
+fn a_limit_is_blamed_only_for_a_kill_at_that_limit() {
+    for (observed, words) in [
+        ("usage-oom-kill unit 20480\nunit MemoryMax=1073741824", "has been raised since"),
+        ("usage-oom-kill unit 20480\nunit MemoryMax=infinity", "has been raised since"),
+        // The kernel has rounded the limit down.
+        ("usage-oom-kill unit 19528\nunit MemoryLimit=20000000", "raise `MemoryMax`"),
+        ("unit MemoryMax=20971520\ndrop-in /etc/own.conf\ndrop-in-memory MemoryMax=20M", "/etc/own.conf)"),
+    ] {
+        let host = with_observed(crashing("out of luck"), observed);
+        let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));
+        assert!(text(&explanation).contains(words), "{}", text(&explanation));
+    }
+}
+
+#[test]
+fn a_unit_that_stays_frozen_needs_a_reboot() {
+    let host = with_observed(unit("failed", "auto-restart", 0), "stays-frozen yes");
+    let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));
+    assert_eq!(kinds(&explanation), [("node03", "frozen-unit")]);
+    assert_eq!(explanation.findings[0].fix(), None);
+    assert!(text(&explanation).contains("reboot the host"), "{}", text(&explanation));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 # Facts about systemd and the member's unit.
 
 # What `read_units` finds. The variables stay empty on a host without systemd.
-pid='' active_state='' backup_timer_properties=''
+pid='' active_state='' freezer_state='' backup_timer_properties=''
 
 # Whether etcd-ha wrote the unit file. MARK is usually its first line, which saves a process.
 has_our_unit() {
@@ -58,14 +58,16 @@ report_replaced_command() {
   done
 }
 
-# parse_member_properties LINE...: sets `pid`, `active_state`, `sub_state` and `restart_count` from the lines of `systemctl show`.
+# parse_member_properties LINE...: sets `pid`, `active_state`, `sub_state`, `freezer_state` and `restart_count` from the lines of
+# `systemctl show`.
 parse_member_properties() {
-  pid=0 active_state='' sub_state='' restart_count=0
+  pid=0 active_state='' sub_state='' freezer_state='' restart_count=0
   for property; do
     case $property in
       MainPID=*) pid=${property#*=};;
       ActiveState=*) active_state=${property#*=};;
       SubState=*) sub_state=${property#*=};;
+      FreezerState=*) freezer_state=${property#*=};;
       NRestarts=*) restart_count=${property#*=};;
     esac
   done
@@ -131,13 +133,23 @@ report_abandoned_setup() {
   if ! grep -qF "EnvironmentFile=$CONFIG/active/etcd.conf" "$UNIT_FILE"; then never_started; fi
 }
 
-# Reports the end of the journal if the member has failed or was restarted by systemd. Stack traces and messages of the level `info`
-# are left out, since they can be longer than everything else that a crashing process says.
+# Whether the member has failed, or was restarted by systemd.
+has_crashed() { [ "$active_state" = failed ] || [ "$sub_state" = auto-restart ] || [ "${restart_count:-0}" -gt 0 ]; }
+
+# Reports the end of the journal if the member has crashed. Stack traces and messages of the level `info` are left out, since they
+# can be longer than everything else that a crashing process says.
 report_crash_journal() {
-  if [ "$active_state" = failed ] || [ "$sub_state" = auto-restart ] || [ "${restart_count:-0}" -gt 0 ]; then
+  if has_crashed; then
     v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null |
       grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
   fi
+}
+
+# Reports a frozen unit whose process has ended. systemd 256 and later can neither thaw nor start it; earlier ones thaw it at its start.
+report_unit_that_stays_frozen() {
+  if [ "$freezer_state" != frozen ] || has_main_process; then return 0; fi
+  systemd_version=$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')
+  if [ "${systemd_version:-0}" -ge 256 ]; then v stays-frozen yes; fi
 }
 
 # Reports the drop-ins with which etcd-ha keeps the member from starting.

@@ -42,6 +42,7 @@ may_have_process() { [ -e "$MANIFESTS/etcd.yaml" ] || find_etcd_process; }
 is_inactive() { false; }
 block_start_for_swap() { :; }
 is_member_process() { find_etcd_process && [ "$pod_pid" = "$1" ]; }
+thaw_unit() { if find_etcd_process; then thaw_process "$pod_pid"; fi; }
 prevent_restart() { cancel_return; park kube-apiserver.yaml; park etcd.yaml; }
 
 # stop_both_pods API_SERVER_SECONDS ETCD_SECONDS: the API server goes first. While it runs without its etcd, the kubelet takes up to
@@ -49,6 +50,7 @@ prevent_restart() { cancel_return; park kube-apiserver.yaml; park etcd.yaml; }
 stop_both_pods() {
   cancel_return
   stop_api_server "$1"
+  thaw_unit
   stop_etcd_pod "$2"
   dependents=kube-apiserver
 }
@@ -86,6 +88,7 @@ is_pod_listening() { listens "$PEER_PORT" && find_etcd_process; }
 # Stops the pod if it is there, and starts a new one, which has no delay from earlier crashes. Prints `listening` once the member does.
 restart_pod() {
   stop_api_server 2
+  thaw_unit
   stop_etcd_pod 20
   start_member
   wait_until 30 is_pod_listening || find_etcd_process || restart_kubelet

@@ -85,6 +85,7 @@ impl HostFacts {
                 "left-out" => facts.restores.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.retirement.successors.extend(OtherHost::read(value)),
                 "dependents" => facts.service.stopped_dependents.extend(units_in(value)),
+                "stays-frozen" => facts.service.stays_frozen = true,
                 "start-block" => facts.service.start_blocks.extend(StartBlock::from_word(value)),
                 "destroyed" => facts.retirement.destroyed = true,
                 "retired" => facts.retirement.mark = Some(value.to_owned()),
@@ -235,6 +236,10 @@ impl HostFacts {
         if !facts.service.start_blocks.is_empty() {
             // A start that another unit has queued is about to fail.
             properties.remove("Job");
+        }
+        if facts.service.stays_frozen {
+            // systemd shows the restart that it has given up as pending.
+            properties.insert("ActiveState", "failed");
         }
         facts.unit = UnitState::parse(&properties);
         facts.limits.read_unit_properties(&properties);

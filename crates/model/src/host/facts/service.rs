@@ -23,6 +23,8 @@ pub struct Service {
     pub stopped_dependents: BTreeSet<String>,
     /// What keeps systemd from starting the member.
     pub start_blocks: BTreeSet<StartBlock>,
+    /// Whether the unit's process has ended while systemd kept the unit frozen. Only a reboot lets that unit start again.
+    pub stays_frozen: bool,
     /// How much the process has worked, if it is still starting: CPU time in hundredths of a second, plus pages read
     /// from disk.
     pub work: Option<u64>,

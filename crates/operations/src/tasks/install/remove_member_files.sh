@@ -18,7 +18,7 @@ if [ -n "$UNITS" ]; then
   if [ -n "$KEEPS_DATA" ] && [ ! -e "$RETIRED" ] && [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; then retire destroy 'etcd-ha destroy'; fi
 elif [ -n "$DATA" ] && [ "$(systemctl is-active "$UNIT")" != inactive ]; then
   # A member may run although its unit file is gone.
-  systemctl stop "$UNIT"
+  stop_unit
 fi
 cd /
 printf '%s\n' "$DATA" | while IFS= read -r path; do

@@ -5,6 +5,7 @@ systemd-run --quiet --unit="$TIMER-crash" --description='starts etcd after a dri
 # The writes before the crash show how long one usually takes.
 sleep 2
 note_dependents
+thaw_unit
 systemctl kill --signal=KILL "$UNIT"
 # Without this, systemd would restart it at once.
 stop_unit

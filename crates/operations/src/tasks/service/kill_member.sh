@@ -67,6 +67,8 @@ if ! id -u "$owner" >/dev/null 2>&1; then owner=$owner_ids; fi
 was_blocked=
 if is_start_blocked; then was_blocked=yes; fi
 was_stopped=$(grep '^State:.T' "/proc/$ETCD_PID/status") || :
+# A frozen process is left stopped by the signal if its files cannot be saved.
+if find_frozen_group "$ETCD_PID"; then was_stopped=yes; fi
 umask 077
 # A lost connection must not end the script between the kill and the renaming.
 trap '' HUP PIPE TERM
@@ -75,6 +77,9 @@ note_dependents 2>/dev/null || :
 if [ -z "$was_blocked" ]; then block_start "$STOP_BLOCK"; fi
 systemctl daemon-reload
 kill -STOP "$ETCD_PID"
+# The signal takes over from the freezer, under which the process must not be killed.
+thaw_unit
+thaw_process "$ETCD_PID"
 find_deleted_files "$ETCD_PID"
 # Other data is in their place, so the files go into the folder ASIDE.
 if [ -n "$replaced_files" ]; then deleted_files=$replaced_files DATA=$ASIDE WAL=$ASIDE/member/wal; fi
@@ -87,7 +92,6 @@ prevent_restart
 kill -KILL "$ETCD_PID"
 rename_copies
 trap - HUP PIPE TERM
-thaw_member
 stop_unit
 systemctl reset-failed "$UNIT" 2>/dev/null || :
 lift_own_block

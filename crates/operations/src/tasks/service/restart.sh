@@ -5,8 +5,8 @@
 # An adopted member has no generation. After the rollback of a takeover, the generation has the other tool's drop-ins.
 is_our_unit_active() { [ -L active ] && [ ! -d active/drop-ins ]; }
 
-# Whether a restart needs no reload, no reset of failures or of a limit on starts, and no stop of dependent units. One call of
-# systemctl answers all that. Sets `main_pid` if so.
+# Whether a restart needs no reload, no reset of failures or of a limit on starts, no thaw, and no stop of dependent units. One call
+# of systemctl answers all that. Sets `main_pid` if so.
 is_unit_ready_for_restart() {
   if ! is_our_unit_active; then return 1; fi
   # This file lists dependent units that an earlier step has stopped.
@@ -23,6 +23,7 @@ is_unit_ready_for_restart() {
       *) return 1;;
     esac
   done
+  if find_frozen_group "$reported_pid"; then return 1; fi
   main_pid=$reported_pid
   [ -n "$main_pid" ]
 }
@@ -36,6 +37,7 @@ if ! is_unit_ready_for_restart; then
   systemctl reset-failed "$UNIT" 2>/dev/null || :
   # Their timer starts the dependent units again if the gate takes long.
   stop_dependents
+  thaw_unit
 fi
 drain "$main_pid"
 hasten_stop &

@@ -115,8 +115,7 @@ fn has_leftover_block(node: &HostNode<'_>) -> bool {
 
 /// The script that lets systemd start the member again.
 pub(crate) fn unblock_script(node: &HostNode<'_>) -> String {
-    let layout = node.layout();
-    UnblockStartScript { unit_file: &layout.unit_file(), unit: &layout.unit }.text()
+    UnblockStartScript { unit_file: &node.layout().unit_file() }.text()
 }
 
 /// Starts the member. Returns whether its process listens on its peer port.

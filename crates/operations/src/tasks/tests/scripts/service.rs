@@ -9,7 +9,7 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
         root.program("timeout", "exit 124");
         let script = format!(
             "IS_NEW_LEARNER= RENEW= WANTS_SAMPLE= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
-            stop_dependents() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}\n{}",
+            thaw_unit() {{ :; }}; stop_dependents() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}\n{}",
             include_str!("../../service/restart.sh")
         );
         for (case, job, pid, state, expected) in [
@@ -57,6 +57,7 @@ fn a_restart_skips_its_preparation_only_if_systemd_reports_nothing_to_prepare() 
             let script = format!(
                 "cd '{}'; exec >&2; mkdir own; ln -s own active; {setup}; IS_NEW_LEARNER= RENEW= WANTS_SAMPLE= LIMIT=1 UNIT=etcd
                 reload() {{ echo reload; }}; stop_dependents() {{ echo dependents; }}; drain() {{ echo \"drain:$1\"; }}
+                find_frozen_group() {{ false; }}; thaw_unit() {{ :; }}
                 hasten_stop() {{ :; }}; queue_dependents() {{ :; }}; unblock_start() {{ :; }}; stop_member() {{ :; }}\n{}",
                 root.at("etc").display(),
                 include_str!("../../service/restart.sh")
