@@ -446,6 +446,8 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
     let bench = bench.into_iter().chain(
         tests![
             repair::benchmark,
+            cgroups::an_emulated_debian_12_has_cgroups_v1,
+            cgroups::an_emulated_debian_13_has_cgroups_v2,
             systems::an_emulated_arm64_member_runs_beside_others,
             systems::an_emulated_machine_has_selinux_and_firewalls
         ]

@@ -1,5 +1,6 @@
 //! Hosts, networks and clients of different kinds around a cluster.
 
+pub mod cgroups;
 pub mod clients;
 pub mod control_plane;
 pub mod dependents;

@@ -9,7 +9,7 @@ const PATHS: &str =
 
 /// Runs a script on node03, over SSH.
 #[track_caller]
-fn on_last(site: &Site, script: &str) -> String {
+pub fn on_last(site: &Site, script: &str) -> String {
     let output = site.lab.command().args(["sh", "node03", script]).output().unwrap();
     assert!(output.status.success(), "{script}: {output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
@@ -55,7 +55,8 @@ pub fn a_cluster_lives_on_debian_13() {
     crate::slowness::assert_complete_report(&site);
 }
 
-fn for_emulation(site: &Site) -> Inventory {
+/// An inventory of three hosts, with the longer timeouts that an emulated one needs.
+pub fn for_emulation(site: &Site) -> Inventory {
     let mut inventory = site.inventory(1..=3);
     inventory.ssh = inventory.ssh.replace("timeout: 3s", "timeout: 30s");
     inventory.settings = "election-timeout: 5000\nheartbeat-interval: 500\n".to_owned();
