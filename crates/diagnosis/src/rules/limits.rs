@@ -116,8 +116,8 @@ fn diagnose_oom_kill(observation: &Observation<'_>, node: &HostNode<'_>) -> Opti
     Some(finding)
 }
 
-/// Returns the kill of the last process by the kernel's log. A container has no such log; systemd then tells of a kill only on
-/// cgroups v2, and does not say whose limit was reached.
+/// Finds out whether etcd was killed for lack of memory, and at which limit. The kernel's log says both. Without that log, as in a
+/// container, systemd may still report the kill, and the unit's own limit is assumed.
 fn find_oom_kill(facts: &HostFacts) -> Option<OomKill> {
     if facts.limits.oom_kill.is_some() {
         return facts.limits.oom_kill;

@@ -30,8 +30,8 @@ fn is_open_to_all(facts: &HostFacts) -> bool {
     facts.firewall.open.iter().any(|rule| rule.source.is_none())
 }
 
-/// The state which says that a deploy has given the host its active files, with the inventory's settings. `None` if the host has
-/// a record already, or a change that is not confirmed.
+/// Builds a host's first record: its active files, with the inventory's settings. `None` if the host has a record already, or a
+/// change that is not confirmed.
 #[must_use]
 pub fn first_state(
     inventory: &Inventory,
@@ -44,8 +44,9 @@ pub fn first_state(
     }
     let mut state = present_state(inventory, host, facts)?;
     state.deployed.spec = MemberSpec::of(inventory, host);
-    // If the deploy has changed nothing, the files may come from a command such as `certs renew`, which a rollback must undo.
-    state.is_changed_since = !has_deploy_changed_anything;
+    // After a deploy without changes, the active files may come from another command, such as `certs renew`. A rollback must undo that.
+    let may_come_from_other_command = !has_deploy_changed_anything;
+    state.is_changed_since = may_come_from_other_command;
     Some(state)
 }
 

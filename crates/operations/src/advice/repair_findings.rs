@@ -12,13 +12,14 @@ use model::cluster::Cluster;
 /// Returns the planner's result without the commands that would be refused, and without the promise of a fix that would fail. The
 /// passes stay as they are. If a preview lacks a fact, the result is only the question for it.
 pub(crate) fn check_findings_of_repair(mut proposal: Next, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
-    match check_in_place(&mut proposal, Knowledge { cluster, evidence }) {
+    match remove_failing_advice(&mut proposal, Knowledge { cluster, evidence }) {
         Ok(()) => proposal,
         Err(halt) => Next { passes: Err(halt), findings: Vec::new(), remarks: Vec::new() },
     }
 }
 
-fn check_in_place(proposal: &mut Next, known: Knowledge<'_>) -> Result<(), Halt> {
+fn remove_failing_advice(proposal: &mut Next, known: Knowledge<'_>) -> Result<(), Halt> {
+    // A repair that ends with choices for the user has its findings in that halt, and promises no fix.
     if let Err(Halt::LeftToUser(choices)) = &mut proposal.passes {
         return drop_refused_choices(&mut choices.findings, known);
     }

@@ -75,19 +75,18 @@ pub(super) async fn take_side_steps(site: &mut impl Site, steps: Vec<SideStep>, 
     }
 }
 
-/// Lists the steps before a pass that changes the cluster. `hosts` has what the hosts have shown.
-/// Sets `needs_base` if the log after this pass continues no earlier backup.
-pub(super) fn list_steps_before(pass: &Pass, hosts: &[Arc<HostFacts>], needs_base: &mut bool) -> Vec<SideStep> {
+/// Whether rewinds need a new base backup after this pass. A rewind replays the write-ahead log on top of a backup, which works
+/// neither across a restore nor across a change of the minor version.
+pub(super) fn outdates_base_backup(pass: &Pass, hosts: &[Arc<HostFacts>]) -> bool {
+    restores_data(pass) || find_version_of_other_minor(pass, hosts).is_some()
+}
+
+/// Lists the steps before a pass that changes the cluster. `has_base_backup` is false once an earlier pass has outdated that backup.
+pub(super) fn list_steps_before(pass: &Pass, hosts: &[Arc<HostFacts>], has_base_backup: bool) -> Vec<SideStep> {
     let mut steps = Vec::new();
-    if let Some(earlier_version) = find_version_of_other_minor(pass, hosts) {
-        // The log between two passes of one upgrade has no base, so no rewind could use it.
-        if !*needs_base {
-            steps.push(SideStep::SaveLog(earlier_version));
-        }
-        *needs_base = true;
-    }
-    if restores_data(pass) {
-        *needs_base = true;
+    // A saved log is only useful on top of a backup.
+    if has_base_backup && let Some(earlier_version) = find_version_of_other_minor(pass, hosts) {
+        steps.push(SideStep::SaveLog(earlier_version));
     }
     if pass.step == Step::Certificates {
         steps.push(SideStep::RecordPki(PkiRecordScope::ClientsAndRotation));
