@@ -110,13 +110,16 @@ impl RunRecorder {
     }
 
     /// Records a deploy that has failed before it changed any host, so that a rollback on another machine knows of that deploy.
-    /// Only the hosts of this cluster's deployed members get the record. Failures are ignored: this machine has its own record.
-    pub async fn record_failed_attempt(&self, facts_cache: &FactsCache, exit: ExitStatus) {
-        let Some(run) = &self.run else { return };
+    /// Only the hosts of this cluster's deployed members get the record.
+    ///
+    /// # Errors
+    /// A host did not take the record in time. The others may have it.
+    pub async fn record_failed_attempt(&self, facts_cache: &FactsCache, exit: ExitStatus) -> Result<(), TaskError> {
+        let Some(run) = &self.run else { return Ok(()) };
         let has_changed_a_host = !self.hosts_with_open_record().is_empty();
         // The log of the changed host shows this deploy already.
         if has_changed_a_host {
-            return;
+            return Ok(());
         }
         // The digests `inventory` and `specs` would tell later runs that this inventory was deployed, so they are left out.
         let start_record = Note { inventory: None, specs: None, ..self.make_record(RunKind::Operation, run) };
@@ -124,10 +127,22 @@ impl RunRecorder {
         let mut writes = Vec::new();
         for (host, facts) in facts_cache.observed_hosts().await {
             if self.has_deployed_member(host, &facts) {
-                writes.push(self.try_to_append(host, record.clone()));
+                writes.push(self.append_in_time(host, &record));
             }
         }
-        let _ = tokio::time::timeout(WRITE_LIMIT, join_all(writes)).await;
+        join_all(writes).await.into_iter().collect()
+    }
+
+    /// Appends a record to the host's log. The time limit includes a new connection.
+    async fn append_in_time(&self, host: &Host, record: &Note) -> Result<(), TaskError> {
+        let appending = async {
+            let connection = self.connections.get(host).await?;
+            self.append_record(&connection, record).await
+        };
+        match tokio::time::timeout(WRITE_LIMIT, appending).await {
+            Ok(result) => result,
+            Err(_elapsed) => Err(TaskError::unobserved(host)),
+        }
     }
 
     /// Whether the host has the configuration and the data of a member of the inventory's cluster.

@@ -30,7 +30,7 @@ impl Remote<'_> {
             SideStep::FindUncompared => self.finished.uncompared = self.find_uncompared_members().await,
             SideStep::Diagnose(inventory) => self.finished.findings = Box::pin(self.diagnose(inventory)).await,
             SideStep::RecordFailedDeploy(exit) => {
-                Box::pin(fleet.recorder.record_failed_attempt(&fleet.facts_cache, *exit)).await;
+                Box::pin(fleet.recorder.record_failed_attempt(&fleet.facts_cache, *exit)).await?;
             }
             SideStep::CheckBackupTargets { has_changed_job } => {
                 Box::pin(warn_of_backup_targets(&fleet, *has_changed_job)).await;
