@@ -98,7 +98,7 @@ drain() {
 has_unit() { [ -e "$UNIT_FILE" ] || [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; }
 
 # stop_member: stops the member, without the waits that `hasten_stop` describes.
-stop_member() { stop_dependents; stop_dependents_timer; hasten_stop & stop_unit; }
+stop_member() { stop_dependents; stop_dependents_timer; thaw_unit; hasten_stop & stop_thawed_unit; }
 
 # install_unit ENABLED: copies the active generation's unit to systemd if it differs, and enables it if ENABLED is empty.
 install_unit() {

@@ -38,10 +38,12 @@ may_accept_stop() {
   return 1
 }
 
-# stop_unit: stops the unit, and waits until its process has ended. Another unit's request to start it cancels the stop's job, even
-# if a block then fails that start. So the stop is requested again, at most as often as a client can restart during the slowest stop.
-stop_unit() {
-  thaw_unit
+# stop_unit: stops the unit, and waits until its process has ended.
+stop_unit() { thaw_unit; stop_thawed_unit; }
+
+# Another unit's request to start the unit cancels the stop's job, even if a block then fails that start. So the stop is requested
+# again, at most as often as a client can restart during the slowest stop.
+stop_thawed_unit() {
   requests_left=300
   until complaint=$(systemctl stop "$UNIT" 2>&1); do
     requests_left=$((requests_left - 1))

@@ -75,6 +75,13 @@ fn an_oom_kill_counts_only_if_it_has_ended_the_last_process_of_the_unit() {
         ("another unit", "kernel-log", UNIT_GROUP, "/system.slice/old-etcd.service", None),
         ("a kill by a user", "kernel-log", "oom-kill:", "other:", None),
         ("a later crash", "last-exit", "EXIT_CODE=killed", "EXIT_CODE=exited", None),
+        (
+            "it has served since",
+            "properties",
+            "\nActiveEnterTimestampMonotonic=",
+            "\nActiveEnterTimestampMonotonic=999",
+            None,
+        ),
         ("it is ready again", "properties", "\nActiveState=activating", "\nActiveState=active", None),
     ] {
         for system in [V1, V2] {
@@ -167,6 +174,10 @@ fn a_unit_that_was_killed_while_frozen_is_down_for_good() {
     let output = host.run("sh", &StopScript::DEFINITION, "");
     assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("frozen unit"), "{output:?}");
     assert_eq!(host.read("steps"), "stop while frozen\n", "the stop is not requested again");
+
+    let active_without_main_process = RecordedHost::load(V2, "killed-while-frozen");
+    active_without_main_process.replace("properties", "\nActiveState=activating", "\nActiveState=active");
+    assert!(!observe(&active_without_main_process).service.stays_frozen);
 
     // Earlier versions thaw a unit when they start it.
     host.replace("version", "systemd 257", "systemd 255");

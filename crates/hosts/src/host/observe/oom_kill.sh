@@ -3,19 +3,21 @@
 # Whether the kernel has killed the member's last process for lack of memory. On cgroups v1, systemd sees only a SIGKILL. On v2, it
 # forgets the result `oom-kill` at the next start. The kernel's log has the kill in both cases, and the limit that was reached.
 
-# Sets `kill_time` to the second at which the unit's last process ended. Fails unless SIGKILL has ended it.
+# Sets `kill_time` to the second at which the unit's last process ended. Fails unless SIGKILL has ended it. systemd logs no
+# clean exit, so a kill from before the unit last became ready may not be that of the last process, and does not count.
 find_time_of_kill() {
   last_exit=$(timeout 5 journalctl -b -q -n 1 -o export --output-fields=EXIT_CODE,EXIT_STATUS _PID=1 "UNIT=$UNIT" \
     EXIT_CODE=exited EXIT_CODE=killed EXIT_CODE=dumped 2>/dev/null) || return 1
-  kill_time='' exit_code='' exit_status=''
+  kill_time='' kill_uptime=0 exit_code='' exit_status=''
   for exit_field in $last_exit; do
     case $exit_field in
       __REALTIME_TIMESTAMP=*) kill_time=$((${exit_field#*=} / 1000000));;
+      __MONOTONIC_TIMESTAMP=*) kill_uptime=${exit_field#*=};;
       EXIT_CODE=*) exit_code=${exit_field#*=};;
       EXIT_STATUS=*) exit_status=${exit_field#*=};;
     esac
   done
-  [ -n "$kill_time" ] && [ "$exit_code" = killed ] && [ "$exit_status" = 9 ]
+  [ -n "$kill_time" ] && [ "$exit_code" = killed ] && [ "$exit_status" = 9 ] && [ "$kill_uptime" -gt "$ready_since" ]
 }
 
 # Reads the kernel's log, and reports each kill of a process of the unit: whose memory ran out, and its limit in KiB.

@@ -3,7 +3,7 @@
 # Facts about systemd and the member's unit.
 
 # What `read_units` finds. The variables stay empty on a host without systemd.
-pid='' active_state='' freezer_state='' backup_timer_properties=''
+pid='' active_state='' freezer_state='' ready_since=0 backup_timer_properties=''
 
 # Whether etcd-ha wrote the unit file. MARK is usually its first line, which saves a process.
 has_our_unit() {
@@ -58,10 +58,10 @@ report_replaced_command() {
   done
 }
 
-# parse_member_properties LINE...: sets `pid`, `active_state`, `sub_state`, `freezer_state` and `restart_count` from the lines of
-# `systemctl show`.
+# parse_member_properties LINE...: sets `pid`, `active_state`, `sub_state`, `freezer_state`, `restart_count` and `ready_since` from
+# the lines of `systemctl show`. The last one is when the unit last became ready, in microseconds since the boot.
 parse_member_properties() {
-  pid=0 active_state='' sub_state='' freezer_state='' restart_count=0
+  pid=0 active_state='' sub_state='' freezer_state='' restart_count=0 ready_since=0
   for property; do
     case $property in
       MainPID=*) pid=${property#*=};;
@@ -69,6 +69,7 @@ parse_member_properties() {
       SubState=*) sub_state=${property#*=};;
       FreezerState=*) freezer_state=${property#*=};;
       NRestarts=*) restart_count=${property#*=};;
+      ActiveEnterTimestampMonotonic=*) ready_since=${property#*=};;
     esac
   done
 }
@@ -147,7 +148,8 @@ report_crash_journal() {
 
 # Reports a frozen unit whose process has ended. systemd 256 and later can neither thaw nor start it; earlier ones thaw it at its start.
 report_unit_that_stays_frozen() {
-  if [ "$freezer_state" != frozen ] || has_main_process; then return 0; fi
+  # An adopted unit may be active without a main process.
+  if [ "$freezer_state" != frozen ] || [ "$active_state" = active ] || has_main_process; then return 0; fi
   systemd_version=$(systemctl --version | sed -n '1s/^systemd \([0-9]*\).*/\1/p')
   if [ "${systemd_version:-0}" -ge 256 ]; then v stays-frozen yes; fi
 }
