@@ -48,30 +48,30 @@ struct Mutant {
 }
 
 const MUTANTS: [Mutant; 14] = [
-    Mutant { what: "a gate that is always open", from: 1, apply: |runner| runner.gate = open, invariants: &[1] },
+    Mutant { what: "a gate that is always open", from: 20, apply: |runner| runner.gate = open, invariants: &[1] },
     Mutant {
         what: "a gate that does not wait",
-        from: 1400,
+        from: 1417,
         apply: |runner| runner.gate = impatient,
         invariants: &[1, 2],
     },
-    Mutant { what: "a gate that only counts", from: 2660, apply: |runner| runner.gate = counting, invariants: &[2] },
+    Mutant { what: "a gate that only counts", from: 2681, apply: |runner| runner.gate = counting, invariants: &[2] },
     Mutant {
         what: "a bootstrap that ignores existing data",
-        from: 1,
+        from: 88,
         apply: |runner| runner.decide = careless,
         invariants: &[3, 5],
     },
-    Mutant { what: "a gate that gives no reason", from: 1, apply: |runner| runner.gate = silent, invariants: &[4] },
+    Mutant { what: "a gate that gives no reason", from: 25, apply: |runner| runner.gate = silent, invariants: &[4] },
     Mutant {
         what: "a deploy that does not restart",
-        from: 1,
+        from: 2,
         apply: |runner| runner.playbooks = hasty,
         invariants: &[4, 5],
     },
     Mutant {
         what: "members that are down are treated as missing",
-        from: 1850,
+        from: 1856,
         apply: |runner| runner.show = forgetful,
         invariants: &[5, 7],
     },
@@ -83,79 +83,79 @@ const MUTANTS: [Mutant; 14] = [
     },
     Mutant {
         what: "members that join with a vote",
-        from: 1,
+        from: 13,
         apply: |runner| runner.votes_at_once = true,
         invariants: &[1],
     },
     Mutant {
         what: "a removal that leaves etcd running",
-        from: 1,
+        from: 18,
         apply: |runner| runner.next_pass = lax,
         invariants: &[5],
     },
     Mutant {
         what: "a removal that is never planned",
-        from: 1,
+        from: 18,
         apply: |runner| runner.next_pass = keeping,
         invariants: &[8],
     },
     Mutant {
         what: "a deploy that gives no votes",
-        from: 1,
+        from: 15,
         apply: |runner| runner.playbooks = without_votes,
         invariants: &[5],
     },
     Mutant {
         what: "an upgrade without raft snapshots",
-        from: 1,
+        from: 50,
         apply: |runner| runner.playbooks = without_raft_snapshots,
         invariants: &[5],
     },
-    Mutant { what: "a gate that is always closed", from: 1, apply: |runner| runner.gate = closed, invariants: &[5] },
+    Mutant { what: "a gate that is always closed", from: 2, apply: |runner| runner.gate = closed, invariants: &[5] },
 ];
 
 /// Those that only a sequence of commands detects.
 const MUTANTS_OF_SEQUENCES: [Mutant; 8] = [
     Mutant {
         what: "a run that forgets the units that it stopped",
-        from: 1,
+        from: 10,
         apply: |runner| runner.show = without_dependents,
         invariants: &[22],
     },
     Mutant {
         what: "a restore that cannot be given up",
-        from: 1,
+        from: 52,
         apply: |runner| runner.next_pass = stubborn,
         invariants: &[5],
     },
     Mutant {
         what: "a recovery from the oldest data",
-        from: 1,
+        from: 229,
         apply: |runner| runner.next_pass = from_oldest,
         invariants: &[8],
     },
     Mutant {
         what: "a restore that hides its loss",
-        from: 1,
+        from: 3,
         apply: |runner| runner.next_pass = secretive,
         invariants: &[9],
     },
     Mutant {
         what: "a restore that forgets the other hosts",
-        from: 1,
+        from: 19,
         apply: |runner| runner.next_pass = heedless,
         invariants: &[10],
     },
     Mutant {
         what: "a restore that keeps the revision",
-        from: 1,
+        from: 3,
         apply: |runner| runner.next_pass = without_bump,
         invariants: &[11],
     },
-    Mutant { what: "a gate that refuses too late", from: 1, apply: |runner| runner.gate = late, invariants: &[12] },
+    Mutant { what: "a gate that refuses too late", from: 4, apply: |runner| runner.gate = late, invariants: &[12] },
     Mutant {
         what: "a preview with a playbook of its own",
-        from: 1,
+        from: 9,
         apply: |runner| runner.next_pass = two_faced,
         invariants: &[15],
     },
@@ -178,7 +178,7 @@ fn wrong_advice_of_a_repair_is_detected() {
         run_repair,
         [
             mutant("a repair that is never content", 1, |runner| runner.next_pass = gloomy, &[16]),
-            mutant("a repair that offers a recovery too soon", 1, |runner| runner.next_pass = rash, &[17]),
+            mutant("a repair that offers a recovery too soon", 2, |runner| runner.next_pass = rash, &[17]),
         ],
     );
 }
@@ -200,7 +200,7 @@ fn a_wrong_diagnosis_is_detected() {
         run_diagnosis,
         [
             mutant("a diagnosis without stopped members", 1, |runner| runner.print = without_stopped_members, &[26]),
-            mutant("slow SSH as a lost quorum", 1, |runner| runner.print = slow_ssh_as_lost_quorum, &[27]),
+            mutant("slow SSH as a lost quorum", 24, |runner| runner.print = slow_ssh_as_lost_quorum, &[27]),
         ],
     );
 }
@@ -227,7 +227,7 @@ fn an_old_copy_that_lets_a_client_back_in_is_detected() {
         (violation.filter(|violation| violation.invariant == 18), trace)
     };
     let what = "a run that sees no revocation";
-    detect(is_of_copy, [Mutant { what, from: 1, apply: |runner| runner.show = blind, invariants: &[18] }]);
+    detect(is_of_copy, [Mutant { what, from: 30, apply: |runner| runner.show = blind, invariants: &[18] }]);
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn a_takeover_without_consent_is_detected() {
         (violation.filter(|violation| violation.invariant == 19), trace)
     };
     let what = "a takeover that does not ask";
-    detect(is_of_takeover, [Mutant { what, from: 1, apply: |runner| runner.next_pass = bold, invariants: &[19] }]);
+    detect(is_of_takeover, [Mutant { what, from: 41, apply: |runner| runner.next_pass = bold, invariants: &[19] }]);
 }
 
 #[test]
@@ -337,7 +337,7 @@ fn a_step_without_its_question_is_detected() {
         (violation.filter(|violation| violation.invariant == 21), trace)
     };
     let what = "a repair that asks only once";
-    detect(is_of_consent, [Mutant { what, from: 1, apply: |runner| runner.next_pass = unasked, invariants: &[21] }]);
+    detect(is_of_consent, [Mutant { what, from: 56, apply: |runner| runner.next_pass = unasked, invariants: &[21] }]);
 }
 
 #[test]
@@ -355,7 +355,7 @@ fn a_rollback_of_an_older_deploy_is_detected() {
         (violation.filter(|violation| violation.invariant == 8), trace)
     };
     let what = "a rollback of each host's last change";
-    detect(is_of_result, [Mutant { what, from: 1, apply: |runner| runner.next_pass = per_host, invariants: &[8] }]);
+    detect(is_of_result, [Mutant { what, from: 7, apply: |runner| runner.next_pass = per_host, invariants: &[8] }]);
 }
 
 #[test]
