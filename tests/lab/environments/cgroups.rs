@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(300);
 const PATIENT_CHANGE: &str = "--health-timeout 300";
-const PATIENT_QUERY: &str = "--timeout 120";
+const PATIENT_QUERY: &str = "--timeout 30";
 
 /// What differs between the two machines.
 struct System {
@@ -232,7 +232,7 @@ impl Machine {
     /// Returns the fault that `explain` finds on the machine, as JSON.
     #[track_caller]
     fn find_fault(&self) -> Value {
-        let ran = self.explain("--json");
+        let ran = self.explain("-o json");
         let mut findings = ran.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         let fault = findings.find(|finding| finding["host"] == "node03" && finding["fault"] == true);
         fault.unwrap_or_else(|| panic!("{}", ran.report()))
