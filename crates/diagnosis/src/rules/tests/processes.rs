@@ -3,6 +3,7 @@
 use super::scenes::*;
 use crate::explain::Explanation;
 use crate::remedy::Fix;
+use common::text::Style;
 use etcd::api::CallError;
 use model::cluster::health::ClusterHealth;
 use model::cluster::testing::State::*;
@@ -112,7 +113,8 @@ fn a_limit_is_blamed_only_for_a_kill_at_that_limit() {
     ] {
         let host = with_observed(crashing("out of luck"), observed);
         let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));
-        assert!(text(&explanation).contains(words), "{}", text(&explanation));
+        let unwrapped_text = explanation.text(1000, Style::new(false));
+        assert!(unwrapped_text.contains(words), "{unwrapped_text}");
     }
 }
 
