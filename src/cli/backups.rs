@@ -9,6 +9,7 @@ use etcd_ha::inventory::{Inventory, Place};
 use etcd_ha::query::BackupCommands;
 use etcd_ha::report::visible;
 use std::path::PathBuf;
+use std::time::Instant;
 use storage::SecretSource;
 
 #[derive(Debug, Clone, Args)]
@@ -45,8 +46,13 @@ pub(super) fn tell(context: &Context, notice: Notice) {
     }
     match notice {
         Notice::Progress { what, done, total } if context.draws() => context.bar.show(&what, done, total),
-        Notice::Progress { .. } | Notice::ProgressEnded => {}
-        Notice::Step(_) if context.global.quiet => {}
+        Notice::Progress { .. } | Notice::Step(_) if context.global.quiet => {}
+        Notice::Progress { what, done, total } => {
+            if let Some(line) = context.progress_lines.note(Instant::now(), &what, done, total) {
+                context.output.err(&format!("{line}\n"));
+            }
+        }
+        Notice::ProgressEnded => context.progress_lines.end(),
         Notice::Step(text) => context.output.err(&format!("{}\n", visible(&text))),
         Notice::Warning(text) => context.output.warn(&visible(&text)),
     }

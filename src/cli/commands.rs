@@ -136,6 +136,7 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         parser,
         old_name: line.old_name.is_some(),
         bar: etcd_ha::report::Bar::default(),
+        progress_lines: etcd_ha::report::ProgressLines::default(),
         secrets: std::sync::Mutex::default(),
     };
     if context.is_json() && WITHOUT_JSON.contains(&words.as_str()) {

@@ -4,8 +4,8 @@ use crate::cli::flags::common::{Global, OutputFormat};
 use common::error::ExitStatus;
 use etcd_ha::inventory::Confirm;
 use etcd_ha::report::{
-    Activity, Bar, Detail, Event, JsonLines, Output, ReportError, Reporter, RunLog, Sink, Story, Style, Surroundings,
-    run_log_path, state_folder,
+    Activity, Bar, Detail, Event, JsonLines, Output, ProgressLines, ReportError, Reporter, RunLog, Sink, Story, Style,
+    Surroundings, run_log_path, state_folder,
 };
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -20,6 +20,8 @@ pub(super) struct Context {
     pub output: Output,
     pub around: Surroundings,
     pub bar: Bar,
+    /// Takes the place of the bar where there is no terminal.
+    pub progress_lines: ProgressLines,
     /// Builds the parser of the whole command line, which `help` and `man` describe.
     pub parser: fn() -> clap::Command,
     /// Whether the user typed the old name of the subcommand. Its output then has the format that it had under that name.

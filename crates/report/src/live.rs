@@ -1,7 +1,8 @@
 //! What a run is doing at the moment, for the progress line.
 
+use super::pace::describe_transfer;
 use super::{Event, Outcome};
-use common::text::{human_bytes, one_line, whole_seconds};
+use common::text::{one_line, whole_seconds};
 use time::OffsetDateTime;
 
 /// The tasks that are running in the current play.
@@ -19,6 +20,8 @@ struct Task {
     message: String,
     /// Transferred bytes, and all bytes.
     bytes: Option<(u64, u64)>,
+    /// When the present transfer first reported its progress, and its transferred bytes at that time.
+    first_progress: Option<(OffsetDateTime, u64)>,
 }
 
 impl Live {
@@ -27,11 +30,21 @@ impl Live {
             Event::PlayStarted { play, .. } => *self = Self { play: one_line(play), ..Self::default() },
             Event::TaskStarted { host, .. } => {
                 self.tasks.retain(|task| task.host != *host);
-                self.tasks.push(Task { host: host.clone(), since: at, message: String::new(), bytes: None });
+                self.tasks.push(Task {
+                    host: host.clone(),
+                    since: at,
+                    message: String::new(),
+                    bytes: None,
+                    first_progress: None,
+                });
             }
             Event::TaskProgress { host, message, done, total, .. } => {
                 if let Some(task) = self.tasks.iter_mut().find(|task| task.host == *host) {
-                    task.message = one_line(message);
+                    let message = one_line(message);
+                    if message != task.message || task.first_progress.is_none() {
+                        task.first_progress = done.map(|done| (at, done));
+                    }
+                    task.message = message;
                     task.bytes = done.zip(*total);
                 }
             }
@@ -72,10 +85,26 @@ impl Live {
         self.tasks.iter().filter_map(|task| task.bytes).reduce(sum)
     }
 
+    /// Whether a transfer is unfinished, and has run for at least so many seconds.
+    pub fn has_transferred_for(&self, now: OffsetDateTime, seconds: f64) -> bool {
+        let is_unfinished = self.bytes().is_some_and(|(done, total)| done < total);
+        is_unfinished && self.seconds_of_transfer(now) >= seconds
+    }
+
+    fn seconds_of_transfer(&self, now: OffsetDateTime) -> f64 {
+        let first_reports = self.tasks.iter().filter_map(|task| task.first_progress);
+        let begun = first_reports.map(|(at, _)| at).min().unwrap_or(now);
+        (now - begun).as_seconds_f64()
+    }
+
     /// The text and, during a transfer, its progress: for logs, which have no bar.
     pub fn line(&self, now: OffsetDateTime) -> String {
-        let bytes = self.bytes().map(|(done, total)| format!(", {} of {}", human_bytes(done), human_bytes(total)));
-        self.text(now) + &bytes.unwrap_or_default()
+        let text = self.text(now);
+        let Some((done, total)) = self.bytes() else { return text };
+        let first_reports = self.tasks.iter().filter_map(|task| task.first_progress);
+        let done_at_first: u64 = first_reports.map(|(_, done)| done).sum();
+        let measured_bytes = done.saturating_sub(done_at_first);
+        format!("{text}, {}", describe_transfer(done, total, measured_bytes, self.seconds_of_transfer(now)))
     }
 }
 

@@ -1,12 +1,16 @@
 //! The display in logs and pipes: the lines of the run, and a sign of life when nothing else is written.
 
 use super::live::Live;
+use super::pace::SECONDS_BETWEEN_LINES;
 use super::{Event, ReportError, Sink, Story, output};
 use std::io::Write;
 use time::{Duration, OffsetDateTime};
 
 /// After this time without a line, one says what the run is doing. CI systems end jobs that stay silent for long.
 const SILENCE: Duration = Duration::seconds(30);
+
+/// The rate of a younger transfer is still uncertain.
+const SECONDS_BEFORE_FIRST_LINE: f64 = 3.0;
 
 /// Writes lines of text.
 #[derive(Debug)]
@@ -53,7 +57,9 @@ impl<W: Write + Send> Sink for Plain<W> {
 
     fn tick(&mut self, now: OffsetDateTime) -> Result<(), ReportError> {
         let line = self.live.line(now);
-        if line.is_empty() || self.story.is_quiet() || self.last.is_none_or(|last| now - last < SILENCE) {
+        let is_transferring = self.live.has_transferred_for(now, SECONDS_BEFORE_FIRST_LINE);
+        let silence = if is_transferring { Duration::seconds(SECONDS_BETWEEN_LINES.into()) } else { SILENCE };
+        if line.is_empty() || self.story.is_quiet() || self.last.is_none_or(|last| now - last < silence) {
             return Ok(());
         }
         self.write(now, &[line])
@@ -64,6 +70,24 @@ impl<W: Write + Send> Sink for Plain<W> {
 mod tests {
     use super::*;
     use crate::{Detail, Style, Symbols};
+
+    #[test]
+    fn a_transfer_shows_its_rate_and_the_time_left() {
+        let mut text = Vec::new();
+        let mut plain = Plain::new(&mut text, Story::new(Style::new(false), Symbols::ASCII, Detail::Normal, None));
+        let begin = OffsetDateTime::UNIX_EPOCH;
+        let play = Event::PlayStarted { play: "Stage".to_owned(), mode: "parallel".to_owned(), hosts: Vec::new() };
+        plain.event(begin, &play).unwrap();
+        plain.event(begin, &Event::TaskStarted { host: "a".to_owned(), task: "stage_data".to_owned() }).unwrap();
+        for second in 0..9_u32 {
+            let now = begin + Duration::seconds(second.into());
+            let done = u64::from(second + 2) << 20;
+            plain.event(now, &Event::progress("a", "stage_data", "uploading", Some(done), Some(40 << 20))).unwrap();
+            plain.tick(now).unwrap();
+        }
+        let expected = "Stage: a: uploading (5 s), 7.00 MiB of 40.00 MiB, 1.00 MiB/s, 33 s left\n";
+        assert_eq!(String::from_utf8(text).unwrap(), expected);
+    }
 
     #[test]
     fn a_long_silence_is_broken() {
