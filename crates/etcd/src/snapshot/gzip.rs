@@ -5,7 +5,7 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 use std::thread;
 
@@ -49,14 +49,34 @@ fn compress_block(block: &[u8]) -> io::Result<Vec<u8>> {
     encoder.finish()
 }
 
+/// Estimates the size of the compressed file, as a share of the plain one, from samples of all its parts.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn estimate_ratio(mut file: Reader) -> io::Result<f64> {
+    const SAMPLES: u64 = 32;
+    const SAMPLE_BYTES: u64 = 64 << 10;
+    let distance = (file.size()? / SAMPLES).max(SAMPLE_BYTES);
+    let mut samples = Vec::new();
+    for number in 0..SAMPLES {
+        file.seek(SeekFrom::Start(number * distance))?;
+        file.by_ref().take(SAMPLE_BYTES).read_to_end(&mut samples)?;
+    }
+    Ok(compress_block(&samples)?.len() as f64 / samples.len().max(1) as f64)
+}
+
+/// Returns a reader of the plain bytes in a gzip stream.
+pub fn decoder(compressed: impl Read) -> impl Read {
+    MultiGzDecoder::new(BufReader::with_capacity(BLOCK_BYTES, compressed))
+}
+
 /// Decompresses a file, and checks gzip's checksums.
 ///
 /// # Errors
 /// An error without a code of the system means that the file is damaged. `FileTooLarge` means more than `max_bytes` of output.
 pub fn decompress(from: Reader, to: &Path, max_bytes: u64) -> io::Result<()> {
-    let decoder = MultiGzDecoder::new(BufReader::with_capacity(BLOCK_BYTES, from));
     let mut output = BufWriter::with_capacity(BLOCK_BYTES, File::create(to)?);
-    let written = io::copy(&mut decoder.take(max_bytes.saturating_add(1)), &mut output)?;
+    let written = io::copy(&mut decoder(from).take(max_bytes.saturating_add(1)), &mut output)?;
     if written > max_bytes {
         return Err(io::ErrorKind::FileTooLarge.into());
     }

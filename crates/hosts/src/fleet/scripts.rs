@@ -56,5 +56,5 @@ common::scripts! {
         "if [ -n \"$changes\" ]; then refuse_logged_output; printf '%s\\n' \"$changes\"; fi\n",
     ];
     /// Prints one part of the newest WAL file.
-    ReadWalScript { folder, size, part } = [UNTRUSTED, include_str!("data/read_wal.sh")];
+    ReadWalScript { folder, size, part, count, filter } = [UNTRUSTED, include_str!("data/read_wal.sh")];
 }

@@ -3,6 +3,7 @@
 pub mod boot;
 pub mod lock;
 
+use crate::fleet::data::wals::WalProgress;
 use crate::fleet::error::TaskError;
 use crate::fleet::options::FleetOptions;
 use crate::host::{Connection, HostError, HostLock};
@@ -23,6 +24,8 @@ pub(crate) struct Link {
     pub lock: Mutex<Option<HostLock>>,
     /// Whether this run has held the host's lock.
     pub locked: AtomicBool,
+    /// The beginning of the WAL file that this run has last read from the host.
+    pub known_wal: Mutex<Option<WalProgress>>,
 }
 
 /// The rules for connecting to a host. All passes of a run share them.
@@ -67,7 +70,7 @@ impl Connections {
         }
     }
 
-    fn find_link(&self, host: &Host) -> Option<&Link> {
+    pub(crate) fn find_link(&self, host: &Host) -> Option<&Link> {
         self.links.get(&host.name).map(AsRef::as_ref)
     }
 

@@ -15,6 +15,7 @@ use crate::fleet::options::FleetOptions;
 use crate::fleet::users::Passwords;
 use common::boxed;
 use etcd::api::Login;
+use etcd::snapshot::NewSnapshot;
 use model::desired::BackupJob;
 use model::desired::upgrade::Candidates;
 use model::inventory::{Host, Inventory};
@@ -42,6 +43,8 @@ pub struct Controller {
     client_passwords: OnceCell<Passwords>,
     /// The snapshot that this run has taken.
     pub snapshot: OnceLock<PathBuf>,
+    /// The snapshot of a restore as a gzip file, which all uploads share. `None` if the plain one arrives sooner.
+    pub compressed_upload: OnceCell<Option<NewSnapshot>>,
     /// The hosts whose restored members this run could not compare with the backup. Not set if the run has compared none.
     pub uncompared: OnceLock<Vec<String>>,
     /// The host that is this machine, and the script that reboots it if the run succeeds.
@@ -69,6 +72,7 @@ impl Controller {
             login: OnceCell::new(),
             client_passwords: OnceCell::new(),
             snapshot: OnceLock::new(),
+            compressed_upload: OnceCell::new(),
             uncompared: OnceLock::new(),
             own_reboot: OnceLock::new(),
         }

@@ -3,7 +3,7 @@
 use super::compressed_snapshot::CompressedSnapshot;
 use crate::fleet::events::warn_about_host;
 use crate::fleet::{Connections, FactsCache, Fleet, FleetOptions, MemberCredentials, TaskError, blocking};
-use crate::host::Connection;
+use crate::host::{Connection, should_compress_download};
 use common::boxed;
 use common::error::line;
 use etcd::api::CallError;
@@ -20,8 +20,6 @@ use std::time::Duration;
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// The number of bytes that are written to the disk at once.
 const PART: usize = 1 << 20;
-/// The size in bytes from which a database is compressed on its way from a far host. For less, it does not pay to start a script.
-const MIN_SIZE_TO_COMPRESS: u64 = 4 << 20;
 
 /// A verified snapshot. It has all raft entries up to `applied`.
 pub struct Taken {
@@ -39,7 +37,7 @@ pub fn find_cluster_with_most_answers(members: &ClusterHealth) -> Option<Cluster
     ids.iter().copied().find(|id| ids.iter().all(|other| other == id || count(other) < count(id)))
 }
 
-/// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. A distant host sends a large snapshot
+/// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. Over a slow link, a large snapshot comes
 /// compressed; if that fails, an uncompressed download follows.
 /// If backups are encrypted, the temporary file has no name, so that no unencrypted data stays on the disk.
 /// `progress` receives the number of bytes that have arrived, and of all bytes.
@@ -58,7 +56,7 @@ pub async fn download_snapshot(
         SnapshotTransfer { host, member, expected, folder, are_backups_encrypted, are_backups_compressed, progress };
 
     if let Some(ssh) =
-        find_connection_worth_compressing(&fleet.options, &fleet.connections, host, expected.database_size)
+        find_connection_worth_compressing(&fleet.options, &fleet.connections, host, expected.database_size).await
     {
         match Box::pin(download.receive_compressed(&ssh, &fleet.credentials, &fleet.facts_cache)).await {
             Ok(snapshot) => return Ok(snapshot),
@@ -79,18 +77,21 @@ fn warn_of_failed_compression(reporter: &Reporter, host: &Host, error: &TaskErro
     warn_about_host(reporter, &host.name, warning);
 }
 
-/// Returns the SSH connection to `host` if compressing a snapshot pays off: it is large, and comes over SSH from a distant host.
-fn find_connection_worth_compressing(
+/// Returns the SSH connection to `host` if compressing a snapshot pays off: it is large, and comes over SSH on a slow link.
+async fn find_connection_worth_compressing(
     options: &FleetOptions,
     connections: &Connections,
     host: &Host,
     database_size: u64,
 ) -> Option<Connection> {
     let calls_members_without_ssh = options.direct;
-    if calls_members_without_ssh || database_size < MIN_SIZE_TO_COMPRESS {
+    if calls_members_without_ssh {
         return None;
     }
-    connections.find_open_connection(host).filter(|ssh| ssh.session().is_far())
+    let ssh = connections.find_open_connection(host)?;
+    // A host that runs no script cannot compress either. The plain download needs only a tunnel, and reports its own errors.
+    let is_worth_it = should_compress_download(&ssh, database_size).await.unwrap_or(false);
+    is_worth_it.then_some(ssh)
 }
 
 /// The state of a member just before its snapshot.

@@ -2,17 +2,24 @@
 
 use crate::fleet::scripts::ReadWalScript;
 use crate::fleet::{Connections, FactsCache, TaskError};
-use crate::host::{Connection, Script};
+use crate::host::{Connection, Script, should_compress_download};
+use data_encoding::HEXLOWER;
+use etcd::snapshot::gzip;
 use etcd::wal::Wal;
 use futures::future::join_all;
 use model::host::HostLayout;
 use model::inventory::Host;
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::io::Read as _;
 
 /// The number of bytes per script. In Base64, they stay below the maximum output of a script.
 const PART_SIZE: usize = 1 << 20;
 /// The maximum number of parts of a file. etcd starts a new file after 64 MiB.
 const MAX_PARTS: usize = 128;
+
+/// The size in bytes of a full WAL file.
+const USUAL_FILE_SIZE: u64 = 64 << 20;
 
 /// The newest file of each member's write-ahead log.
 #[derive(Default)]
@@ -20,6 +27,15 @@ pub struct MemberWals {
     pub by_host: BTreeMap<String, Wal>,
     /// The error of a host that has withheld its file, because sudo would log it. That file may be the newest of all.
     pub refusal: Option<TaskError>,
+}
+
+/// The whole parts of a WAL file that have been read. A recovery reads a file several times, and downloads these only once.
+#[derive(Clone)]
+pub(crate) struct WalProgress {
+    file_name: String,
+    parts: usize,
+    digest: Sha256,
+    wal: Wal,
 }
 
 struct WalFilePart {
@@ -69,30 +85,85 @@ pub async fn read_wal_in_folder(
     folder: &str,
 ) -> Result<Option<Wal>, TaskError> {
     let connection = connections.get(host).await?;
-    let Some(mut part) = download_wal_part(&connection, folder, 0).await? else { return Ok(None) };
-    let Some(mut wal) = Wal::named(&part.file_name) else { return Ok(None) };
-    let mut parts_read = 0;
-    loop {
-        let needs_next_part = wal.read(&part.bytes);
-        parts_read += 1;
-        if !needs_next_part || parts_read == MAX_PARTS {
-            return Ok(Some(wal));
-        }
-        let Some(next_part) = download_wal_part(&connection, folder, parts_read).await? else { return Ok(None) };
-        part = next_part;
+    let link = connections.find_link(host).ok_or_else(|| TaskError::unobserved(host))?;
+    let file = NewestWalFile { connection: &connection, folder };
+    let mut progress = link.known_wal.lock().await.clone();
+    if let Some(known) = &progress
+        && !file.begins_with(known).await?
+    {
+        progress = None;
     }
+    let wal = file.read_rest(&mut progress).await?;
+    *link.known_wal.lock().await = progress;
+    Ok(wal)
 }
 
-/// Downloads one part of the newest write-ahead log file in `folder`. The parts are numbered from 0.
-/// `None` if the folder has no such file, or the host's output is malformed.
-async fn download_wal_part(
-    connection: &Connection,
-    folder: &str,
-    part_number: usize,
-) -> Result<Option<WalFilePart>, TaskError> {
-    let script = ReadWalScript { folder: &folder, size: &PART_SIZE, part: &part_number }.text();
-    let output = connection.run(Script::read_only("read the newest WAL file", &script).printing_secrets()).await?;
-    Ok(parse_wal_part(&output))
+/// The newest write-ahead log file in a folder of a host.
+struct NewestWalFile<'a> {
+    connection: &'a Connection,
+    folder: &'a str,
+}
+
+impl NewestWalFile<'_> {
+    /// Whether the file has the name and the parts that were read before.
+    async fn begins_with(&self, known: &WalProgress) -> Result<bool, TaskError> {
+        let Some(answer) = self.print_parts(0, known.parts, "sha256sum").await? else { return Ok(false) };
+        let known_digest = HEXLOWER.encode(&known.digest.clone().finalize());
+        Ok(answer.file_name == known.file_name && answer.bytes.starts_with(known_digest.as_bytes()))
+    }
+
+    /// Reads the parts after `progress`, and advances that up to the part in which the log ends. `None` if there is no such file.
+    async fn read_rest(&self, progress: &mut Option<WalProgress>) -> Result<Option<Wal>, TaskError> {
+        let mut downloaded_parts = 0;
+        let mut is_compressed = false;
+        loop {
+            // Most logs end within a part or two, for which it does not pay to measure the link.
+            if downloaded_parts == 2 {
+                is_compressed = should_compress_download(self.connection, USUAL_FILE_SIZE).await?;
+            }
+            let part_number = progress.as_ref().map_or(0, |known| known.parts);
+            let Some(part) = self.download_part(part_number, is_compressed).await? else { return Ok(None) };
+            downloaded_parts += 1;
+            let mut next = match progress {
+                Some(known) => known.clone(),
+                None => {
+                    let Some(wal) = Wal::named(&part.file_name) else { return Ok(None) };
+                    WalProgress { file_name: part.file_name, parts: 0, digest: Sha256::new(), wal }
+                }
+            };
+            let needs_next_part = next.wal.read(&part.bytes);
+            next.parts += 1;
+            if !needs_next_part || next.parts == MAX_PARTS {
+                return Ok(Some(next.wal));
+            }
+            next.digest.update(&part.bytes);
+            *progress = Some(next);
+        }
+    }
+
+    /// Downloads one part. The parts are numbered from 0. `None` if there is no such file, or the host's output is malformed.
+    async fn download_part(&self, number: usize, is_compressed: bool) -> Result<Option<WalFilePart>, TaskError> {
+        if !is_compressed {
+            return self.print_parts(number, 1, "cat").await;
+        }
+        let Some(compressed) = self.print_parts(number, 1, "gzip -1").await? else { return Ok(None) };
+        let mut bytes = Vec::new();
+        match gzip::decoder(compressed.bytes.as_slice()).take(PART_SIZE as u64).read_to_end(&mut bytes) {
+            Ok(_) => Ok(Some(WalFilePart { file_name: compressed.file_name, bytes })),
+            Err(_malformed) => Ok(None),
+        }
+    }
+
+    /// Returns what the shell command `filter` makes of `count` parts. `None` if the host's output is malformed.
+    async fn print_parts(&self, first: usize, count: usize, filter: &str) -> Result<Option<WalFilePart>, TaskError> {
+        let script =
+            ReadWalScript { folder: &self.folder, size: &PART_SIZE, part: &first, count: &count, filter: &filter };
+        let output = self
+            .connection
+            .run(Script::read_only("read the newest WAL file", &script.text()).printing_secrets())
+            .await?;
+        Ok(parse_wal_part(&output))
+    }
 }
 
 /// Parses a line with the file's name, and the bytes in Base64 after it.

@@ -8,3 +8,4 @@ pub mod restore;
 pub(super) mod restore_progress;
 pub mod space;
 pub(super) mod survivor;
+pub mod transfer;

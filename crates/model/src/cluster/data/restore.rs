@@ -1,6 +1,7 @@
 //! The state of a restore, put together from all hosts.
 
 use crate::cluster::health::quorum;
+use crate::cluster::transfer::SnapshotSources;
 use crate::host::{HostFacts, OtherHost, RestoreRecord, Stage};
 use crate::inventory::Host;
 use etcd::identity::ClusterId;
@@ -24,6 +25,7 @@ pub struct Restore {
     pub record: RestoreRecord,
     /// The snapshot on the controller. Not needed once all hosts have it.
     pub file: Option<PathBuf>,
+    pub sources: SnapshotSources,
     /// Whether it takes the place of an unfinished restore.
     pub supersedes: bool,
     /// The hosts that take no part, and may still have data.
@@ -56,6 +58,7 @@ impl Restore {
             action,
             record,
             file: None,
+            sources: SnapshotSources::default(),
             supersedes: false,
             left_out: Vec::new(),
             to_disable: Vec::new(),
