@@ -11,4 +11,5 @@ pub mod retention;
 pub mod rewind;
 pub mod schedule;
 pub mod snapshots;
+pub mod transfers;
 pub mod undelete;

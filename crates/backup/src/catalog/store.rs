@@ -2,7 +2,7 @@
 
 mod shell;
 
-pub(crate) use shell::download;
+pub(crate) use shell::receive;
 
 use super::Catalog;
 use crate::workspace::during;

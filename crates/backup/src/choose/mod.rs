@@ -13,9 +13,12 @@ use crate::snapshot::Opened;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::database_in;
+use etcd::snapshot::manifest::is_compressed;
 use hosts::fleet::{Fleet, TaskError};
 use latest::{find_backup_before_latest, find_latest};
+use model::cluster::transfer::OwnCopy;
 use model::inventory::Place;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The word for the newest backup.
@@ -79,13 +82,17 @@ async fn open_first_intact_copy(
     let mut copies = resolve_name(fleet, catalog, name, purpose).await?;
     // Copies that are known to be damaged, or have no manifest, come last.
     copies.sort_by_key(|copy| (!copy.entry().is_usable(), copy.manifest.is_none()));
+    let own_copies = list_own_copies(&copies);
     let mut last_error: Option<TaskError> = None;
     for mut copy in copies {
         if let Some(error) = &last_error {
             notifier.warn(format!("{}; trying another copy", line(error)));
         }
         match catalog.open_copy(&mut copy).await {
-            Ok(opened) => return Ok(opened),
+            Ok(mut opened) => {
+                opened.own_copies = own_copies;
+                return Ok(opened);
+            }
             Err(error) => last_error = Some(error),
         }
     }
@@ -96,6 +103,20 @@ async fn open_first_intact_copy(
         notifier.warn(format!("the newest backup is damaged; the next candidate is {}", older.summary()));
     }
     Err(error)
+}
+
+/// Lists the copies of a backup that members keep and can read by themselves. No member has the key for an encrypted one.
+fn list_own_copies(copies: &[Stored]) -> BTreeMap<String, OwnCopy> {
+    let mut own_copies = BTreeMap::new();
+    for copy in copies {
+        let Place::Member { host, folder } = &copy.place else { continue };
+        if copy.is_encrypted() || copy.manifest.is_none() || !copy.entry().is_usable() {
+            continue;
+        }
+        let path = format!("{folder}/{}", copy.file);
+        own_copies.insert(host.clone(), OwnCopy::Backup { path, is_compressed: is_compressed(&copy.file) });
+    }
+    own_copies
 }
 
 /// Finds the copies of the backup that `name` means. Empty if there is no such backup. The meanings are tried in this order:

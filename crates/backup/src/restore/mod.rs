@@ -4,6 +4,7 @@ mod checks;
 mod own_writes;
 mod stakes;
 mod survivor;
+mod upload;
 
 pub use checks::{
     collect_manifests_since, describe_newer_backup, explain_foreign_backup, read_live_auth, refuse_damaged_backup,
@@ -11,3 +12,4 @@ pub use checks::{
 pub use own_writes::OwnWritesCheck;
 pub use stakes::Stakes;
 pub use survivor::{delete_working_copies, salvage_data_before_restore, salvage_survivor};
+pub use upload::{compress_for_upload, should_compress_upload};

@@ -11,6 +11,7 @@ use crate::workspace::{Notifier, Workspace};
 use common::error::{ExitStatus, line};
 use diagnosis::refusal::RestoreObstacle;
 use etcd::wal::Wal;
+use futures::future::join_all;
 use hosts::fleet::{
     Connections, FactsCache, Fleet, TaskError, check_backup_identity, is_log_cut, read_member_wal, read_wal_in_folder,
 };
@@ -34,8 +35,10 @@ fn has_writes_beyond(log: &Wal, database: &Opened) -> bool {
 /// The member's data is damaged, or cannot be copied.
 pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Opened, TaskError> {
     let facts = fleet.facts(host).await?;
-    let mut snapshot = match apply_current_log(&fleet.connections, workspace, host, &facts).await {
-        Ok(snapshot) => snapshot,
+    let mut files = MemberFiles::current(host, &facts);
+    files.is_stored_plain = fleet.inventory.backup.recipients.is_empty();
+    let mut snapshot = match apply_current_log(&fleet.connections, workspace, &files, &facts).await {
+        Ok(snapshot) => with_working_copy(snapshot, &files),
         Err(log_error) => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
     };
     snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
@@ -50,6 +53,12 @@ pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &H
         snapshot.name = stored?.to_string();
     }
     Ok(snapshot)
+}
+
+/// Notes that the host can stage the snapshot from the copy to which it has applied the log.
+fn with_working_copy(mut snapshot: Opened, files: &MemberFiles<'_>) -> Opened {
+    snapshot.own_copies.insert(files.host.name.clone(), files.working_copy());
+    snapshot
 }
 
 /// Takes a member's database alone, after applying its write-ahead log has failed with `log_error`.
@@ -143,7 +152,7 @@ async fn salvage_member_files(
     log: &Wal,
 ) -> Result<Opened, TaskError> {
     let log_error = match apply_log_to_copy(connections, workspace, files).await {
-        Ok(snapshot) => return Ok(snapshot),
+        Ok(snapshot) => return Ok(with_working_copy(snapshot, files)),
         Err(error) => error,
     };
     // The log could not be applied. The database alone will do, unless it is unreadable or known to lack writes.
@@ -157,22 +166,23 @@ async fn salvage_member_files(
     Ok(database)
 }
 
-/// Deletes the temporary copies of members' data that recoveries have made on the hosts, also interrupted ones.
+/// Deletes the temporary copies of members' data that recoveries have made on these hosts, also interrupted ones.
 ///
 /// # Errors
 /// A host cannot be reached.
 pub async fn delete_working_copies(
-    inventory: &Inventory,
+    hosts: &[Host],
     connections: &Connections,
     facts_cache: &FactsCache,
 ) -> Result<(), TaskError> {
-    for host in &inventory.hosts {
+    let deletions = hosts.iter().map(async |host| {
         let facts = facts_cache.get_or_observe(host).await?;
         // The deletion runs as the owner of the data. A host that was never set up lacks the etcd user, and has no copy.
         let owner_exists = if facts.data_user(host) == USER { facts.system.has_etcd_user } else { true };
-        if owner_exists {
-            delete_working_copy(connections, &MemberFiles::current(host, &facts)).await?;
+        if !owner_exists {
+            return Ok(());
         }
-    }
-    Ok(())
+        delete_working_copy(connections, &MemberFiles::current(host, &facts)).await
+    });
+    join_all(deletions).await.into_iter().collect()
 }

@@ -7,9 +7,11 @@ use common::boxed;
 use common::error::line;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::manifest::Manifest;
-use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError};
+use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError, read_and_index};
 use hosts::fleet::{TaskError, blocking};
+use model::cluster::transfer::{GzipFile, OwnCopy, SnapshotSources};
 use semver::Version;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -44,6 +46,10 @@ pub struct Opened {
     pub keys: Arc<Keyspace>,
     /// The gzip file of this snapshot, if the host compressed the download.
     pub(crate) compressed: Option<NewSnapshot>,
+    /// The gzip file from which this snapshot was unpacked.
+    pub(crate) stored_gzip: Option<LocalFile>,
+    /// The hosts that should have this data in a file of their own.
+    pub own_copies: BTreeMap<String, OwnCopy>,
     /// Deletes the file when it is dropped.
     _temporary: Option<NewSnapshot>,
 }
@@ -53,6 +59,19 @@ impl Opened {
     pub fn peer_urls(&self) -> &[String] {
         let rewound = self.manifest.as_ref().and_then(|manifest| manifest.rewound.as_ref());
         rewound.map_or(&self.keys.peer_urls, |rewound| &rewound.peer_urls)
+    }
+
+    /// Lists the files from which a restore can make this snapshot on a host.
+    ///
+    /// # Errors
+    /// The compressed backup is gone.
+    pub fn list_sources(&self) -> Result<SnapshotSources, TaskError> {
+        let mut gzip = None;
+        if let Some(LocalFile { path, .. }) = &self.stored_gzip {
+            let metadata = path.metadata().map_err(|source| TaskError::Local { path: self.name.clone(), source })?;
+            gzip = Some(GzipFile { path: path.clone(), size: metadata.len() });
+        }
+        Ok(SnapshotSources { checksum: self.contents.checksum.clone(), gzip, own_copies: self.own_copies.clone() })
     }
 
     /// Keeps the temporary file at its path for as long as it lives.
@@ -104,22 +123,34 @@ pub(crate) async fn open_snapshot(notifier: Notifier<'_>, name: String, file: Lo
     let reader = Reader::open(&file.path).map_err(|error| unreadable(&name, &error.into()))?;
     let total = reader.size().unwrap_or_default();
     let progress = || ByteProgress { done: reader.bytes_read() / READINGS, total };
-    let mut thread_reader = reader.clone();
-    let checking = blocking(move || etcd::snapshot::read(&mut thread_reader));
+    let thread_reader = reader.clone();
+    let checking = blocking(move || read_and_index(&thread_reader));
     let checked = notifier.show_progress("checking the snapshot", progress, checking).await?;
-    let contents = checked.map_err(|error| unreadable(&name, &error))?;
-    open_checked_snapshot(notifier, name, file, contents).await
+    let (contents, index) = checked.map_err(|error| unreadable(&name, &error))?;
+    open_with_index(notifier, name, file, contents, index).await
 }
 
 /// Opens a snapshot file whose check has just returned `contents`. A file that was indexed while it arrived is not read again.
 pub(crate) async fn open_checked_snapshot(
     notifier: Notifier<'_>,
     name: String,
-    file: LocalFile,
+    mut file: LocalFile,
     contents: Contents,
 ) -> Result<Opened, TaskError> {
-    let LocalFile { path, mut temporary } = file;
-    let keys = match temporary.as_mut().and_then(NewSnapshot::take_index) {
+    let index = file.temporary.as_mut().and_then(NewSnapshot::take_index);
+    open_with_index(notifier, name, file, contents, index).await
+}
+
+/// Opens a checked snapshot file. Without an `index`, it builds one.
+async fn open_with_index(
+    notifier: Notifier<'_>,
+    name: String,
+    file: LocalFile,
+    contents: Contents,
+    index: Option<Keyspace>,
+) -> Result<Opened, TaskError> {
+    let LocalFile { path, temporary } = file;
+    let keys = match index {
         Some(keys) => keys,
         None => {
             let reader = Reader::open(&path).map_err(|error| unreadable(&name, &error.into()))?;
@@ -132,6 +163,8 @@ pub(crate) async fn open_checked_snapshot(
         contents,
         manifest: None,
         compressed: None,
+        stored_gzip: None,
+        own_copies: BTreeMap::new(),
         warning: None,
         keys: Arc::new(keys),
         _temporary: temporary,

@@ -44,7 +44,9 @@ pub(crate) async fn open_compressed(
         }
         return Err(TaskError::BadBackup { name, reason: format!("it cannot be decompressed: {error}") });
     }
-    open_snapshot(workspace.notifier, name, LocalFile::temporary(snapshot)).await
+    let mut opened = open_snapshot(workspace.notifier, name, LocalFile::temporary(snapshot)).await?;
+    opened.stored_gzip = Some(compressed);
+    Ok(opened)
 }
 
 /// Converts an archive or a copy of a database into a temporary snapshot, and opens that. Warns if the data had no checksum.
@@ -54,9 +56,10 @@ async fn convert_and_open(workspace: &Workspace<'_>, name: String, file: LocalFi
     let to = snapshot.path().to_owned();
     let unpacked = blocking(move || unpack(&from, &to, MAX_UNPACKED_BYTES)).await?;
     let unpacked = unpacked.map_err(|error| refusal(&name, &error))?;
-    // This frees the disk space of a downloaded archive.
-    drop(file);
-    let opened = open_snapshot(workspace.notifier, name, LocalFile::temporary(snapshot)).await?;
+    // Hosts can unpack only gzip. Any other downloaded archive frees its disk space here.
+    let stored_gzip = unpacked.was_only_gzipped.then_some(file);
+    let mut opened = open_snapshot(workspace.notifier, name, LocalFile::temporary(snapshot)).await?;
+    opened.stored_gzip = stored_gzip;
     if !unpacked.had_checksum {
         workspace.notifier.warn(format!(
             "`{}` has a copy of a database, without a checksum. Its pages are intact up to revision {}, but a changed byte in \

@@ -4,6 +4,7 @@
 mod controller_and_job_tests;
 mod encode;
 pub(crate) mod keep;
+mod receive;
 pub(crate) mod rescue;
 pub(crate) mod salvage;
 mod sources;

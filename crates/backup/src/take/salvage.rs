@@ -2,9 +2,9 @@
 
 use super::download_snapshot;
 use super::keep::make_manifest;
-use crate::catalog::store::{download, run_on_blocking_thread};
+use super::receive::{RemoteDatabase, receive_database};
 use crate::scripts::SalvageScript;
-use crate::snapshot::{LocalFile, Opened, open_snapshot};
+use crate::snapshot::Opened;
 use crate::verify::proof::prove_without_members;
 use crate::workspace::{Notifier, Workspace};
 use common::error::{ExitStatus, line};
@@ -12,7 +12,6 @@ use common::units::disk_time;
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::manifest::Manifest;
-use etcd::snapshot::{add_checksum, cut_reserved_space};
 use hosts::fleet::{
     Connections, FactsCache, Fleet, MemberClients, TaskError, is_log_cut, read_cluster_from_database,
     read_wal_in_folder,
@@ -20,6 +19,7 @@ use hosts::fleet::{
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
+use model::cluster::transfer::OwnCopy;
 use model::host::DataFile;
 use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER};
 use model::inventory::Host;
@@ -44,6 +44,8 @@ pub(crate) struct MemberFiles<'a> {
     user: String,
     /// Whether something else has installed the program, which may be older than the option `logger`.
     is_installed_by_others: bool,
+    /// Whether the download will be stored as it is. Any other one stays in a file without a name, which no kill leaves behind.
+    pub is_stored_plain: bool,
 }
 
 impl<'a> MemberFiles<'a> {
@@ -65,6 +67,7 @@ impl<'a> MemberFiles<'a> {
             user,
             is_installed_by_others: facts.installation().is_foreign(),
             wal: layout.wal,
+            is_stored_plain: false,
         }
     }
 
@@ -74,10 +77,31 @@ impl<'a> MemberFiles<'a> {
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
         if host.is_pod() {
             let etcd = format!("{}/bin/etcd", HostLayout::of(host).pod_folder());
-            return Self { host, member, wal, etcd, user: "root".to_owned(), is_installed_by_others: true };
+            return Self {
+                host,
+                member,
+                wal,
+                etcd,
+                user: "root".to_owned(),
+                is_installed_by_others: true,
+                is_stored_plain: false,
+            };
         }
         let etcd = format!("{}/releases/{release}/etcd", host.paths.install);
-        Self { host, member, wal, etcd, user: USER.to_owned(), is_installed_by_others: release.ends_with("+found") }
+        Self {
+            host,
+            member,
+            wal,
+            etcd,
+            user: USER.to_owned(),
+            is_installed_by_others: release.ends_with("+found"),
+            is_stored_plain: false,
+        }
+    }
+
+    /// What [`apply_log_to_copy`] leaves on the host.
+    pub fn working_copy(&self) -> OwnCopy {
+        OwnCopy::WorkingCopy { folder: copy_folder(self.host), owner: self.user.clone() }
     }
 }
 
@@ -136,9 +160,10 @@ async fn try_snapshot_with_log(
     if host.is_read_only() {
         return Ok(None);
     }
-    let attempt = apply_current_log(connections, workspace, host, facts).await;
+    let files = MemberFiles::current(host, facts);
+    let attempt = apply_current_log(connections, workspace, &files, facts).await;
     let snapshot = attempt.inspect_err(|error| workspace.notifier.warn(line(error))).ok();
-    delete_working_copy(connections, &MemberFiles::current(host, facts)).await?;
+    delete_working_copy(connections, &files).await?;
     Ok(snapshot)
 }
 
@@ -186,7 +211,7 @@ pub(crate) async fn download_database_file(
     // The size limits the download. An unknown one counts as 0, so the download fails.
     let size = measure_database(connections, files).await?.unwrap_or_default();
     let shell_function = "send_database";
-    receive_database(connections, workspace, files, shell_function, size).await
+    download_by_function(connections, workspace, files, shell_function, size).await
 }
 
 /// Asks the host for the size of the database file in bytes. `None` if the answer is no number.
@@ -201,7 +226,7 @@ fn parse_number<T: std::str::FromStr>(output: &[u8]) -> Option<T> {
 }
 
 /// Runs a function of `salvage.sh` that prints a database of `size` bytes, and opens that output as a snapshot.
-async fn receive_database(
+async fn download_by_function(
     connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
@@ -209,18 +234,11 @@ async fn receive_database(
     size: u64,
 ) -> Result<Opened, TaskError> {
     let connection = connections.get(files.host).await?;
-    let sender = script(files, shell_function);
-    let file = workspace.folder.create_temporary()?;
-    let downloading = download(&connection, &sender, size, file.path());
-    workspace.notifier.show_writing("downloading", file.path(), size, downloading).await?;
-    // A snapshot is a database with a checksum at its end.
-    let path = file.path().to_owned();
-    run_on_blocking_thread(move || {
-        cut_reserved_space(&path)?;
-        Ok(add_checksum(&path)?)
-    })
-    .await?;
-    open_snapshot(workspace.notifier, format!("data of {}", files.host.name), LocalFile::temporary(file)).await
+    let folder = &workspace.folder;
+    let file = if files.is_stored_plain { folder.create_named_temporary()? } else { folder.create_temporary()? };
+    let name = format!("data of {}", files.host.name);
+    let database = RemoteDatabase { connection: &connection, script: &script(files, shell_function), size, name };
+    receive_database(workspace, database, file).await
 }
 
 /// Reads the revision of a member: from the member if it runs, and else from its database file, whose log may have later ones.
@@ -252,17 +270,17 @@ pub(crate) async fn delete_working_copy(connections: &Connections, files: &Membe
     Ok(())
 }
 
-/// Makes a snapshot with all writes in the log of the member on `host`, by running the host's etcd on a copy of the data.
+/// Makes a snapshot with all writes in the log of a host's present member, by running the host's etcd on a copy of the data.
 /// Refuses if that etcd is newer than the data, and would upgrade it, or if the log is cut.
 pub(crate) async fn apply_current_log(
     connections: &Connections,
     workspace: &Workspace<'_>,
-    host: &Host,
+    files: &MemberFiles<'_>,
     facts: &HostFacts,
 ) -> Result<Opened, TaskError> {
-    refuse_upgrade_of_data(connections, host, facts).await?;
-    refuse_cut_log(connections, host, facts).await?;
-    apply_log_to_copy(connections, workspace, &MemberFiles::current(host, facts)).await
+    refuse_upgrade_of_data(connections, files.host, facts).await?;
+    refuse_cut_log(connections, files.host, facts).await?;
+    apply_log_to_copy(connections, workspace, files).await
 }
 
 /// Fails if etcd has cut the member's log at a damaged record. The database is ahead of such a log, and etcd would not become
@@ -335,7 +353,7 @@ pub(crate) async fn apply_log_to_copy(
     // The script prints the size of the resulting database. Without that number, the download fails as too large.
     let database_size = parse_number(&answer).unwrap_or_default();
     let shell_function = "send";
-    receive_database(connections, workspace, files, shell_function, database_size).await
+    download_by_function(connections, workspace, files, shell_function, database_size).await
 }
 
 /// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.

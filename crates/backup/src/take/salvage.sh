@@ -54,7 +54,8 @@ copy() {
 }
 
 # replay LENGTH RECORD: ends the log with a record that commits all entries, and has etcd apply them. It has no certificates
-# and no port, so it cannot meet other members or clients. Prints the size of the database.
+# and no port, so it cannot meet other members or clients. A short election timeout saves a wait for itself. Prints the size
+# of the database.
 replay() {
   in_copy sh -ec 'for wal in member/wal/*.wal; do :; done; truncate -s "$1" "$wal"; echo "$2" | base64 -d >>"$wal"' sh "$1" "$2"
   # systemd follows the path again, so the unit makes sure that it is in the same folder.
@@ -63,12 +64,14 @@ replay() {
   if ! systemd-run --quiet --unit "$private" -p Type=notify -p User="$ACCOUNT" -p WorkingDirectory="$COPY" \
     -p TimeoutStartSec="$LIMIT" -p RuntimeMaxSec=60 "$(command -v env)" sh -c "$start" "$folder_id" \
     "$ETCD" --data-dir . --force-new-cluster ${LOGGER:+--logger "$LOGGER"} --quota-backend-bytes "$QUOTA" \
+    --heartbeat-interval 10 --election-timeout 100 \
     --listen-peer-urls unix://peer:0 --listen-client-urls unix://client:0 --advertise-client-urls unix://client:0 2>/dev/null; then
     echo "etcd does not start with a copy of the data; \`journalctl -u $private\` says why" >&2
     exit 1
   fi
   systemctl stop "$private"
-  in_copy stat -c %s member/snap/db
+  # The copy stays until the restore has used it, and leaves more room without its log.
+  in_copy sh -ec 'rm -rf member/wal; stat -c %s member/snap/db'
 }
 
 send() { in_copy cat member/snap/db; }

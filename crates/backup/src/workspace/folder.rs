@@ -10,7 +10,7 @@ use storage::StorageError;
 
 /// So many bytes of the disk stay free. A member on this machine needs room for its next WAL files.
 const RESERVED_BYTES: u64 = 256 << 20;
-const HOW_TO_MAKE_ROOM: &str = "free disk space, or set `XDG_STATE_HOME` to another folder";
+pub(crate) const HOW_TO_MAKE_ROOM: &str = "free disk space, or set `XDG_STATE_HOME` to another folder";
 
 /// The folder on the controller with a cluster's temporary files, saved logs, and snapshots.
 pub struct StateFolder {
@@ -47,6 +47,12 @@ impl StateFolder {
     /// Creates a temporary file that only this user can read. Dropping the result deletes the file.
     pub(crate) fn create_temporary(&self) -> Result<NewSnapshot, TaskError> {
         let created = SnapshotStore::new(self.scratch()).create_unnamed();
+        created.map_err(|error| TaskError::problem(ExitStatus::Failed, line(&error), HOW_TO_MAKE_ROOM))
+    }
+
+    /// Creates a temporary file with a name, which can become a backup without being copied. A killed run leaves it behind for a while.
+    pub(crate) fn create_named_temporary(&self) -> Result<NewSnapshot, TaskError> {
+        let created = SnapshotStore::new(self.scratch()).create();
         created.map_err(|error| TaskError::problem(ExitStatus::Failed, line(&error), HOW_TO_MAKE_ROOM))
     }
 

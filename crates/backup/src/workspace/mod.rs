@@ -3,6 +3,7 @@
 mod folder;
 mod notifier;
 
+pub(crate) use folder::HOW_TO_MAKE_ROOM;
 pub use folder::StateFolder;
 pub(crate) use notifier::ByteProgress;
 pub use notifier::{Notice, Notifier};

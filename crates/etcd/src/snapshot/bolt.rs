@@ -21,6 +21,8 @@ pub(super) const BUCKET_ENTRY: u32 = 0x01;
 /// The maximum size in bytes of a page with its overflow pages. bbolt keeps up to four values on a page, and etcd only
 /// warns of requests above 10 MiB.
 const MAX_PAGE: u64 = 512 << 20;
+/// The two meta pages lie within this number of bytes.
+pub(super) const META_PAGES_AT_MOST: u64 = 2 << 16;
 /// The maximum depth of a tree. Even with one key per page, a deeper tree would have more than 2^32 keys.
 const MAX_DEPTH: usize = 32;
 
@@ -44,6 +46,12 @@ pub(super) struct Extent {
 /// Whether a file with these first bytes is a database, as far as they can tell.
 pub(super) fn is_database(head: &[u8]) -> bool {
     u32_at(head, HEADER) == Some(MAGIC)
+}
+
+/// The size in bytes of all pages of a database that begins with `head`. `None` if both meta pages are invalid.
+pub(super) fn read_size_of_pages(head: &[u8]) -> Option<u64> {
+    let meta = newest_meta(&mut io::Cursor::new(head), head.len() as u64).ok()?;
+    meta.pages.checked_mul(meta.page_size)
 }
 
 pub(super) fn invalid(problem: impl Into<String>) -> io::Error {

@@ -22,6 +22,8 @@ pub struct Contents {
     pub size: u64,
     /// The SHA-256 of the file in hexadecimal.
     pub sha256: String,
+    /// The end of the file: the SHA-256 of the database before it.
+    pub checksum: Vec<u8>,
     /// The CRC-32C of all keys and values, `hash` in the output of `etcdutl snapshot status`.
     pub hash: u32,
     /// The revision of the newest key, `revision` in the output of `etcdutl snapshot status`.
@@ -71,21 +73,28 @@ impl Explain for SnapshotError {
 /// # Errors
 /// The snapshot is damaged or cannot be read.
 pub fn read<R: Read + Seek>(source: &mut R) -> Result<Contents, SnapshotError> {
-    let mut checksum = Checksum::default();
-    source.rewind()?;
-    io::copy(&mut BufReader::with_capacity(256 << 10, &mut *source), &mut checksum)?;
-    read_pages(source, &checksum, |_, _, _, _| {})
+    let checksum = Checksum::of(source)?;
+    checksum.verify()?;
+    let entries = read_pages(source, checksum.size, |_, _, _, _| {})?;
+    checksum.describe(&entries)
 }
 
-/// The same for a snapshot whose bytes were hashed before. `each` gets bucket, name, value and the value's offset of all entries.
+/// What a walk through all pages tells. [`Contents`] describes the fields.
+pub(super) struct EntrySummary {
+    hash: u32,
+    revision: i64,
+    newest: i64,
+    keys: u64,
+}
+
+/// Checks the pages of a snapshot of `size` bytes. `each` gets bucket, name, value and the value's offset of all entries.
 pub(super) fn read_pages<R: Read + Seek>(
     source: &mut R,
-    checksum: &Checksum,
+    size: u64,
     mut each: impl FnMut(&[u8], &[u8], &[u8], u64),
-) -> Result<Contents, SnapshotError> {
-    let (size, sha256) = checksum.verify()?;
-    let database = size - CHECKSUM;
-    let mut contents = Contents { size, sha256, hash: 0, revision: 0, newest: 1, keys: 0 };
+) -> Result<EntrySummary, SnapshotError> {
+    let database = size.saturating_sub(CHECKSUM);
+    let mut contents = EntrySummary { hash: 0, revision: 0, newest: 1, keys: 0 };
     let mut bucket = Vec::new();
     let visit = |item: Item<'_>| -> io::Result<()> {
         match item {
@@ -137,20 +146,6 @@ pub fn measure(mut file: Reader) -> io::Result<(u64, String)> {
     Ok((file.size()?, HEXLOWER.encode(hash.finish().as_ref())))
 }
 
-/// Cuts off the space that bbolt has reserved at the end of a database file. etcd does not count that space for its quota.
-/// A damaged database stays as it is.
-///
-/// # Errors
-/// The file cannot be opened or written.
-pub fn cut_reserved_space(path: &Path) -> io::Result<()> {
-    let file = OpenOptions::new().read(true).write(true).open(path)?;
-    let file_size = file.metadata()?.len();
-    match super::bolt::walk_some(&file, file_size, |_bucket| false, |_item| Ok(())) {
-        Ok(extent) => file.set_len(extent.all),
-        Err(_damage) => Ok(()),
-    }
-}
-
 /// Makes a snapshot of a database: it appends the SHA-256.
 ///
 /// # Errors
@@ -187,6 +182,21 @@ impl fmt::Debug for Checksum {
 }
 
 impl Checksum {
+    /// Hashes a whole file.
+    pub fn of<R: Read + Seek>(source: &mut R) -> io::Result<Self> {
+        let mut checksum = Self::default();
+        source.rewind()?;
+        io::copy(&mut BufReader::with_capacity(256 << 10, source), &mut checksum)?;
+        Ok(checksum)
+    }
+
+    /// Returns the contents of the hashed snapshot, if its checksum is right.
+    pub fn describe(&self, entries: &EntrySummary) -> Result<Contents, SnapshotError> {
+        let (size, sha256) = self.verify()?;
+        let EntrySummary { hash, revision, newest, keys } = *entries;
+        Ok(Contents { size, sha256, checksum: self.trailer(), hash, revision, newest, keys })
+    }
+
     pub fn update(&mut self, bytes: &[u8]) {
         const LENGTH: usize = SECTOR as usize;
         self.size += bytes.len() as u64;
@@ -205,7 +215,7 @@ impl Checksum {
     }
 
     /// Compares the hash of the database with the one that follows it. Returns the size and the SHA-256 of both together.
-    fn verify(&self) -> Result<(u64, String), SnapshotError> {
+    pub fn verify(&self) -> Result<(u64, String), SnapshotError> {
         let size = self.size;
         if size % SECTOR != CHECKSUM || size == CHECKSUM {
             return Err(SnapshotError::NoChecksum { size });

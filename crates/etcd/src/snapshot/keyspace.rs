@@ -14,6 +14,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
+use std::sync::OnceLock;
 
 /// The name of an entry in the bucket `key`: revision, `_`, and its number within the revision. A deletion has one more byte.
 pub(super) type EntryName = [u8; 17];
@@ -75,6 +76,8 @@ pub struct Keyspace {
     current: Vec<u64>,
     /// The one of them that a revision bump has written. Its key is empty.
     bump: Option<u64>,
+    /// The hash of the keys that clients see, once [`Keyspace::hash`] has computed it on its way.
+    hash_of_current: OnceLock<u32>,
     /// The revision of the last compaction, or -1.
     pub compacted: i64,
     /// The index of the last raft entry that was applied, and its term if etcd has stored that.
@@ -105,6 +108,7 @@ impl Indexer {
             file,
             current: Vec::new(),
             bump: None,
+            hash_of_current: OnceLock::new(),
             compacted: -1,
             index: 0,
             term: None,
@@ -207,23 +211,44 @@ impl Keyspace {
         // Without any key, etcd hashes all that the compaction has left.
         let left = if self.current.is_empty() { &self.keys_at(compacted)? } else { &self.current };
         let mut hash = crc32c(b"key");
+        let mut hash_of_current = hash;
         entries(&self.file, |bucket, name, entry, offset| {
-            if bucket == b"key" && (revision(name) > Some(compacted) || left.binary_search(&offset).is_ok()) {
+            if bucket != b"key" {
+                return Ok(());
+            }
+            if revision(name) > Some(compacted) || left.binary_search(&offset).is_ok() {
                 hash = crc32c_append(crc32c_append(hash, name), entry);
+            }
+            if self.is_current(offset) {
+                hash_of_current = crc32c_append(crc32c_append(hash_of_current, name), entry);
             }
             Ok(())
         })?;
+        self.hash_of_current.get_or_init(|| hash_of_current);
         Ok(hash)
     }
 
     /// The hash after a restore that bumps the revision to this one. That adds an empty entry, and compacts up to it.
     pub fn hash_after_bump(&self, revision: i64) -> Result<u32, SnapshotError> {
+        let hash = match self.hash_of_current.get() {
+            Some(hash) => *hash,
+            None => self.hash_current_entries()?,
+        };
+        Ok(crc32c_append(hash, &[&revision.to_be_bytes()[..], b"_", &[0; 8]].concat()))
+    }
+
+    fn hash_current_entries(&self) -> Result<u32, SnapshotError> {
         let mut hash = crc32c(b"key");
         self.current_entries(|name, entry, _| {
             hash = crc32c_append(crc32c_append(hash, name), entry);
             Ok(())
         })?;
-        Ok(crc32c_append(hash, &[&revision.to_be_bytes()[..], b"_", &[0; 8]].concat()))
+        Ok(hash)
+    }
+
+    /// Whether clients see the entry at this offset.
+    fn is_current(&self, offset: u64) -> bool {
+        self.bump != Some(offset) && self.current.binary_search(&offset).is_ok()
     }
 
     /// The sorted offsets of the newest entry of each key that existed at a revision.
@@ -240,9 +265,8 @@ impl Keyspace {
     }
 
     fn current_entries(&self, mut visit: impl FnMut(&[u8], &[u8], u64) -> io::Result<()>) -> Result<(), SnapshotError> {
-        let is_current = |offset: u64| self.bump != Some(offset) && self.current.binary_search(&offset).is_ok();
         let walked = entries(&self.file, |bucket, name, entry, offset| {
-            if bucket == b"key" && is_current(offset) { visit(name, entry, offset) } else { Ok(()) }
+            if bucket == b"key" && self.is_current(offset) { visit(name, entry, offset) } else { Ok(()) }
         });
         walked.map(drop)
     }

@@ -7,6 +7,7 @@ mod cleaner;
 mod contents;
 pub mod gzip;
 pub mod history;
+mod indexed;
 mod key_file;
 mod keyspace;
 pub mod manifest;
@@ -27,7 +28,8 @@ mod without_auth;
 mod writeback;
 
 pub use auth::Auth;
-pub use contents::{Contents, SnapshotError, add_checksum, cut_reserved_space, measure, read};
+pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
+pub use indexed::read_and_index;
 pub use key_file::KeyFile;
 pub use keyspace::{KeyValue, Keyspace, Location};
 pub use manifest::{ENCRYPTED, Manifest};

@@ -2,9 +2,10 @@
 
 use super::bolt;
 use super::cleaner::Cleaner;
-use super::contents::{Checksum, Contents, SnapshotError, measure, read, read_pages};
+use super::contents::{Checksum, Contents, SnapshotError, measure, read};
 use super::history::{Condition, Entry, Step, breaks, next_step};
-use super::keyspace::{Indexer, Keyspace};
+use super::indexed::walk_and_index;
+use super::keyspace::Keyspace;
 use super::manifest::{Manifest, manifest_name};
 use super::reader::Reader;
 use super::writeback::Writeback;
@@ -330,13 +331,18 @@ impl NewSnapshot {
         written.map_err(write_error(&self.store.folder))
     }
 
-    /// Writes a snapshot of a database that does not change meanwhile. bbolt makes a file longer than its pages.
+    /// Writes a snapshot of a database that does not change meanwhile. The space that bbolt has reserved after the last page is not
+    /// read, since etcd does not count it for its quota.
     ///
     /// # Errors
     /// A file cannot be read or written.
-    pub fn write_database(&mut self, database: Reader) -> Result<(), SnapshotError> {
-        let size = bolt::walk_some(database.clone(), database.size()?, |_| false, |_| Ok(()))?.all;
-        let (mut pages, mut buffer) = (database.take(size), vec![0; 1 << 20]);
+    pub fn write_database(&mut self, mut database: impl Read) -> Result<(), SnapshotError> {
+        let mut head = Vec::new();
+        database.by_ref().take(bolt::META_PAGES_AT_MOST).read_to_end(&mut head)?;
+        // All of a damaged database is written, so that its check can tell what is wrong.
+        let size = bolt::read_size_of_pages(&head).unwrap_or(u64::MAX);
+        let mut pages = head.as_slice().chain(database).take(size);
+        let mut buffer = vec![0; 1 << 20];
         while let length @ 1.. = pages.read(&mut buffer)? {
             self.write(&buffer[..length])?;
         }
@@ -349,20 +355,19 @@ impl NewSnapshot {
     /// The check failed.
     pub fn verify(&mut self, revision: i64) -> Result<Contents, SnapshotError> {
         let (file, writeback) = (self.file.as_file(), &mut self.writeback);
-        let mut source = Reader::open(&self.path)?;
-        let mut indexer = Some(Indexer::new(source.clone()));
-        let index = |bucket: &[u8], name: &[u8], value: &[u8], offset| {
-            indexer.take_if(|indexer| indexer.add(bucket, name, value, offset).is_err());
-        };
+        let source = Reader::open(&self.path)?;
         // The pages are read while the disk writes them.
-        let (contents, synced) = std::thread::scope(|scope| {
+        let (walked, synced) = std::thread::scope(|scope| {
             let synced = scope.spawn(|| writeback.sync_all(file));
-            (read_pages(&mut source, &self.checksum, index), synced.join().unwrap_or(Err(io::ErrorKind::Other.into())))
+            (walk_and_index(&source), synced.join().unwrap_or(Err(io::ErrorKind::Other.into())))
         });
         synced.map_err(write_error(&self.store.folder))?;
-        let contents = contents?;
+        // A wrong checksum comes first, since it explains why the pages are damaged.
+        self.checksum.verify()?;
+        let (entries, index) = walked?;
+        let contents = self.checksum.describe(&entries)?;
         contents.reaches(revision)?;
-        self.index = indexer.map(Indexer::finish);
+        self.index = index;
         Ok(contents)
     }
 

@@ -52,6 +52,8 @@ impl Explain for UnpackError {
 pub struct Unpacked {
     /// Whether the database came with its checksum. Otherwise it is a plain copy.
     pub had_checksum: bool,
+    /// Whether `gzip -d` alone makes the database of the file.
+    pub was_only_gzipped: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,7 +136,17 @@ pub fn unpack(from: &Path, to: &Path, limit: u64) -> Result<Unpacked, UnpackErro
     if !had_checksum {
         add_checksum(to).map_err(UnpackError::Io)?;
     }
-    Ok(Unpacked { had_checksum })
+    let was_only_gzipped = is_gzipped_database(from).map_err(UnpackError::Io)?;
+    Ok(Unpacked { had_checksum, was_only_gzipped })
+}
+
+fn is_gzipped_database(path: &Path) -> io::Result<bool> {
+    let (kind, stream) = recognize(File::open(path)?)?;
+    if kind != Kind::Gzip {
+        return Ok(false);
+    }
+    let (inner_kind, _) = recognize(GzDecoder::new(BufReader::new(stream)))?;
+    Ok(inner_kind == Kind::Database)
 }
 
 struct Search<'a> {
@@ -306,7 +318,7 @@ mod tests {
         let (from, to) = (folder.path().join("from"), folder.path().join("to"));
         fs::write(&from, bytes).unwrap();
         assert!(needs_unpacking(&from).unwrap());
-        let Unpacked { had_checksum } = unpack(&from, &to, LIMIT).map_err(|error| error.to_string())?;
+        let Unpacked { had_checksum, .. } = unpack(&from, &to, LIMIT).map_err(|error| error.to_string())?;
         assert!(fs::read(to).unwrap() == SNAPSHOT);
         Ok(had_checksum)
     }

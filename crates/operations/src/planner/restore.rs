@@ -8,12 +8,14 @@ pub(super) mod record;
 mod recover;
 mod remembered;
 mod side_effects;
+mod traffic;
 mod undo;
 
 use self::from_backup::{RequestedBackup, plan_restore_of_backup};
 use self::left_out::{add_left_out_hosts, check_hosts_declared_gone, require_no_running_member};
 use self::recover::plan_recovery;
 use self::remembered::{announce_and_record, announce_before_copy};
+use self::traffic::describe_traffic_of_recovery;
 use self::undo::{plan_discarding_of_old_data, plan_undo};
 use super::evidence::{Evidence, Halt, Need, Origin, refused};
 use super::next_pass::Remark;
@@ -73,6 +75,9 @@ pub(super) fn plan_restore(
     let planned = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks);
     if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))))) = &planned {
         announce_before_copy(cluster, evidence, origin, remarks)?;
+        if let Origin::Survivor(survivor) = origin {
+            remarks.extend(describe_traffic_of_recovery(cluster, survivor).map(Remark::Note));
+        }
     }
     let mut pass = planned?;
     if let Some(restore) = &mut pass.scope.restore {

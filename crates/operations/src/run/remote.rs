@@ -4,6 +4,7 @@ mod evidence;
 mod pki_folder;
 mod rewinds;
 mod side_steps;
+mod working_copies;
 
 use super::outcome::Outcome;
 use super::probe::Probe;
@@ -91,6 +92,9 @@ impl<'a> Remote<'a> {
     pub async fn finish(mut self, outcome: Option<&Outcome>) -> Finished {
         let fleet = self.fleet.clone();
         let fleets = self.fleets();
+        if let Some(snapshot) = &self.opened {
+            Box::pin(self.delete_working_copy_of(snapshot)).await;
+        }
         if outcome.is_some() {
             let clients = list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await;
             self.finished.clients = clients.unwrap_or_default();

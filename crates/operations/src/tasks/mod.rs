@@ -113,7 +113,7 @@ tasks! {
         backup::schedule_backups::ScheduleBackups,
         /// Restore: check that the host can take part.
         restore::check_restore::CheckRestore,
-        /// Restore: upload the snapshot, and restore it beside the member's data.
+        /// Restore: upload the snapshot unless the host has it, and restore it beside the member's data.
         restore::stage_data::StageData,
         /// Restore: stop the member, also for reboots.
         restore::stop_for_swap::StopForSwap,

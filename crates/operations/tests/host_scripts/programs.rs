@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The machine's own programs that a script may use directly. `PATH` has only these and the stand-ins.
-pub const REAL_PROGRAMS: &str = "cat grep head readlink sed sha256sum sort tail tr";
+pub const REAL_PROGRAMS: &str = "base64 cat grep head readlink sed sha256sum sort tail tr";
 /// The stand-ins that go on to the machine's own program.
-pub const WRAPPED_PROGRAMS: &str = "chmod cp find ln mkdir mv rm rmdir stat tee";
+pub const WRAPPED_PROGRAMS: &str = "chmod cp find ln mkdir mv rm rmdir stat tee truncate";
 pub const FAKE_PROGRAMS: &str = "chown date env journalctl nice sleep sync systemctl systemd-run timeout";
 
 /// The text of every stand-in. It sends its call to the test on descriptor 9, and runs the line that comes back on descriptor 8.

@@ -89,7 +89,10 @@ fn create_record() -> RestoreRecord {
 /// Returns the call of `stage_data`. `abandoned_folder` is that of a restore that was only staged, or empty.
 pub fn format_stage_call(abandoned_folder: &str, release: &str, expected_snapshot: &str) -> String {
     let digest = sha256(expected_snapshot);
-    format!("stage_data 'the record' '{abandoned_folder}' {TOP}/opt/releases/{release} {digest} --name=node01")
+    // The last letters stand for the checksum, which the host gets from the controller.
+    let (database, checksum) = expected_snapshot.split_at(expected_snapshot.len() - 2);
+    let snapshot = format!("{digest} '' {} {}", database.len(), data_encoding::BASE64.encode(checksum.as_bytes()));
+    format!("stage_data 'the record' '{abandoned_folder}' {TOP}/opt/releases/{release} {snapshot} --name=node01")
 }
 
 /// Runs the scripts of a restore in a sandbox, and checks the invariants between their steps.

@@ -11,7 +11,7 @@ use ssh::{Progress, Said};
 use std::collections::BTreeMap;
 use std::path::Path;
 use storage::StorageError;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 
 /// The number of files that one script reads. In Base64, they stay below its maximum output.
 const AT_ONCE: usize = 180;
@@ -79,21 +79,21 @@ pub(super) async fn get(
     to: &Path,
 ) -> Result<(), TaskError> {
     let script = format!("cat {}\n", quote(&format!("{folder}/{name}")));
-    if name.ends_with(ENCRYPTED) {
-        receive(connection.stream("send a file", &script).await?, size, to).await
+    let stream = if name.ends_with(ENCRYPTED) {
+        connection.stream("send a file", &script).await?
     } else {
-        download(connection, &script, size, to).await
-    }
-}
-
-/// Writes the unencrypted data that a script prints into a file. Fails if it has more than `limit` bytes.
-pub(crate) async fn download(connection: &Connection, script: &str, limit: u64, to: &Path) -> Result<(), TaskError> {
-    receive(connection.stream_secrets("send a file", script).await?, limit, to).await
-}
-
-async fn receive(mut stream: Stream, limit: u64, to: &Path) -> Result<(), TaskError> {
+        connection.stream_secrets("send a file", &script).await?
+    };
     let file = tokio::fs::File::create(to).await.map_err(StorageError::Io)?;
-    let mut file = tokio::io::BufWriter::with_capacity(1 << 20, file);
+    receive(stream, size, tokio::io::BufWriter::with_capacity(1 << 20, file)).await
+}
+
+/// Writes what a script prints into `file`. Fails if the script fails, or prints more than `limit` bytes.
+pub(crate) async fn receive(
+    mut stream: Stream,
+    limit: u64,
+    mut file: impl AsyncWrite + Unpin,
+) -> Result<(), TaskError> {
     let (mut size, mut why) = (0, "it is larger than announced, or its sender was killed".to_owned());
     while size <= limit
         && let Some(said) = stream.next().await?

@@ -1,6 +1,7 @@
 //! What the planner knows about the snapshot that a restore uses.
 
 use etcd::snapshot::Auth;
+use model::cluster::transfer::SnapshotSources;
 use model::host::RestoreRecord;
 use model::inventory::Host;
 use semver::Version;
@@ -24,6 +25,7 @@ pub struct Snapshot {
     /// Where it comes from, for messages.
     pub name: String,
     pub path: PathBuf,
+    pub sources: SnapshotSources,
     pub sha256: String,
     /// In bytes.
     pub size: u64,

@@ -4,6 +4,7 @@ use super::build_restore_pass;
 use super::failure::describe_serving_cluster;
 use super::inventory::{choose_inventory_for_data, choose_inventory_for_restore};
 use super::record::{NewRestore, prepare_new_restore};
+use super::traffic::describe_traffic_of_restore;
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
@@ -48,17 +49,18 @@ pub(super) fn plan_restore_of_backup(
     let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
     // The run has stored this comparison when it checked the backup against the members. A resumed restore may have none.
     let comparison_with_cluster = evidence.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
-    // A dry run asks for no confirmation, so it shows the comparison as a note.
-    if request.dry_run && !comparison_with_cluster.is_empty() {
-        remarks.push(Remark::Note(comparison_with_cluster.clone()));
+    let figures = comparison_with_cluster + &describe_traffic_of_restore(cluster, &restore);
+    // A dry run asks for no confirmation, so it shows the figures as a note.
+    if request.dry_run && !figures.is_empty() {
+        remarks.push(Remark::Note(figures.clone()));
     }
-    let loss = describe_loss(&comparison_with_cluster, &restore.record);
+    let loss = describe_loss(&figures, &restore.record);
     build_restore_pass(restore, &inventory, &loss)
 }
 
 /// Returns the text that the user confirms before a backup is restored. It mentions the undo if members were serving.
-fn describe_loss(comparison_with_cluster: &str, record: &RestoreRecord) -> String {
-    let mut loss = format!("{comparison_with_cluster}{LOSS_SINCE_BACKUP}");
+fn describe_loss(figures: &str, record: &RestoreRecord) -> String {
+    let mut loss = format!("{figures}{LOSS_SINCE_BACKUP}");
     let had_serving_members = record.serving > 0;
     if had_serving_members {
         loss += "\nAfterwards, `restore --undo` returns to the present data.";

@@ -92,6 +92,7 @@ fn build_restore_from_record(
     let staged_record = find_equal_staged_restore(cluster, new_restore.inventory, &new_record);
     let mut restore = Restore::of(Action::Restore, staged_record.unwrap_or(new_record));
     restore.file = Some(new_restore.snapshot.path.clone());
+    restore.sources = new_restore.snapshot.sources.clone();
     restore.left_out = left_out_hosts;
     restore
 }

@@ -65,8 +65,10 @@ impl Remote<'_> {
             Need::Revision => evidence.revision = Some(fleet.clients.ask_highest_revision().await),
             Need::Snapshot(origin) => {
                 let opened = self.open(&origin).await?;
-                evidence.set_snapshot(origin, self.describe(&opened).await?);
+                let described = self.describe(&opened).await;
+                // The end of the run deletes the working copy of this snapshot, also after an error.
                 self.opened = Some(opened);
+                evidence.set_snapshot(origin, described?);
             }
             Need::Proof => {
                 let workspace = self.workspace(self.tell)?;
@@ -193,7 +195,7 @@ impl Remote<'_> {
         unless_stopped(self.stop.clone(), Box::pin(work)).await.unwrap_or(Err(TaskError::Interrupted))
     }
 
-    /// Opens a backup, or makes a snapshot of a copy on a host. The copy is deleted, however that ends.
+    /// Opens a backup, or makes a snapshot of a copy on a host. Only a copy from which the snapshot was made stays, for the staging.
     async fn open(&self, origin: &Origin) -> Result<Opened, TaskError> {
         let workspace = self.workspace(self.tell)?;
         let opened = match origin {
@@ -219,15 +221,13 @@ impl Remote<'_> {
             }
         };
         if !matches!(opened, Err(TaskError::Interrupted)) {
-            let discarded =
-                delete_working_copies(&self.fleet.inventory, &self.fleet.connections, &self.fleet.facts_cache).await;
-            return opened.and_then(|opened| discarded.map(|()| opened));
+            return self.delete_unused_working_copies(opened).await;
         }
         // Taking the lock again ends the steps that still run. If that fails, the next run deletes the copy.
         self.fleet.close().await;
         let again = self.apart(self.fleet.inventory.hosts.clone());
         if again.connections.lock().await.is_ok() {
-            let _ = delete_working_copies(&again.inventory, &again.connections, &again.facts_cache).await;
+            let _ = delete_working_copies(&again.inventory.hosts, &again.connections, &again.facts_cache).await;
         }
         again.close().await;
         opened
@@ -265,6 +265,7 @@ impl Remote<'_> {
         Ok(Snapshot {
             name: opened.name.clone(),
             path: opened.path.clone(),
+            sources: opened.list_sources()?,
             sha256: contents.sha256.clone(),
             size: contents.size,
             revision: contents.revision,

@@ -16,6 +16,7 @@ use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
+use model::cluster::transfer::OwnCopy;
 use model::cluster::{Cluster, HostNode};
 use model::host::{Stage, decode};
 use serde::Deserialize;
@@ -63,7 +64,10 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     if node.restore_stage() >= Some(Stage::Staged) {
         return Ok(());
     }
-    let needed = restore.record.size.saturating_mul(2).saturating_add(DATA_SPACE);
+    // The staging writes the snapshot, and restores it. A working copy is deleted in between, and leaves room for one of the two.
+    let has_working_copy = matches!(restore.sources.own_copies.get(&node.host.name), Some(OwnCopy::WorkingCopy { .. }));
+    let new_files = if has_working_copy { 1 } else { 2 };
+    let needed = restore.record.size.saturating_mul(new_files).saturating_add(DATA_SPACE);
     require_space(node, needed, true)
 }
 

@@ -16,4 +16,5 @@ pub(super) mod start_restored;
 pub(super) mod stop_for_swap;
 pub(super) mod swap_back;
 pub(super) mod swap_data;
+mod upload;
 pub(super) mod verify_restore;

@@ -38,23 +38,49 @@ on_data() {
   done
 }
 
-# restore_snapshot TOOL SHA256 OPTION...: turns the snapshot on stdin into `work/data` in the folders of this restore.
+# The exit status if a host has got other data than the verified snapshot.
+WRONG_SNAPSHOT=65
+
+# `cat` has larger buffers than `tee`.
+store_input() { as_etcd sh -c 'cat >work/snapshot'; }
+
+# write_snapshot SOURCE LENGTH CHECKSUM: writes `work/snapshot`. Its database is the first LENGTH bytes that the command SOURCE prints
+# or, if SOURCE is empty, those of stdin. The controller's CHECKSUM follows, in Base64, so etcdutl refuses any other database.
+write_snapshot() {
+  if [ -z "$1" ]; then store_input; else eval "$1" | store_input; fi
+  written_bytes=$(as_etcd stat -c %s work/snapshot)
+  if [ "$written_bytes" -lt "$2" ]; then echo "the snapshot arrived incomplete" >&2; exit "$WRONG_SNAPSHOT"; fi
+  as_etcd truncate -s "$2" work/snapshot
+  echo "$3" | base64 -d | as_etcd tee -a work/snapshot >/dev/null
+}
+
+# take_working_copy FOLDER OWNER: prints the database in a copy of the member's data, and deletes that copy.
+take_working_copy() {
+  if is_root "$2"; then read_file "$1/member/snap/db"; else as_user "$2" cat "$1/member/snap/db"; fi
+  as_user "$2" rm -rf "$1"
+}
+
+# restore_snapshot TOOL SHA256 SOURCE LENGTH CHECKSUM OPTION...: turns the snapshot into `work/data` in the folders of this restore.
 restore_snapshot() (
-  tool=$1 expected_digest=$2
-  shift 2
+  tool=$1 expected_digest=$2 source=$3 length=$4 checksum=$5
+  shift 5
   if [ -n "$WAL" ]; then
     enter_staging "$WAL"
     exec 7<.
     set -- "$@" --wal-dir /dev/fd/7/work/data/wal
   fi
   enter_staging "$DATA"
-  if [ "$(as_etcd tee work/snapshot | sha256sum)" != "$expected_digest  -" ]; then echo "the snapshot arrived incomplete" >&2; exit 1; fi
-  if ! said=$(as_etcd env -i nice "$tool" snapshot restore work/snapshot --data-dir work/data "$@" 2>&1); then
-    printf '%s\n' "$said" | tail -n 3 >&2; exit 1
+  write_snapshot "$source" "$length" "$checksum"
+  if said=$(as_etcd env -i nice "$tool" snapshot restore work/snapshot --data-dir work/data "$@" 2>&1); then return 0; fi
+  if [ "$(as_etcd cat work/snapshot | sha256sum)" != "$expected_digest  -" ]; then
+    echo "the snapshot differs from the verified one" >&2
+    exit "$WRONG_SNAPSHOT"
   fi
+  printf '%s\n' "$said" | tail -n 3 >&2
+  exit 1
 )
 
-# stage_data RECORD ABANDONED RELEASE SHA256 OPTION...: restores the snapshot on stdin beside the member's data.
+# stage_data RECORD ABANDONED RELEASE SHA256 SOURCE LENGTH CHECKSUM OPTION...: restores the snapshot beside the member's data.
 stage_data() {
   if [ -n "$2" ]; then (ASIDE=$2; cancel); fi
   if [ -e restore/stage ]; then drop_record restore.previous; mv -T restore restore.previous; fi

@@ -1,13 +1,18 @@
-//! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
+//! `stage_data`: restores the snapshot beside the member's data, from the host's own copy or from an upload. The member keeps serving.
 
 use super::pod_programs::provide_restore_program;
 use super::restoring::{LIMIT, request, restoring_script};
+use super::upload::prepare_upload;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::line;
 use common::shell::quote;
 use common::units::disk_time;
+use data_encoding::BASE64;
 use diagnosis::fitness::pods::find_release_needed_to_restore;
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{HostError, Script};
+use model::cluster::restore::Restore;
+use model::cluster::transfer::OwnCopy;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::Founding;
 use model::desired::config::peer_url;
@@ -17,6 +22,9 @@ use serde::Deserialize;
 
 /// Creates a pod's data folder if that was lost. For a unit, `prepare_host` does so.
 const CREATE_DATA_FOLDER: &str = "if [ ! -d \"$DATA\" ]; then (enter \"$DATA\" 700; chown \"$ACCOUNT\" .); fi\n";
+
+/// The exit status of `restoring.sh` if the host has got other data than the verified snapshot.
+const WRONG_SNAPSHOT: i64 = 65;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -54,17 +62,79 @@ impl HostTask for StageData {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let (restore, host) = (request(node.cluster)?, node.host);
-        let file = restore.file.as_ref().ok_or_else(|| TaskError::unobserved(host))?;
-        let record = &restore.record;
+        let restore = request(node.cluster)?;
+        let file = restore.file.as_ref().ok_or_else(|| TaskError::unobserved(node.host))?;
         let abandoned = node.facts.restores.last.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
+        let mut staging = Staging {
+            node,
+            restore,
+            program_folder: prepare_program_folder(node, context).await?,
+            abandoned_folder: abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
+        };
+        let limit = LIMIT + 3 * disk_time(restore.record.size);
+
+        if let Some(own_copy) = restore.sources.own_copies.get(&node.host.name) {
+            context.progress("restoring the snapshot from its own copy");
+            let text = staging.build_script(&build_command_to_print(own_copy));
+            match context.run(Script::new("restore the snapshot", &text).extend_limit(limit)).await {
+                Err(error) if is_wrong_snapshot(&error) => {
+                    let warning = format!("its own copy cannot be used, so it gets an upload: {}", line(&error));
+                    context.fleet.warn(context.host, warning);
+                    staging.abandoned_folder = restore.record.folder();
+                }
+                result => return result,
+            }
+        }
+
+        let upload = prepare_upload(context, restore, file).await?;
+        let text = staging.build_script(if upload.is_compressed { "gzip -dc" } else { "" });
+        let progress = context.upload_progress("uploading the snapshot".to_owned(), upload.size);
+        context
+            .run(Script::new("restore the snapshot", &text).with_file(&upload.path, progress).extend_limit(limit))
+            .await
+    }
+}
+
+/// Returns the shell command that prints the database in a host's own copy.
+fn build_command_to_print(own_copy: &OwnCopy) -> String {
+    match own_copy {
+        OwnCopy::WorkingCopy { folder, owner } => format!("take_working_copy {} {}", quote(folder), quote(owner)),
+        OwnCopy::Backup { path, is_compressed: false } => format!("read_file {}", quote(path)),
+        OwnCopy::Backup { path, is_compressed: true } => format!("read_file {} | gzip -dc", quote(path)),
+    }
+}
+
+fn is_wrong_snapshot(error: &TaskError) -> bool {
+    let TaskError::Host(error) = error else { return false };
+    matches!(**error, HostError::Script { status: WRONG_SNAPSHOT, .. })
+}
+
+/// What a host needs to restore the snapshot, wherever that comes from.
+struct Staging<'a> {
+    node: &'a HostNode<'a>,
+    restore: &'a Restore,
+    program_folder: String,
+    /// The folder of an earlier staging, which this one replaces. Empty if there is none.
+    abandoned_folder: String,
+}
+
+impl Staging<'_> {
+    /// Builds the script that restores what the shell command `source` prints. With an empty command, it restores its input.
+    fn build_script(&self, source: &str) -> String {
+        let Self { node, restore, .. } = *self;
+        let record = &restore.record;
+        let checksum = &restore.sources.checksum;
+        let database_size = record.size.saturating_sub(checksum.len() as u64);
         let mut words = vec![
             record.text(),
-            abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
-            prepare_program_folder(node, context).await?,
+            self.abandoned_folder.clone(),
+            self.program_folder.clone(),
             record.sha256.clone(),
-            format!("--name={}", host.name),
-            format!("--initial-advertise-peer-urls={}", peer_url(host)),
+            source.to_owned(),
+            database_size.to_string(),
+            BASE64.encode(checksum),
+            format!("--name={}", node.host.name),
+            format!("--initial-advertise-peer-urls={}", peer_url(node.host)),
             format!("--initial-cluster={}", Founding::of(node.cluster.inventory, String::new()).initial_cluster()),
             format!("--initial-cluster-token={}", record.token),
         ];
@@ -72,10 +142,7 @@ impl HostTask for StageData {
             words.extend([format!("--bump-revision={}", record.bump), "--mark-compacted".to_owned()]);
         }
         let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
-        let preparation = if host.is_pod() { CREATE_DATA_FOLDER } else { "" };
-        let text = restoring_script(node, &format!("{preparation}stage_data {}", words.join(" ")));
-        let progress = context.upload_progress("uploading the snapshot".to_owned(), record.size);
-        let limit = LIMIT + 3 * disk_time(record.size);
-        context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(limit)).await
+        let preparation = if node.host.is_pod() { CREATE_DATA_FOLDER } else { "" };
+        restoring_script(node, &format!("{preparation}stage_data {}", words.join(" ")))
     }
 }
