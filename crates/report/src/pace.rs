@@ -7,8 +7,8 @@ use std::time::Instant;
 /// The seconds between two lines about a transfer.
 pub(super) const SECONDS_BETWEEN_LINES: u32 = 5;
 
-/// Describes a transfer that has moved `measured_bytes` of its `done` ones in `measured_seconds`, as in
-/// `3.00 MiB of 40.00 MiB, 1.00 MiB/s, 37 s left`.
+/// Describes a transfer, as in `3.00 MiB of 40.00 MiB, 1.00 MiB/s, 37 s left`. The rate comes from the time in which the transfer
+/// was watched: `measured_bytes` have moved in `measured_seconds`.
 pub(super) fn describe_transfer(done: u64, total: u64, measured_bytes: u64, measured_seconds: f64) -> String {
     let amount = format!("{} of {}", human_bytes(done), human_bytes(total));
     if measured_bytes == 0 || measured_seconds <= 0.0 || done >= total {

@@ -13,7 +13,7 @@ use std::path::Path;
 /// unless the data is small or does not compress.
 ///
 /// # Errors
-/// The snapshot cannot be read, or the link cannot be measured.
+/// The snapshot cannot be read, the link cannot be measured, or the disk has no room for the compressed file.
 pub async fn should_compress_upload(
     folder: &StateFolder,
     connection: &Connection,
@@ -33,7 +33,14 @@ pub async fn should_compress_upload(
         Ok::<_, TaskError>(sample.path())
     };
     let rate = measure_upload_rate(connection, size, write_sample).await?;
-    Ok(rate.is_some_and(|rate| is_compressed_upload_faster(rate, uploads, ratio)))
+    if !rate.is_some_and(|rate| is_compressed_upload_faster(rate, uploads, ratio)) {
+        return Ok(false);
+    }
+    // The compressed file stays until the end of the run, and must leave room for the last snapshot.
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the ratio is between 0 and 1")]
+    let compressed_size = (size as f64 * ratio) as u64;
+    folder.require_space("the compression", compressed_size.saturating_add(size))?;
+    Ok(true)
 }
 
 /// Appends to a file until it has this size. A tunnel that compresses cannot shrink random bytes.

@@ -14,8 +14,9 @@ use tokio::net::unix::pipe;
 /// A database file on a host.
 pub(super) struct RemoteDatabase<'a> {
     pub connection: &'a Connection,
-    /// A script whose last line prints the file.
-    pub script: &'a str,
+    /// Two scripts that print the file: as it is, and through gzip.
+    pub plain_script: String,
+    pub gzip_script: String,
     /// In bytes. No more is accepted.
     pub size: u64,
     /// What messages call the data.
@@ -39,12 +40,12 @@ pub(super) async fn receive_database(
 
 /// Passes the script's output through a pipe to a thread that unpacks, hashes and writes it.
 async fn download(database: &RemoteDatabase<'_>, file: NewSnapshot) -> Result<NewSnapshot, TaskError> {
-    let RemoteDatabase { connection, script, size, .. } = *database;
+    let RemoteDatabase { connection, size, .. } = *database;
     let is_compressed = should_compress_download(connection, size).await?;
-    let filter = if is_compressed { " | gzip -1" } else { "" };
+    let script = if is_compressed { &database.gzip_script } else { &database.plain_script };
     // gzip makes data that does not compress a little larger.
     let max_received = if is_compressed { size + size / 100 } else { size };
-    let stream = connection.stream_secrets("send a file", &format!("{}{filter}\n", script.trim_end())).await?;
+    let stream = connection.stream_secrets("send a file", script).await?;
 
     let (arrived, sender) = io::pipe().map_err(StorageError::Io)?;
     let sender = pipe::Sender::from_owned_fd(sender.into()).map_err(StorageError::Io)?;
@@ -57,11 +58,16 @@ async fn download(database: &RemoteDatabase<'_>, file: NewSnapshot) -> Result<Ne
     });
     let (received, written) = tokio::join!(receive(stream, max_received, sender), writing);
     let written = written?;
-    // A full disk also breaks the pipe. Any other failure of the thread follows from that of the download, if there is one.
-    if !matches!(written, Err(SnapshotError::Write { .. })) {
+    // If the thread fails first, as on a full disk, it breaks the pipe, and has the cause.
+    let has_thread_failed_first = written.is_err() && received.as_ref().is_err_and(is_broken_pipe);
+    if !has_thread_failed_first {
         received?;
     }
     written.map_err(|error| explain_failure(&database.name, &error))
+}
+
+fn is_broken_pipe(error: &TaskError) -> bool {
+    matches!(error, TaskError::Storage(StorageError::Io(source)) if source.kind() == io::ErrorKind::BrokenPipe)
 }
 
 /// Writes a database of at most `size` bytes as a snapshot, and reads the input to its end.

@@ -236,8 +236,13 @@ async fn download_by_function(
     let connection = connections.get(files.host).await?;
     let folder = &workspace.folder;
     let file = if files.is_stored_plain { folder.create_named_temporary()? } else { folder.create_temporary()? };
-    let name = format!("data of {}", files.host.name);
-    let database = RemoteDatabase { connection: &connection, script: &script(files, shell_function), size, name };
+    let database = RemoteDatabase {
+        connection: &connection,
+        plain_script: script(files, shell_function),
+        gzip_script: script(files, &format!("compressed {shell_function}")),
+        size,
+        name: format!("data of {}", files.host.name),
+    };
     receive_database(workspace, database, file).await
 }
 

@@ -74,6 +74,12 @@ replay() {
   in_copy sh -ec 'rm -rf member/wal; stat -c %s member/snap/db'
 }
 
+# compressed FUNCTION: prints the function's output through gzip, and fails if either of the two does.
+compressed() {
+  { sender_status=$({ { "$1"; echo "$?" >&3; } | gzip -1 >&4; } 3>&1); } 4>&1
+  [ "$sender_status" = 0 ]
+}
+
 send() { in_copy cat member/snap/db; }
 database_size() { if [ -e "$MEMBER/snap/db" ]; then as_user "$ACCOUNT" stat -c %s "$MEMBER/snap/db"; else echo 0; fi; }
 send_database() { read_data "$MEMBER/snap/db"; }

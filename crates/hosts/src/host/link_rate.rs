@@ -49,7 +49,8 @@ pub async fn should_compress_download(connection: &Connection, size: u64) -> Res
     }
     let time_download = async |bytes: u64| {
         let text = format!("head -c {bytes} /dev/urandom\n");
-        time_script(connection, Script::read_only(WHAT, &text)).await
+        // Where sudo logs the output, the download is refused anyway, and the samples would only fill that log.
+        time_script(connection, Script::read_only(WHAT, &text).printing_secrets()).await
     };
     let rate = measure_rate(&DOWNLOAD_SAMPLES, size, time_download).await?;
     Ok(rate.is_some_and(is_compressed_download_faster))

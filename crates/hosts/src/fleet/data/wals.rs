@@ -107,7 +107,7 @@ struct NewestWalFile<'a> {
 impl NewestWalFile<'_> {
     /// Whether the file has the name and the parts that were read before.
     async fn begins_with(&self, known: &WalProgress) -> Result<bool, TaskError> {
-        let Some(answer) = self.print_parts(0, known.parts, "sha256sum").await? else { return Ok(false) };
+        let Some(answer) = self.read_through(0, known.parts, "sha256sum").await? else { return Ok(false) };
         let known_digest = HEXLOWER.encode(&known.digest.clone().finalize());
         Ok(answer.file_name == known.file_name && answer.bytes.starts_with(known_digest.as_bytes()))
     }
@@ -143,19 +143,19 @@ impl NewestWalFile<'_> {
 
     /// Downloads one part. The parts are numbered from 0. `None` if there is no such file, or the host's output is malformed.
     async fn download_part(&self, number: usize, is_compressed: bool) -> Result<Option<WalFilePart>, TaskError> {
-        if !is_compressed {
-            return self.print_parts(number, 1, "cat").await;
+        if is_compressed
+            && let Some(compressed) = self.read_through(number, 1, "gzip -1").await?
+            && let Some(part) = decompress_part(compressed)
+        {
+            return Ok(Some(part));
         }
-        let Some(compressed) = self.print_parts(number, 1, "gzip -1").await? else { return Ok(None) };
-        let mut bytes = Vec::new();
-        match gzip::decoder(compressed.bytes.as_slice()).take(PART_SIZE as u64).read_to_end(&mut bytes) {
-            Ok(_) => Ok(Some(WalFilePart { file_name: compressed.file_name, bytes })),
-            Err(_malformed) => Ok(None),
-        }
+        // A failure of gzip must not pass for a missing log, so it also leads here.
+        self.read_through(number, 1, "cat").await
     }
 
-    /// Returns what the shell command `filter` makes of `count` parts. `None` if the host's output is malformed.
-    async fn print_parts(&self, first: usize, count: usize, filter: &str) -> Result<Option<WalFilePart>, TaskError> {
+    /// Has the host pipe `count` parts of the file, from the part `first` on, through the shell command `filter`. Returns the
+    /// command's output, or `None` if the host's answer is malformed.
+    async fn read_through(&self, first: usize, count: usize, filter: &str) -> Result<Option<WalFilePart>, TaskError> {
         let script =
             ReadWalScript { folder: &self.folder, size: &PART_SIZE, part: &first, count: &count, filter: &filter };
         let output = self
@@ -164,6 +164,16 @@ impl NewestWalFile<'_> {
             .await?;
         Ok(parse_wal_part(&output))
     }
+}
+
+/// `None` unless the part is a whole gzip stream.
+fn decompress_part(compressed: WalFilePart) -> Option<WalFilePart> {
+    if compressed.bytes.is_empty() {
+        return None;
+    }
+    let mut bytes = Vec::new();
+    gzip::decoder(compressed.bytes.as_slice()).take(PART_SIZE as u64).read_to_end(&mut bytes).ok()?;
+    Some(WalFilePart { file_name: compressed.file_name, bytes })
 }
 
 /// Parses a line with the file's name, and the bytes in Base64 after it.
@@ -181,6 +191,15 @@ mod tests {
 
     const WITH_LEADER: &[u8] = include_bytes!("../../../../etcd/src/identity/3.5.16.wal");
     const WITHOUT_LEADER: &[u8] = include_bytes!("../../../../etcd/src/identity/3.4.23-without-quorum.wal");
+
+    #[test]
+    fn the_output_of_a_failed_gzip_is_no_part() {
+        let whole = command("sh").args(["-c", "seq 10000 | gzip -1"]).output().unwrap().stdout;
+        for (length, is_part) in [(whole.len(), true), (whole.len() - 1, false), (whole.len() / 2, false), (0, false)] {
+            let compressed = super::WalFilePart { file_name: String::new(), bytes: whole[..length].to_vec() };
+            assert_eq!(super::decompress_part(compressed).is_some(), is_part, "{length} bytes");
+        }
+    }
 
     #[test]
     fn a_wal_head_without_data_says_the_same_as_the_file() {

@@ -9,7 +9,8 @@ const UNLESS_COMPRESSED: &str = " On a slow link, the data is compressed.";
 
 /// Describes the transfers of the restore of a backup. Empty if the restore is resumed, and all hosts have the data.
 pub(super) fn describe_traffic_of_restore(cluster: &Cluster<'_>, restore: &Restore) -> String {
-    if restore.file.is_none() {
+    let has_snapshot_to_send = restore.file.is_some();
+    if !has_snapshot_to_send {
         return String::new();
     }
     let sources = &restore.sources;

@@ -6,6 +6,7 @@ use backup::restore::delete_working_copies;
 use common::error::line;
 use hosts::fleet::TaskError;
 use model::cluster::transfer::OwnCopy;
+use model::host::{HostFacts, Stage};
 use model::inventory::Host;
 
 /// Returns the folder of the copy from which `host` has made the snapshot.
@@ -14,6 +15,11 @@ fn find_working_copy<'a>(snapshot: &'a Opened, host: &Host) -> Option<&'a str> {
         OwnCopy::WorkingCopy { folder, .. } => Some(folder),
         OwnCopy::Backup { .. } => None,
     }
+}
+
+fn has_staged(facts: &HostFacts, snapshot: &Opened) -> bool {
+    let Some(restore) = &facts.restores.last else { return false };
+    restore.stage >= Stage::Staged && restore.record.sha256 == snapshot.contents.sha256
 }
 
 impl Remote<'_> {
@@ -47,7 +53,10 @@ impl Remote<'_> {
         for host in &fleet.inventory.hosts {
             let Some(folder) = find_working_copy(snapshot, host) else { continue };
             let deletion = delete_working_copies(std::slice::from_ref(host), &fleet.connections, &fleet.facts_cache);
-            if let Err(error) = deletion.await {
+            let was_used = fleet.last_facts(host).await.is_some_and(|facts| has_staged(&facts, snapshot));
+            if let Err(error) = deletion.await
+                && !was_used
+            {
                 fleet.warn(&host.name, format!("a copy of the data may be left in {folder}: {}", line(&error)));
             }
         }

@@ -54,9 +54,10 @@ write_snapshot() {
   echo "$3" | base64 -d | as_etcd tee -a work/snapshot >/dev/null
 }
 
-# take_working_copy FOLDER OWNER: prints the database in a copy of the member's data, and deletes that copy.
+# take_working_copy FOLDER OWNER: prints the database in a copy of the member's data, and deletes that copy. An unreadable one
+# goes, too, since the upload that follows needs its space.
 take_working_copy() {
-  if is_root "$2"; then read_file "$1/member/snap/db"; else as_user "$2" cat "$1/member/snap/db"; fi
+  if is_root "$2"; then read_file "$1/member/snap/db" || :; else as_user "$2" cat "$1/member/snap/db" || :; fi
   as_user "$2" rm -rf "$1"
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Upload {
     pub is_compressed: bool,
 }
 
-/// Returns the stored gzip file, or else a new one if that arrives sooner than the `plain` snapshot. The first host decides for all.
+/// Returns the stored gzip file, or else a new one if that arrives sooner than the `plain` snapshot.
 pub(super) async fn prepare_upload(
     context: &TaskContext<'_>,
     restore: &Restore,
@@ -31,6 +31,7 @@ pub(super) async fn prepare_upload(
             None
         })
     };
+    // The tasks of all hosts come here. Only the first one measures and compresses, and the others wait for its result.
     let Some(compressed) = context.fleet.controller.compressed_upload.get_or_init(compress_or_warn).await else {
         return Ok(Upload { path: plain.to_owned(), size: restore.record.size, is_compressed: false });
     };
