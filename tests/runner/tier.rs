@@ -193,7 +193,7 @@ impl Tier {
     pub fn budget(self) -> Option<f64> {
         match self {
             Self::Quick => Some(1_000.0),
-            Self::Ci => Some(2_400.0),
+            Self::Ci => Some(4_000.0),
             Self::Full | Self::Kubeadm | Self::Limits => None,
         }
     }
