@@ -68,7 +68,7 @@ fn list_commands(broken_host: &str, other_host: &str) -> Vec<Printed> {
 /// What the user gets from a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Trial {
-    /// The real run is refused, at once or after a wait in vain.
+    /// The real run is refused, at once or after a timeout.
     Refused,
     /// Its dry run succeeds. The real run may still fail, which no preview can know.
     Accepted,
@@ -144,7 +144,7 @@ async fn is_fulfilled_once_faults_end(original: &Sequence<'_>, twin: &Sequence<'
     twin.runner.fulfils(command, &original.site.borrow(), &twin.site.borrow()).is_ok()
 }
 
-/// An alarm fails the last health check of a command, whatever that has mended before. No single fault leads there.
+/// An alarm fails the last health check of a command, whatever the command has fixed before. No single fault leads there.
 #[test]
 fn beside_an_alarm_a_command_is_advised_if_it_mends_another_fault() {
     let runner = Runner::new();
