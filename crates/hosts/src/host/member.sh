@@ -45,8 +45,8 @@ serves() {
   esac
 }
 
-# hasten_stop: closes connections for which a member that is about to stop would only wait. Runs in the background, and must not
-# keep the script's output open.
+# hasten_stop ROUNDS: closes connections for which a member that is about to stop would only wait. Clients lose theirs after every
+# ROUNDS rounds of 0.05 s. Runs in the background, and must not keep the script's output open.
 hasten_stop() {
   exec >/dev/null 2>&1
   pid=$(systemctl show "$UNIT" -p MainPID --value)
@@ -57,7 +57,7 @@ hasten_stop() {
     if ! listens "$PEER_PORT"; then
       # The member has left the others, and waits up to 1 s for connections that they are opening.
       ss -K state established "( sport = :$PEER_PORT )"
-    elif [ $((round % 20)) = 0 ]; then
+    elif [ $((round % $1)) = 0 ]; then
       # It waits up to 7 s for clients that came back and watch keys.
       ss -K state established "( sport = :${ENDPOINT##*:} )"
       # A former leader has asked every member for its version, and waits for the answer of a host that is gone, up to 15 minutes.
@@ -98,7 +98,10 @@ drain() {
 has_unit() { [ -e "$UNIT_FILE" ] || [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; }
 
 # stop_member: stops the member, without the waits that `hasten_stop` describes.
-stop_member() { stop_dependents; stop_dependents_timer; thaw_unit; hasten_stop & stop_thawed_unit; }
+stop_member() { stop_hastened 20; }
+
+# stop_hastened ROUNDS: the same, with that argument for `hasten_stop`.
+stop_hastened() { stop_dependents; stop_dependents_timer; thaw_unit; hasten_stop "$1" & stop_thawed_unit; }
 
 # install_unit ENABLED: copies the active generation's unit to systemd if it differs, and enables it if ENABLED is empty.
 install_unit() {

@@ -41,7 +41,7 @@ start() {
   if [ -n "$idle" ]; then return; fi
   stop_dependents
   thaw_unit
-  hasten_stop &
+  hasten_stop 20 &
   timeout 20 systemctl stop "$UNIT" || { systemctl kill -s KILL "$UNIT"; timeout 20 systemctl stop "$UNIT"; }
   if [ -d active/drop-ins ]; then reload; fi
   systemctl reset-failed "$UNIT" 2>/dev/null

@@ -33,9 +33,9 @@ disable_own_member() {
 }
 
 # stop_with_others LEADS: stops the member while all others stop. A leader would wait 7 s for a successor that is stopping, so it
-# lets them go first.
+# lets them go first. Without a quorum, no request can finish, so the member does not wait for its clients.
 stop_with_others() {
   if [ -n "$1" ]; then sleep 0.4; fi
-  stop_member
+  stop_hastened 1
   systemctl reset-failed "$UNIT" 2>/dev/null || :
 }

@@ -40,7 +40,7 @@ if ! is_unit_ready_for_restart; then
   thaw_unit
 fi
 drain "$main_pid"
-hasten_stop &
+hasten_stop 20 &
 learner_watch=
 if [ -n "$IS_NEW_LEARNER" ]; then
   restart_learner_if_stalled >/dev/null 2>&1 &
