@@ -23,7 +23,7 @@ pub struct Outcome {
     pub copy: Option<Origin>,
     /// How the outage has ended, if a restore has failed after it stopped a serving cluster.
     pub failed_restore: Option<FailedRestore>,
-    /// Whether a pass has begun after which the log continues no earlier backup.
+    /// Whether the run has to end with a base backup, since a rewind cannot replay the log across one of its passes.
     pub needs_base: bool,
 }
 

@@ -214,9 +214,10 @@ impl RunRecorder {
                 Some((host_exit, message)) => record.ends(now, host_exit, Some(&message)),
                 None => record.ends(now, run_exit, None),
             };
-            writes.push(self.try_to_append(host, end_record));
+            writes.push(async move { self.append_in_time(host, &end_record).await });
         }
-        let _ = tokio::time::timeout(WRITE_LIMIT, join_all(writes)).await;
+        // `history` shows a run without an end as interrupted, which is all that a failed write can cause.
+        join_all(writes).await;
     }
 
     /// Makes this run's record for a host's log, without a result.
@@ -232,13 +233,6 @@ impl RunRecorder {
             record.deploy_begun = Some(unix_millis(self.started));
         }
         record
-    }
-
-    /// Appends a record to the host's log, and ignores any failure.
-    async fn try_to_append(&self, host: &Host, record: Note) {
-        if let Ok(connection) = self.connections.get(host).await {
-            let _ = self.append_record(&connection, &record).await;
-        }
     }
 
     async fn append_record(&self, connection: &Connection, record: &Note) -> Result<(), TaskError> {
