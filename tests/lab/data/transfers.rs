@@ -114,6 +114,8 @@ pub fn a_host_is_not_sent_what_it_has() {
     let refused = site.run(RECOVER).says(&["applying the log"]).never_says(&["is healthy"]);
     cluster.assert_no_working_copy();
     site.lab.read("node03", "chattr -i /etc/etcd 2>/dev/null; umount /etc/etcd 2>/dev/null || :");
+    // The survivor then waits for its quorum, as after a reboot, and answers no call.
+    site.lab.read("node01", "systemctl restart --no-block etcd");
     let (ran, traffic) = measure(site, RECOVER);
     assert!(traffic[0].received < SIZE / 4 && traffic[1].received > SIZE, "{traffic:?}\n{}", refused.report());
     ran.says(&["will cross this machine's link", "from node01, and 2 uploads"]);

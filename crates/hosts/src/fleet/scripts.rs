@@ -55,6 +55,8 @@ common::scripts! {
         "}\nchanges=$(v2_changes)\n",
         "if [ -n \"$changes\" ]; then refuse_logged_output; printf '%s\\n' \"$changes\"; fi\n",
     ];
-    /// Prints one part of the newest WAL file.
+    /// Prints the unit's `SubState`, which is `start` until its process says that it is ready.
+    ReadUnitPhaseScript { unit } = ["systemctl show \"$UNIT\" -p SubState --value\n"];
+    /// Prints parts of the newest WAL file through a filter.
     ReadWalScript { folder, size, part, count, filter } = [UNTRUSTED, include_str!("data/read_wal.sh")];
 }

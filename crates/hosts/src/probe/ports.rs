@@ -101,6 +101,8 @@ pub async fn probe_and_measure(
                 }
                 let state = match connect(fleet, hosts[from], hosts[to], port, patience).await {
                     Ok(stream) if echoes => state_of_listener(stream).await,
+                    // A member answers no client until it is ready, so a request would only run into its time limit.
+                    Ok(_) if port == Port::Client && is_starting(fleet, hosts[to]).await => PortState::Open,
                     Ok(stream) => {
                         // A member that hangs does not answer its own host either.
                         let open = answers_large_request(stream, hosts[to], access).await
@@ -121,6 +123,10 @@ pub async fn probe_and_measure(
     join_all(listeners.into_iter().flatten().map(Held::end)).await;
     probes.extend(attempts);
     (probes, latencies)
+}
+
+async fn is_starting(fleet: &Fleet, host: &Host) -> bool {
+    fleet.last_facts(host).await.is_some_and(|facts| facts.unit.comes_up())
 }
 
 /// Makes sure that something listens on a port of `host`, if possible: the member, or a listener that lives until it is

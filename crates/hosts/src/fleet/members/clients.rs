@@ -1,5 +1,6 @@
 //! Calls to the members, through their hosts' SSH connections or directly.
 
+use super::still_starting::repeat_timeout_if_still_starting;
 use crate::fleet::{Connections, FactsCache, FleetOptions, MemberCredentials, TaskError};
 use crate::host::Connection;
 use common::boxed;
@@ -16,8 +17,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The open connection to one member, if there is one. It lasts over all passes.
-pub(crate) type ClientSlot = Mutex<Option<MemberClient>>;
+/// What a run keeps about its calls to one member. It lasts over all passes.
+pub(crate) type ClientSlot = Mutex<ClientState>;
+
+#[derive(Default)]
+pub(crate) struct ClientState {
+    open_client: Option<MemberClient>,
+    /// The error of the last attempt to connect, if that ran into its time limit.
+    last_timeout: Option<CallError>,
+}
 
 /// Connects to the members of a pass, and keeps one connection to each.
 pub struct MemberClients {
@@ -68,12 +76,21 @@ impl MemberClients {
         let Some(slot) = self.slots.get(&host.name) else {
             return Err(CallError::Ssh(format!("no host `{}`", host.name)));
         };
-        let mut cached_client = slot.lock().await;
-        if let Some(client) = &*cached_client {
+        let mut state = slot.lock().await;
+        if let Some(client) = &state.open_client {
             return Ok(client.clone());
         }
         let ssh = if self.options.direct { None } else { Some(self.open_ssh(host).await?) };
-        let client = match self.connect_anew(ssh.as_ref(), host, access, self.options.call_limit).await {
+        let connected = tokio::select! {
+            biased;
+            connected = self.connect_anew(ssh.as_ref(), host, access, self.options.call_limit) => connected,
+            timeout = repeat_timeout_if_still_starting(ssh.as_ref(), host, state.last_timeout.clone()) => Err(timeout),
+        };
+        state.last_timeout = match &connected {
+            Err(timeout @ CallError::Timeout { .. }) => Some(timeout.clone()),
+            _ => None,
+        };
+        let client = match connected {
             Ok(client) => client,
             // A restore may have fenced the member: it then listens on a private address, hidden from clients. If it is not
             // there either, report the error of its usual address.
@@ -82,7 +99,7 @@ impl MemberClients {
             }
             Err(error) => return Err(error),
         };
-        *cached_client = Some(client.clone());
+        state.open_client = Some(client.clone());
         Ok(client)
     }
 
@@ -136,14 +153,14 @@ impl MemberClients {
     /// Drops the cached connection to the host's member.
     pub(crate) async fn disconnect(&self, host: &Host) {
         if let Some(slot) = self.slots.get(&host.name) {
-            *slot.lock().await = None;
+            slot.lock().await.open_client = None;
         }
     }
 
     /// Drops the cached connections to all members.
     pub(crate) async fn disconnect_all(&self) {
         for slot in self.slots.values() {
-            *slot.lock().await = None;
+            slot.lock().await.open_client = None;
         }
     }
 

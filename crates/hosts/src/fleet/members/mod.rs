@@ -9,3 +9,4 @@ pub mod member_list;
 pub mod peer_hash;
 mod relayed;
 mod status;
+mod still_starting;
