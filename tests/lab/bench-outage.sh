@@ -31,6 +31,7 @@ restore_by_hand() {
 
 # A copy for safety, and then the survivor alone. That gives one voter, and raises no revision.
 recover_by_hand() {
+  touch "$WORK/one-voter"
   tests/lab/lab sh node01 'systemctl stop etcd && cp -a /var/lib/etcd/member /root/safe && sync -f /root/safe &&
     mkdir -p /run/systemd/system/etcd.service.d &&
     printf "[Service]\nUnsetEnvironment=\nEnvironment=ETCD_FORCE_NEW_CLUSTER=true\n" >/run/systemd/system/etcd.service.d/force.conf &&
@@ -39,6 +40,7 @@ recover_by_hand() {
 
 # Returns to three voters after `recover_by_hand`.
 rebuild_cluster() {
+  rm "$WORK/one-voter"
   tests/lab/lab exec node01 sh -c 'rm -r /run/systemd/system/etcd.service.d; systemctl daemon-reload'
   on_each "1 2 3" wipe_member
   took ha restore "$SNAPSHOT" --again --yes-restore bench >/dev/null
@@ -83,17 +85,19 @@ cause_loss() {
     lost) on_each "1 2 3" wipe_member;;
     # The survivor needs a moment to miss its leader.
     recover) on_each "2 3" wipe_member; sleep 3;;
-    *) echo "bench: BENCH_CASES has serving, lost or recover" >&2; exit 2;;
+    # After a reboot, the survivor waits for its quorum, and answers no call.
+    rebooted) on_each "2 3" wipe_member; tests/lab/lab exec node01 systemctl restart --no-block etcd; sleep 10;;
+    *) echo "bench: BENCH_CASES has serving, lost, recover or rebooted" >&2; exit 2;;
   esac
 }
 
 # outage_case CASE ROUNDS
 outage_case() {
   local our_gaps=() our_times=() their_gaps=() their_times=() words=(restore "$SNAPSHOT" --again) by_hand=restore_by_hand round
-  if [ "$1" = recover ]; then words=(recover) by_hand=recover_by_hand; fi
+  if [ "$1" = recover ] || [ "$1" = rebooted ]; then words=(recover) by_hand=recover_by_hand; fi
   : >"$WORK/memory"
   for round in $(seq "$2"); do
-    if [ "$1" = recover ] && [ "$round" != 1 ]; then rebuild_cluster; fi
+    if [ -e "$WORK/one-voter" ]; then rebuild_cluster; fi
     cause_loss "$1"
     time_outage our_gaps our_times measured_ha "${words[@]}" --yes-restore bench
     discard_old_data
@@ -113,11 +117,10 @@ outage() {
   tar -xzf "$ARCHIVE" -C "$WORK" --strip-components=1
   inventory 3 | sed "s|^etcd:.*|etcd: { version: $VERSION, settings: { quota-backend-bytes: 8GiB } }|" >"$WORK/bench.yaml"
   took ha deploy >/dev/null
-  objects "${BENCH_KEYS:-$default_keys}"
+  objects "${BENCH_KEYS:-$default_keys}" ${BENCH_RANDOM:+random}
   took ha backup --to "$WORK/backups" >/dev/null
   SNAPSHOT=$(echo "$WORK"/backups/*.db)
   echo "database: $(($(stat -c %s "$SNAPSHOT") / 1000000)) MB, link: ${BENCH_LINK:-local}"
   link
-  # The recovery by hand leaves one voter, so that case comes last.
-  for case in ${BENCH_CASES:-serving lost recover}; do outage_case "$case" "$1"; done
+  for case in ${BENCH_CASES:-serving lost recover rebooted}; do outage_case "$case" "$1"; done
 }

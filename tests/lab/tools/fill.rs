@@ -1,7 +1,8 @@
-//! Fills a cluster with made-up objects of Kubernetes: `fill ADDRESS PKI_FOLDER KEYS [bare]`. For `tests/lab/bench`.
+//! Fills a cluster with made-up objects of Kubernetes: `fill ADDRESS PKI_FOLDER KEYS [bare|random]`. For `tests/lab/bench`.
 //!
 //! Each key takes about 4 kB of the database. Nine of ten are JSON with random IDs, and the others are secrets of random bytes.
 //! Each run writes the same keys and owners with other values. With `bare`, the objects have only their metadata.
+//! With `random`, the values are random bytes that fill their pages, so the database does not compress.
 
 use data_encoding::{BASE64, HEXLOWER};
 use etcd::api::MemberAddress;
@@ -12,20 +13,30 @@ use rpc::{Access, GuardedPut, MemberClient};
 use std::time::Duration;
 
 const PER_TRANSACTION: usize = 100;
+const RANDOM_VALUE_BYTES: usize = 3900;
 const KINDS: [&str; 4] = ["pods", "replicasets", "deployments", "statefulsets"];
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
     let is_bare = words.pop_if(|last| last == "bare").is_some();
-    let [address, pki, keys] = &words[..] else { return Err("usage: fill ADDRESS PKI_FOLDER KEYS [bare]".into()) };
+    let is_random = words.pop_if(|last| last == "random").is_some();
+    let [address, pki, keys] = &words[..] else {
+        return Err("usage: fill ADDRESS PKI_FOLDER KEYS [bare|random]".into());
+    };
     let read = |name: &str| std::fs::read_to_string(format!("{pki}/{name}.pem"));
     let access = Access { ca: read("ca")?, certificate: read("admin")?, key: read("admin-key")?.into(), login: None };
     let member = MemberAddress::new(address, address, 2379);
     let client = MemberClient::direct(&member, &access, Duration::from_secs(60)).await?;
     let write = |batch: usize| {
-        client
-            .put_guarded((0..PER_TRANSACTION).map(|number| object(batch * PER_TRANSACTION + number, is_bare)).collect())
+        let numbers = batch * PER_TRANSACTION..(batch + 1) * PER_TRANSACTION;
+        let mut puts: Vec<GuardedPut> = numbers.map(|number| object(number, is_bare)).collect();
+        if is_random {
+            for put in &mut puts {
+                put.value = random(RANDOM_VALUE_BYTES);
+            }
+        }
+        client.put_guarded(puts)
     };
     let writes = futures::stream::iter(0..keys.parse::<usize>()? / PER_TRANSACTION).map(write).buffer_unordered(4);
     Ok(writes.try_for_each(async |_| Ok(())).await?)
