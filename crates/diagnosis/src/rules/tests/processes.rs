@@ -141,7 +141,7 @@ fn a_member_that_was_killed_once_is_started() {
     let killed = unit("failed", "failed", 0).with(|facts| {
         facts.unit.result = "signal".into();
         facts.unit.exit_status = 9;
-        facts.unit.ready_at = facts.unit.started_at + 1;
+        (facts.unit.started_at, facts.unit.ready_at) = (5, 6);
     });
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(killed)]));
     assert_eq!(kinds(&explanation), [("node03", "killed")]);

@@ -202,7 +202,13 @@ fn the_states_of_a_unit() {
         ("inactive", "dead", "success", 0, (false, false, false, true)),
         ("inactive", "dead\nunit Job=812", "success", 0, (false, false, false, false)),
         ("failed", "failed", "start-limit-hit", 0, (false, false, true, false)),
-        ("failed", "failed", "timeout\nunit ActiveEnterTimestampMonotonic=5", 0, (false, false, false, true)),
+        (
+            "failed",
+            "failed",
+            "timeout\nunit ExecMainStartTimestampMonotonic=4\nunit ActiveEnterTimestampMonotonic=5",
+            0,
+            (false, false, false, true),
+        ),
         ("failed", "failed", "timeout", 0, (false, false, true, false)),
         ("", "", "", 0, (false, false, false, true)),
     ] {

@@ -234,7 +234,7 @@ const NO_MEMBER_RUNS: &str = "no member runs, so their data cannot be compared o
 fn unanswered() -> Vec<Case> {
     let killed = |facts: &mut HostFacts| {
         crash(facts);
-        facts.unit.ready_at = facts.unit.started_at.max(1);
+        (facts.unit.started_at, facts.unit.ready_at) = (5, 6);
     };
     // Its first start is not complete, and its WAL has no entry from a leader.
     let bootstrap = |facts: &mut HostFacts| {
