@@ -3,6 +3,7 @@
 pub(super) mod escapes;
 pub(super) mod events;
 mod keys;
+mod overwritten;
 mod put_back;
 pub(super) mod replay_flags;
 mod rewind;

@@ -266,7 +266,7 @@ impl Run<'_> {
         if found.unseen.is_none() {
             let when = if matches!(self.pick, Pick::List | Pick::Newest) { "" } else { " then" };
             output.err(&format!("no key was deleted{when}{}\n", described(&self.selection)));
-            output.err("the ends of leases and of pods do not count; `etcd-ha backup timeline` shows those, and overwritten keys\n");
+            output.err("the ends of leases and of pods do not count; `etcd-ha backup timeline` shows those; with `--prefix`, also overwritten keys\n");
         }
         if !found.remainders.is_empty() {
             self.report_absent_keys(found, self.summary_without_keys(found))?;

@@ -149,7 +149,7 @@ impl Sim<'_> {
         let writes = Arc::new(Writes::new(File::open("/dev/null").unwrap(), 1, 3, self.stop.subscribe()));
         let mut plan = Plan::default();
         plan.transactions.push(vec![0]);
-        PutBack { plan, revision: 1, writes }
+        PutBack { plan, revision: 1, writes, added: Default::default() }
     }
 
     async fn open(&self, origin: &Origin) -> Result<Snapshot, TaskError> {

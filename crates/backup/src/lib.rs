@@ -27,7 +27,7 @@ pub use catalog::{Catalog, Listing, Stored, member_folders};
 pub use choose::LATEST;
 pub use etcd::snapshot::manifest::{Manifest, Proof};
 pub use keys::{Difference, Differences, KeyStream, Selection};
-pub use put_back::{Fate, Plan, PutBack, Values, Wanted};
+pub use put_back::{AddedKeys, Fate, Plan, PutBack, Values, Wanted};
 pub use restore::Stakes;
 pub use snapshot::{Opened, check_version};
 pub use workspace::{Notice, Notifier, StateFolder, Workspace};

@@ -71,7 +71,23 @@ impl MemberClient {
         revision: i64,
         limit: usize,
     ) -> Result<Vec<KeyValue>, CallError> {
+        self.read_range(start, GetOptions::new().with_range(end).with_revision(revision).with_limit(limit as i64)).await
+    }
+
+    /// The same without the values.
+    #[boxed]
+    pub async fn page_without_values(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        revision: i64,
+        limit: usize,
+    ) -> Result<Vec<KeyValue>, CallError> {
         let options = GetOptions::new().with_range(end).with_revision(revision).with_limit(limit as i64);
+        self.read_range(start, options.with_keys_only()).await
+    }
+
+    async fn read_range(&self, start: &[u8], options: GetOptions) -> Result<Vec<KeyValue>, CallError> {
         let mut kv = self.client.kv_client().max_decoding_message_size(MAX_ANSWER);
         Ok(self
             .for_reads()

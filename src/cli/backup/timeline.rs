@@ -12,7 +12,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::backup::Selection;
 use etcd_ha::backup::rewind::Overwrite;
-use etcd_ha::backup::rewind::{Actor, Column, Deletion, Timeline};
+use etcd_ha::backup::rewind::{Actor, Column, Deletion, KeyWrite, Timeline};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{Symbols, count, json, one_line};
 use serde_json::{Value, json};
@@ -20,6 +20,8 @@ use serde_json::{Value, json};
 /// The text has so many of the largest deletions, and so many of the newest deletions and overwrites.
 const LARGEST: usize = 7;
 const NEWEST: usize = 3;
+/// With `--prefix`, it also has so many single writes.
+const LAST_WRITES: usize = 5;
 
 #[derive(Debug, Args)]
 pub(super) struct ShowTimeline {
@@ -57,11 +59,12 @@ impl ShowTimeline {
         context.print(&shown.collect::<Vec<_>>().join(if context.is_json() { "" } else { "\n" }))?;
 
         let has_deletions = timelines().any(|timeline| !timeline.deletions.is_empty());
-        let has_events = has_deletions || timelines().any(|timeline| !timeline.overwrites.is_empty());
+        let has_writes = timelines().any(|timeline| !timeline.last_writes.is_empty());
+        let has_events = has_deletions || has_writes || timelines().any(|timeline| !timeline.overwrites.is_empty());
         match past.unseen {
             Some(unseen) if unseen.is_fixable || !has_events => return Err(TaskError::from(unseen).into()),
             Some(unseen) => context.output.warn(&one_line(&TaskError::from(unseen).to_string())),
-            None if has_deletions || context.is_json() => {}
+            None if has_deletions || has_writes || context.is_json() => {}
             None => context.print(&format!("no key was deleted{}\n", described(&selection)))?,
         }
         Ok(ExitStatus::Done)
@@ -94,6 +97,12 @@ impl Commands<'_> {
             ),
         ]
     }
+
+    /// The commands that give a key the value that it had before this write.
+    fn revert_write(&self, write: &KeyWrite) -> [String; 2] {
+        let prefix = write.key.clone();
+        self.revert(&Overwrite { first: write.revision, last: write.last_revision_of_key, keys: 1, prefix })
+    }
 }
 
 fn as_json(timeline: &Timeline, commands: &Commands<'_>) -> Value {
@@ -107,10 +116,12 @@ fn as_json(timeline: &Timeline, commands: &Commands<'_>) -> Value {
         json!({ "first_revision": one.first, "last_revision": one.last, "keys": one.keys, "prefix": escape(&one.prefix),
             "commands": commands.revert(one) })
     };
+    let write = |one: &KeyWrite| json!({ "revision": one.revision, "key": escape(&one.key), "commands": commands.revert_write(one) });
     json!({ "v": 1, "first_revision": timeline.first, "last_revision": timeline.last, "replayed_from": timeline.replayed_from,
         "since": time(timeline.start.time), "base": timeline.base, "confirmed_by": timeline.confirmed_by,
         "activity": timeline.columns.iter().map(column).collect::<Value>(),
         "overwrites": timeline.overwrites.iter().map(overwrite).collect::<Value>(),
+        "last_writes": timeline.last_writes.iter().map(write).collect::<Value>(),
         "deletions": timeline.deletions.iter().map(deletion).collect::<Value>() })
 }
 
@@ -168,10 +179,32 @@ fn text(timeline: &Timeline, commands: &Commands<'_>, symbols: Symbols) -> Strin
             format!("{what}\n  {rewind}\n  then, to undo these writes, but no later ones:\n  {put_back}\n"),
         ));
     }
+    let single_writes = list_writes_outside_bursts(timeline);
+    for write in single_writes.iter().take(LAST_WRITES) {
+        events.push((write.revision, describe_write(write, commands)));
+    }
     events.sort();
     text.extend(events.into_iter().map(|(_, lines)| lines));
-    if timeline.deletions.len() > LARGEST + NEWEST || timeline.overwrites.len() > NEWEST {
+    if timeline.deletions.len() > LARGEST + NEWEST
+        || timeline.overwrites.len() > NEWEST
+        || single_writes.len() > LAST_WRITES
+    {
         text += "smaller and older events are left out; `--prefix` and `--namespace` narrow the search, and `-o json` has more\n";
     }
     text
+}
+
+/// Lists the last writes that are no part of a burst in the text, the newest first.
+fn list_writes_outside_bursts(timeline: &Timeline) -> Vec<&KeyWrite> {
+    let is_in_burst = |write: &KeyWrite| {
+        let mut bursts = timeline.overwrites.iter().take(NEWEST);
+        bursts.any(|burst| (burst.first..=burst.last).contains(&write.revision) && write.key.starts_with(&burst.prefix))
+    };
+    timeline.last_writes.iter().filter(|write| !is_in_burst(write)).collect()
+}
+
+fn describe_write(write: &KeyWrite, commands: &Commands<'_>) -> String {
+    let [rewind, put_back] = commands.revert_write(write).map(|line| one_line(&line));
+    let what = format!("revision {}: `{}` overwritten", write.revision, escape(&write.key));
+    format!("{what}\n  {rewind}\n  then, to return to the value before that write:\n  {put_back}\n")
 }

@@ -1,6 +1,7 @@
 //! What `backup put-back` and `undelete` share: the plan, the question, and the writes.
 
 use super::escapes::escape;
+use super::overwritten::{describe_added_keys, describe_overwritten_keys};
 use super::selection::{by_group, described};
 use crate::cli::backups::tell;
 use crate::cli::context::Context;
@@ -175,7 +176,7 @@ impl User for Reviewer<'_> {
     fn tell(&self, remark: &Remark) {
         match remark {
             Remark::PutBack(planned) => {
-                _ = self.shown.set(show(self.context, &planned.plan, &self.wanted).map(|()| planned.clone()))
+                _ = self.shown.set(show(self.context, planned, &self.wanted).map(|()| planned.clone()))
             }
             Remark::Clients(_) => {}
             Remark::Note(text) => self.context.output.err(text),
@@ -246,12 +247,18 @@ fn name_unwritten_keys(context: &Context, planned: &etcd_ha::backup::PutBack) ->
 }
 
 /// Prints the counts or, as JSON, each key's fate.
-fn show(context: &Context, plan: &Plan, wanted: &Wanted) -> Result<(), Error> {
+fn show(context: &Context, planned: &etcd_ha::backup::PutBack, wanted: &Wanted) -> Result<(), Error> {
+    let plan = &planned.plan;
     let column = |fate: Fate| FATES.iter().position(|(other, ..)| *other == fate).unwrap_or_default();
     if context.is_json() {
         for (key, fate) in plan.keys() {
             let line =
                 json!({ "v": 1, "key": BASE64.encode(key), "state": FATES[column(fate)].1, "writes": fate.writes() });
+            context.print(&json(&line))?;
+        }
+        for (revision, key) in &planned.added.oldest {
+            let line =
+                json!({ "v": 1, "key": BASE64.encode(key), "state": "added", "writes": false, "revision": revision });
             context.print(&json(&line))?;
         }
     } else {
@@ -269,7 +276,12 @@ fn show(context: &Context, plan: &Plan, wanted: &Wanted) -> Result<(), Error> {
             (keys > 0).then(|| format!("{} {words}\n", count(keys, "key")))
         });
         let table = by_group(&FATES.map(|(_, name, _)| name), keys);
-        context.print(&(table + &counts.collect::<String>()))?;
+        // The table above has the objects of Kubernetes.
+        let is_plain_key = |key: &[u8]| wanted.selection.registry.group(key).is_none();
+        let overwritten = plan.keys().filter(|(key, fate)| *fate == Fate::Overwrite && is_plain_key(key));
+        let overwritten: Vec<&[u8]> = overwritten.map(|(key, _)| key).collect();
+        let key_lists = describe_overwritten_keys(&overwritten) + &describe_added_keys(&planned.added);
+        context.print(&(table + &key_lists + &counts.collect::<String>()))?;
     }
     plan.warnings().for_each(|warning| context.output.warn(&visible(&warning)));
     Ok(())

@@ -1,5 +1,6 @@
 //! Compares keys of a backup with the running cluster, and prepares their return.
 
+mod added;
 mod encryption;
 mod entries;
 mod keys;
@@ -9,6 +10,7 @@ mod related;
 mod sides;
 mod source;
 
+pub use added::AddedKeys;
 pub use plan::{Fate, Plan};
 pub use prepare::plan_put_back;
 
@@ -55,6 +57,8 @@ pub struct PutBack {
     /// The revision with which the backup was compared.
     pub revision: i64,
     pub writes: Arc<Writes>,
+    /// Only looked for before the values of a backup overwrite those with a prefix.
+    pub added: AddedKeys,
 }
 
 impl PutBack {

@@ -1,5 +1,6 @@
 //! Reads both sides of a put-back, plans it, and prepares its transactions.
 
+use super::added::{AddedKeys, find_added_keys};
 use super::entries::Entry;
 use super::plan::{Plan, Scene};
 use super::related::download_related_keys;
@@ -66,14 +67,26 @@ pub async fn plan_put_back(
         plan.warnings.extend(warning);
     }
 
+    let mut added = AddedKeys::default();
+    // A namespace has its keys in every folder of Kubernetes, and its controllers add some all the time.
+    if wanted.overwrite && backup_revision.is_some() && wanted.selection.namespace.is_none() {
+        let searching = find_added_keys(&live, &source.selected, &wanted.selection.prefix);
+        match workspace.notifier.show_waiting("looking for added keys", searching).await {
+            Ok(found) => added = found,
+            Err(error) => workspace
+                .notifier
+                .warn(format!("the keys that the backup lacks are not listed: {}", common::error::line(&error))),
+        }
+    }
+
     let empty_queue = create_write_queue(&workspace.folder, &source.selected, &plan, stop)?;
     if is_dry_run {
-        return Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(empty_queue) }));
+        return Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(empty_queue), added }));
     }
     let registry = wanted.selection.registry.clone();
     let QueuedPlan { plan, writes } =
         fill_write_queue(workspace, plan, empty_queue, source, live_versions, registry).await?;
-    Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes) }))
+    Ok(Some(PutBack { plan, revision: live.revision, writes: Arc::new(writes), added }))
 }
 
 /// Reads the selected keys with their old values, from a backup or from what `undelete` has collected.

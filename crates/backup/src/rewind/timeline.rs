@@ -3,6 +3,7 @@
 use super::bursts::is_churn;
 use super::bursts::{Actor, Bursts, Deletion, Origin};
 use super::bursts::{first_part, is_mark};
+use super::last_writes::{KeyWrite, LastWrites};
 use super::logs::{Chain, Search};
 use super::marks::Marks;
 use super::overwrites::{Overwrite, Overwrites};
@@ -46,6 +47,8 @@ pub struct Timeline {
     pub deletions: Vec<Deletion>,
     /// The newest first.
     pub overwrites: Vec<Overwrite>,
+    /// The newest first. Empty unless the keys are selected by a prefix.
+    pub last_writes: Vec<KeyWrite>,
 }
 
 /// Entries that were applied together, up to this index and revision. The log does not show which entry made a revision, so a step
@@ -93,6 +96,7 @@ impl Timeline {
     ) -> Result<Self, SnapshotError> {
         let registry = &selection.registry;
         let (mut bursts, mut overwrites) = (Bursts::new(registry.clone(), search), Overwrites::default());
+        let mut last_writes = LastWrites::default();
         keys.changes(self.first, |revision, one, location| {
             let (key, is_put) = (&one.key, location.is_some());
             let (is_selected, at) =
@@ -104,6 +108,7 @@ impl Timeline {
                 *if is_put { &mut column.written } else { &mut column.deleted } += 1;
             }
             if !is_put {
+                last_writes.forget_key(key);
                 let step = steps.get(steps.partition_point(|step| step.revision < revision));
                 return bursts.delete(
                     revision,
@@ -114,6 +119,10 @@ impl Timeline {
             }
             let is_mark = is_mark(registry, key, &one.value);
             bursts.put(revision, one.create_revision, key, is_mark);
+            let is_overwrite = one.create_revision != revision;
+            if is_selected && is_overwrite && !is_mark && one.lease == 0 && !selection.prefix.is_empty() {
+                last_writes.add_overwrite(revision, key);
+            }
             let object = registry.read(key);
             if is_selected
                 && !is_mark
@@ -124,7 +133,12 @@ impl Timeline {
                 overwrites.put(revision, one.create_revision, key, scope);
             }
         })?;
-        Ok(Self { deletions: bursts.finish(), overwrites: overwrites.finish(), ..self })
+        Ok(Self {
+            deletions: bursts.finish(),
+            overwrites: overwrites.finish(),
+            last_writes: last_writes.finish(),
+            ..self
+        })
     }
 }
 

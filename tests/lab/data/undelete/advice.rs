@@ -1,7 +1,7 @@
 //! Accidents that one `undelete` cannot undo. Its last lines have to lead to the rest.
 
 use super::{follow_advice, one_member};
-use crate::site::{Inventory, Site};
+use crate::site::{Inventory, Ran, Site};
 use crate::terminal::Terminal;
 use crate::writer::connect;
 use etcd_client::{Client, DeleteOptions, GetOptions, PutOptions};
@@ -149,6 +149,41 @@ fn new_values_and_an_ended_lease(site: &Site, app: &mut App) {
     assert_eq!(app.values("/db/"), ["tuned\x1b", "second", "first"]);
 }
 
+/// Runs a `rewind` and the `put-back` after it, as `timeline` has printed them below the line with `event`.
+fn undo_event(site: &Site, timeline: &Ran, event: &str) -> Ran {
+    let lines = timeline.stdout.lines().skip_while(|line| !line.contains(event));
+    let commands: Vec<&str> = lines.filter_map(|line| line.strip_prefix("  etcd-ha ")).take(2).collect();
+    assert_eq!(commands.len(), 2, "{}", timeline.report());
+    site.run_printed_line(commands[0]).exits(0);
+    site.run_printed_line(&format!("{} --yes", commands[1])).exits(0)
+}
+
+fn overwritten_values(site: &Site, app: &mut App) {
+    app.put("/cfg/db-url", "right", 0);
+    let first_accident = app.put("/cfg/db-url", "wrong", 0);
+    app.fill("/other/", 5, 0);
+    app.put("/cfg/db-url", "worse", 0);
+    let timeline = site.run("backup timeline --prefix /cfg/db-url").exits(0).never_says(&["no key was deleted"]);
+    undo_event(site, &timeline, &format!("revision {first_accident}: "));
+    assert_eq!(app.values("/cfg/db-url"), ["right"]);
+
+    app.fill("/shop/conf/", 20, 0);
+    app.put("/shop/price", "1", 0);
+    app.fill("/other/", 40, 0);
+    for number in 0..21 {
+        app.put(&format!("/shop/conf/{number:02}"), "wrong", 0);
+    }
+    app.put("/shop/price", "2", 0);
+    let timeline = site.run("backup timeline --prefix /shop/").exits(0);
+    undo_event(site, &timeline, "keys with the prefix").says(&[
+        "/shop/conf/  20",
+        "outside /shop/conf/:\n  /shop/price\n",
+        "left in place",
+        "  /shop/conf/20 ",
+    ]);
+    assert_eq!(app.values("/shop/conf/")[..20], ["old"; 20]);
+}
+
 fn a_compaction_within_a_pause(site: &Site, app: &mut App) {
     app.lose_three_folders("/split/early-", 0);
     app.compact();
@@ -190,6 +225,7 @@ pub fn the_printed_commands_bring_back_every_key() {
     jobs_and_an_expiry_after_the_accident(&site, &mut app);
     choices_at_a_terminal(&site, &mut app);
     new_values_and_an_ended_lease(&site, &mut app);
+    overwritten_values(&site, &mut app);
     a_compaction_within_a_pause(&site, &mut app);
     values_that_are_too_large(&site, &mut app);
 }
