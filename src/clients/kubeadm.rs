@@ -67,6 +67,10 @@ pub fn configuration(inventory: &Inventory, name: &ClientName, control_plane: Op
         comment = copies(inventory, name, "every control-plane node, readable by root", [CA, CERTIFICATE, KEY]);
         files = format!("    caFile: {CA}\n    certFile: {CERTIFICATE}\n    keyFile: {KEY}\n");
     }
+    if inventory.hosts.iter().any(|host| host.paths.data == "/var/lib/etcd") {
+        comment +=
+            "# `kubeadm reset` empties /var/lib/etcd. Give a member on a Kubernetes node another `paths.data`.\n";
+    }
     let endpoints: String = inventory.hosts.iter().map(|host| format!("      - {}\n", client_url(host))).collect();
     format!(
         "{comment}apiVersion: kubeadm.k8s.io/v1beta4 # v1beta3 before Kubernetes 1.31\n\
@@ -109,6 +113,7 @@ mod tests {
 #   prod.pki/clients/c.pem      /etc/kubernetes/pki/apiserver-etcd-client.crt
 #   prod.pki/clients/c-key.pem  /etc/kubernetes/pki/apiserver-etcd-client.key
 # To test them: `etcd-ha etcdctl -i prod.yaml --client c endpoint health`
+# `kubeadm reset` empties /var/lib/etcd. Give a member on a Kubernetes node another `paths.data`.
 apiVersion: kubeadm.k8s.io/v1beta4 # v1beta3 before Kubernetes 1.31
 kind: ClusterConfiguration
 controlPlaneEndpoint: \"k8s.example:6443\"
