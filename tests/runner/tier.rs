@@ -24,6 +24,7 @@ const CI: &[&str] = &[
     "change::members_are_restarted_stopped_started_and_rolled_back",
     "check::check_finds",
     "clients::prometheus",
+    "clues::the_changed_file_of_our",
     "compression::the_job",
     "control_plane::a_put_back_spares",
     "copies::a_password",

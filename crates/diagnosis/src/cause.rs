@@ -12,7 +12,7 @@ use crate::fitness::Objection;
 use crate::refusal::{
     AdoptionObstacle, BackupObstacle, CertificateObstacle, ChangeObstacle, ConnectionObstacle, RestoreObstacle,
 };
-use common::text::human_bytes;
+use common::text::{count, human_bytes};
 use etcd::api::CallError;
 use etcd::identity::ClusterId;
 use etcd::signature::Signature;
@@ -63,6 +63,8 @@ pub enum Cause {
     SmallMtu,
     #[error("the network between the members' hosts is interrupted")]
     BrokenLink,
+    #[error("other hosts do not reach the client port of {}, so clients may not either", .hosts.join(", "))]
+    ClientPortClosed { hosts: Vec<String> },
 
     // The unit and the files.
     #[error("no member is deployed on this host")]
@@ -73,18 +75,18 @@ pub enum Cause {
     UnitMasked { unit: String },
     #[error("systemd cannot read the unit or one of its drop-ins")]
     UnitInvalid,
-    #[error("a drop-in has systemd start another program instead of the member's")]
+    #[error("a drop-in replaces the command that starts the member")]
     ProgramReplaced,
     #[error("do not restart it: something has replaced the unit of etcd-ha, so its next start may run an older etcd")]
     UnitRewritten,
     #[error("only its data is left, as after `etcd-ha destroy`")]
     OnlyDataLeft,
-    #[error("its configuration or release is missing")]
+    #[error("its configuration or release is missing or damaged")]
     FilesMissing,
     #[error("the member serves, but the files for its next start are missing")]
     ServesWithoutFiles,
-    #[error("etcd's user, `{USER}`, may not open {path}")]
-    NoPermission { path: String },
+    #[error("etcd's user{} may not open {path}", if *.has_our_unit { format!(", `{USER}`,") } else { String::new() })]
+    NoPermission { path: String, has_our_unit: bool },
     #[error("etcd runs, but a reboot would not start it")]
     NotEnabled,
     #[error("a second manifest defines the pod of etcd or of the API server")]
@@ -215,6 +217,8 @@ pub enum Cause {
     QuorumUnknown,
     #[error("the members have a quorum, but only {serving} of {voters} serve this machine")]
     TooFewServe { serving: usize, voters: usize },
+    #[error("{} has skipped etcd 3.{skipped_minor}, and the members with the older version crash on what it has written", .hosts.join(", "))]
+    SkippedVersion { hosts: Vec<String>, skipped_minor: u64 },
     #[error("{summary}")]
     Unexplained { summary: String },
 
@@ -278,6 +282,9 @@ pub enum Cause {
     NearQuota(Vec<(String, u64)>),
     #[error("it differs from the inventory: {}", .0.join("; "))]
     Drift(Vec<String>),
+    /// What a deploy would change.
+    #[error("drift: etcd's users differ from the inventory; a deploy would {}", summarize(.0))]
+    UserDrift(Vec<String>),
     #[error("the member did not answer at the adoption, so the inventory only guesses its options")]
     OptionsGuessed,
     #[error("{host} has an etcd that etcd-ha did not set up; `etcd-ha adopt` writes an inventory for it")]
@@ -362,6 +369,15 @@ fn state_of_rotation(stage: Stage) -> &'static str {
     }
 }
 
+/// Joins the first few changes, and counts the others.
+fn summarize(changes: &[String]) -> String {
+    const SHOWN: usize = 4;
+    if changes.len() <= SHOWN {
+        return changes.join("; ");
+    }
+    format!("{}; and make {}", changes[..SHOWN].join("; "), count(changes.len() - SHOWN, "more change"))
+}
+
 fn shares(members: &[(String, u64)]) -> String {
     members.iter().map(|(name, percent)| format!("{name} ({percent} %)")).collect::<Vec<_>>().join(", ")
 }
@@ -383,6 +399,8 @@ impl Cause {
             Self::FirewallRuleMissing | Self::FirewallChanged => "firewall",
             Self::SmallMtu => "mtu",
             Self::BrokenLink => "broken-link",
+            Self::ClientPortClosed { .. } => "client-port-closed",
+            Self::SkippedVersion { .. } => "skipped-version",
             Self::NotSetUp | Self::UnitMissing | Self::OnlyDataLeft | Self::NotJoinedYet => "not-set-up",
             Self::UnitMasked { .. } => "masked",
             Self::UnitInvalid => "bad-unit",
@@ -455,7 +473,7 @@ impl Cause {
             Self::ClockSkew => "clock",
             Self::LittleSpace => "little-space",
             Self::NearQuota(_) => "near-quota",
-            Self::Drift(_) => "drift",
+            Self::Drift(_) | Self::UserDrift(_) => "drift",
             Self::OptionsGuessed => "unread",
             Self::NotAdopted { .. } => "not-adopted",
             Self::RolledBack => "rolled-back",

@@ -1,16 +1,19 @@
 //! The findings of `explain`, as text and as JSON.
 
 use super::cause::Cause;
+use super::clues::Clues;
 use super::finding::{Finding, Severity};
 use super::manual_step::ManualStep;
 use super::observation::{Observation, Quorum};
 use super::remedy::Remedy;
+use super::unexamined::list_unexamined;
 use crate::slow;
 use crate::slow::{Evidence, Timeline};
 use common::error::Explain as _;
 use common::text::{Style, one_line, wrap};
 use model::cluster::health::Verdict;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// Below a time line, only so many notices have more than their headlines, so that all fits on a screen.
 const FULL_NOTICES: usize = 4;
@@ -35,6 +38,25 @@ pub struct Explanation {
     file: String,
     /// What is known about the period that the user has asked for.
     pub past: Option<Evidence>,
+    /// The evidence for the first fault of each member that does not serve, by the index of that finding.
+    clues: BTreeMap<usize, Clues>,
+    /// What the findings say nothing about.
+    unexamined: Vec<String>,
+}
+
+/// Collects the evidence for the first finding of each host that has some.
+fn collect_clues(observation: &Observation<'_>, findings: &[Finding]) -> BTreeMap<usize, Clues> {
+    let mut clues_by_index = BTreeMap::new();
+    let mut hosts_with_clues = Vec::new();
+    for (index, finding) in findings.iter().enumerate() {
+        if !hosts_with_clues.contains(&finding.host())
+            && let Some(clues) = Clues::of(observation, finding)
+        {
+            clues_by_index.insert(index, clues);
+            hosts_with_clues.push(finding.host());
+        }
+    }
+    clues_by_index
 }
 
 /// The state of the cluster in one line.
@@ -75,6 +97,8 @@ impl Explanation {
         });
         Self {
             summary: summary(observation, &findings),
+            clues: collect_clues(observation, &findings),
+            unexamined: list_unexamined(observation, &findings),
             findings,
             file: observation.cluster.inventory.shell_path(),
             past: None,
@@ -89,10 +113,14 @@ impl Explanation {
         Self { past: Some(evidence), ..Self::of(observation, self.findings) }
     }
 
-    /// Adds a slowness that is going on.
+    /// Adds a slowness that is going on, and recent crashes.
     #[must_use]
     pub fn with_present(mut self, observation: &Observation<'_>, evidence: &Evidence) -> Self {
-        self.findings.extend(slow::ongoing(evidence, &self.file, !self.is_healthy()));
+        let faulty_hosts: Vec<&str> =
+            self.findings.iter().filter(|finding| finding.is_fault()).filter_map(Finding::host).collect();
+        let mut notices = slow::ongoing(evidence, &self.file, !self.is_healthy());
+        notices.extend(slow::list_past_crashes(evidence, &self.file, &faulty_hosts));
+        self.findings.extend(notices);
         Self::of(observation, self.findings)
     }
 
@@ -125,7 +153,14 @@ impl Explanation {
             text.push('\n');
             text += &self.render(finding, number, columns, style);
         }
-        if brief.is_empty() { text } else { format!("{text}\n{brief}`-v` shows the evidence of all findings\n") }
+        if !brief.is_empty() {
+            text += &format!("\n{brief}`-v` shows the evidence of all findings\n");
+        }
+        if !self.unexamined.is_empty() {
+            text += &indented("not examined: ", &one_line(&self.unexamined.join("; ")), columns).join("\n");
+            text.push('\n');
+        }
+        text
     }
 
     /// The report and its evidence as one JSON document.
@@ -136,6 +171,7 @@ impl Explanation {
             "v": 1,
             "report": report.lines().collect::<Vec<_>>(),
             "findings": self.values().collect::<Vec<_>>(),
+            "not_examined": self.unexamined,
             "timeline": self.past.as_ref().map(|past| Timeline::of(past).json()),
             "evidence": self.past,
         });
@@ -144,21 +180,26 @@ impl Explanation {
 
     /// The findings as JSON.
     pub fn values(&self) -> impl Iterator<Item = serde_json::Value> {
-        self.findings.iter().map(|finding| {
+        self.findings.iter().enumerate().map(|(index, finding)| {
+            let clues = self.clues.get(&index);
             let next = self.steps(finding).into_iter().map(|step| match step {
                 Step::Command(line) => json!({ "type": line }),
                 Step::Manual(step, text) => json!({ "do": text, "manual": step.name() }),
                 Step::Text(text) | Step::Template(text) => json!({ "do": text }),
             });
-            json!({
+            let mut value = json!({
                 "v": 1,
                 "host": finding.host(),
                 "kind": finding.cause.kind(),
                 "fault": finding.severity == Severity::Fault,
                 "cause": one_line(&if finding.host().is_some() { finding.cause.to_string() } else { finding.headline() }),
-                "because": finding.evidence.iter().map(|evidence| one_line(evidence)).collect::<Vec<_>>(),
+                "because": list_evidence(finding, clues),
                 "next": next.collect::<Vec<_>>(),
-            })
+            });
+            if let Some(clues) = clues {
+                clues.add_to_json(&mut value);
+            }
+            value
         })
     }
 
@@ -167,6 +208,7 @@ impl Explanation {
     pub fn json(&self) -> String {
         let mut cluster =
             json!({ "v": 1, "cluster": self.summary, "well": self.is_healthy(), "findings": self.findings.len() });
+        cluster["not_examined"] = json!(self.unexamined);
         if let Some(past) = &self.past {
             cluster["timeline"] = Timeline::of(past).json();
         }
@@ -199,7 +241,16 @@ impl Explanation {
         let notice = if finding.severity == Severity::Notice { "notice: " } else { "" };
         let headline = indented(&format!("{number}. "), &format!("{notice}{}", one_line(&finding.headline())), columns);
         let mut lines: Vec<String> = headline.into_iter().map(|line| style.bold(line)).collect();
-        lines.extend(finding.evidence.iter().flat_map(|text| indented("   because: ", &one_line(text), columns)));
+        let clues = self.clues.get(&(number - 1));
+        lines.extend(list_evidence(finding, clues).iter().flat_map(|text| indented("   because: ", text, columns)));
+        if let Some(clues) = clues {
+            let mut changes = clues.describe_changes();
+            let closing_line = changes.pop();
+            lines.extend(changes.iter().flat_map(|text| indented("   changed: ", &one_line(text), columns)));
+            lines.extend(closing_line.iter().flat_map(|text| indented("            ", text, columns)));
+            let differences = clues.describe_differences();
+            lines.extend(differences.iter().flat_map(|text| indented("   differs: ", &one_line(text), columns)));
+        }
         let mut lead = "   do: ";
         for step in self.steps(finding) {
             match step {
@@ -212,6 +263,12 @@ impl Explanation {
         }
         lines.join("\n") + "\n"
     }
+}
+
+/// The sentences of a finding's evidence. A file that is missing or closed comes first, since it tells more than any message.
+fn list_evidence(finding: &Finding, clues: Option<&Clues>) -> Vec<String> {
+    let obstacles = clues.into_iter().flat_map(|clues| &clues.obstacles);
+    obstacles.chain(&finding.evidence).map(|sentence| one_line(sentence)).collect()
 }
 
 /// Wraps `text` after `lead`, and indents the following lines by its width.

@@ -3,6 +3,7 @@
 use super::certificates::PortReport;
 use super::command::{Command, command_line};
 use super::remedy::Remedy;
+use crate::clues::StartInputs;
 use crate::probes::BrokenLink;
 use crate::why::Journal;
 use etcd::api::{CallError, Report};
@@ -11,6 +12,7 @@ use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use model::cluster::{Cluster, HostNode, Reach};
 use model::host::{CloseUp, HostAccess, HostFacts, LockHolder, OtherHost};
 use model::inventory::Host;
+use model::users::UserPlan;
 use pki::{Connected, ExpiringClient, Pki};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +34,12 @@ pub struct Details {
     pub narrow: Vec<(String, String)>,
     /// The connections between the hosts of running members that cannot be opened.
     pub broken_links: Vec<BrokenLink>,
+    /// The connections from a member's host to another member's client port that cannot be opened.
+    pub closed_client_ports: Vec<BrokenLink>,
+    /// What the members' starts depend on, by host. Only read if a member does not serve.
+    pub start_inputs: BTreeMap<String, StartInputs>,
+    /// What could not be read or probed, each with the reason.
+    pub unexamined: Vec<String>,
     /// What fills the database, if it is full.
     pub key_census: Option<model::cluster::space::KeyCensus>,
     /// The run that holds the lock.
@@ -56,6 +64,19 @@ pub struct Upkeep {
     pub manual_backup: Option<i64>,
     /// The hosts that were down when their members were removed, and still start them.
     pub returned: Vec<model::host::OtherHost>,
+    pub users: UserComparison,
+}
+
+/// How etcd's users, rights and authentication compare with the inventory.
+#[derive(Debug, Clone, Default)]
+pub enum UserComparison {
+    /// The inventory declares none, or no member serves.
+    #[default]
+    NotMade,
+    /// The reason why etcd did not tell them.
+    Failed(String),
+    /// What a deploy would change, apart from passwords.
+    Made(UserPlan),
 }
 
 /// What answers at the addresses of clients that have no endpoint of this cluster.

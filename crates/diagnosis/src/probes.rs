@@ -82,7 +82,7 @@ pub struct PortProbe {
     pub state: PortState,
 }
 
-/// A connection that one host cannot open to the peer port of another. Hosts are given by their names.
+/// A connection that one host cannot open to a port of another. Hosts are given by their names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokenLink {
     pub from: String,

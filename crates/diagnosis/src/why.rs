@@ -1,7 +1,7 @@
 //! Finds the journal message that explains why a member is not healthy.
 
 use etcd::identity::MemberId;
-use etcd::journal::{KnownLine, Subject, exit_reason, last_run, most_specific, subject, summary};
+use etcd::journal::{KnownLine, Subject, exit_reason, is_panic, last_run, most_specific, subject, summary};
 use etcd::signature::{Message, Signature, known};
 use model::host::{CloseUp, HostFacts};
 use model::inventory::Host;
@@ -85,11 +85,6 @@ pub fn connects_from(facts: &HostFacts, address: &str) -> bool {
     let Ok(address) = address.parse::<IpAddr>() else { return false };
     facts.network.sources.values().any(|source| *source == address)
         || (!address.is_loopback() && facts.network.addresses.contains(&address))
-}
-
-/// Whether the Go runtime ended the process with this message.
-fn is_panic(message: &str) -> bool {
-    ["panic: ", "fatal error: "].iter().any(|start| message.starts_with(start))
 }
 
 fn pick<'a>(said_by: &str, entries: impl Iterator<Item = (f64, &'a str)>) -> Option<Why> {

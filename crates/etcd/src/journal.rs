@@ -4,8 +4,6 @@ use crate::identity::MemberId;
 use crate::log::{Level, Line};
 use crate::signature::{Signature, known};
 
-const UNIT: &str = "etcd.service";
-
 /// The maximum length of a summary in characters.
 const MAX_SUMMARY: usize = 600;
 
@@ -61,15 +59,34 @@ pub fn exit_reason<'a>(journal: impl Iterator<Item = &'a str>) -> Option<String>
     let last = |matches: &dyn Fn(&str) -> bool| lines.iter().copied().rfind(|line| matches(line));
     // A server that stops while it starts has a reason, and mentions this, too.
     let line = last(&|line| Line::read(line).level >= Some(Level::Panic) && !line.contains("server is stopping"))
-        .or_else(|| last(&|line| line.starts_with("panic: ") || line.starts_with("fatal error: ")))
+        .or_else(|| last(&is_panic))
         // A member that was removed only warns, and exits without an error.
         .or_else(|| last(&|line| Line::read(line).message == "server error"))
         .or_else(|| last(&|line| Line::read(line).level == Some(Level::Error)))
         .or_else(|| last(&|line| line.contains("failed to verify flags")))
-        .or_else(|| last(&|line| !line.starts_with('{') && !is_from_systemd(line)))
+        .or_else(|| last(&|line| !line.starts_with('{') && !is_from_systemd(line) && !is_part_of_stack_dump(line)))
         .or_else(|| last(&|line| is_from_systemd(line) && !is_exit_notice(line)))
+        .or_else(|| last(&|line| line.contains(": Main process exited") || line.contains(": Control process exited")))
         .or_else(|| lines.last().copied())?;
     Some(summary(line))
+}
+
+/// Whether the Go runtime has ended the process with this message. A stack dump follows it.
+#[must_use]
+pub fn is_panic(line: &str) -> bool {
+    let is_of_signal = line.starts_with("SIG") && line.split_once(": ").is_some_and(|(name, _)| !name.contains(' '));
+    is_of_signal || line.starts_with("panic: ") || line.starts_with("fatal error: ")
+}
+
+/// Whether the line names a goroutine, a call, its place in the source, or a register.
+fn is_part_of_stack_dump(line: &str) -> bool {
+    let beginnings = ["\t", " ", "goroutine ", "created by ", "runtime stack:", "PC=", "...", "[signal "];
+    if beginnings.iter().any(|beginning| line.starts_with(beginning)) {
+        return true;
+    }
+    let is_call = line.ends_with(')') && line.split_once('(').is_some_and(|(function, _)| !function.contains(' '));
+    let is_register = matches!(line.split_whitespace().collect::<Vec<_>>()[..], [_, value] if value.starts_with("0x"));
+    is_call || is_register
 }
 
 /// The message and the error of a line, shortened and without control characters.
@@ -132,21 +149,64 @@ pub fn most_specific<'a>(lines: impl Iterator<Item = &'a str>) -> Option<KnownLi
     lines.filter_map(KnownLine::read).max_by_key(|line| line.signature.specificity)
 }
 
-/// The lines since the last start of the process, or all lines if the journal contains no start.
+/// The lines of the last process, or all lines if the journal contains no start. If that process has become ready, the earlier
+/// lines are left out: they explain no later failure.
 #[must_use]
 pub fn last_run<'a>(lines: &[&'a str]) -> Vec<&'a str> {
-    let is_start = |line: &str| line.starts_with("Starting ") && line.contains(UNIT);
-    let starts: Vec<usize> = (0..lines.len()).filter(|index| is_start(lines[*index])).collect();
-    // If the last process has not logged a known line yet, the one before tells more.
-    let has_known_line = |start: &&usize| lines[**start..].iter().any(|line| known(&full_text(line)).is_some());
-    let start = starts.iter().rev().take(2).find(has_known_line).or(starts.last());
-    lines[start.copied().unwrap_or_default()..].to_vec()
+    let starts = find_starts(lines);
+    let mut start = starts.last().copied().unwrap_or_default();
+    // While the last process runs and has logged nothing known, the end of the one before tells more.
+    let is_undecided = !lines[start..].iter().any(|line| is_end_of_run(line) || known(&full_text(line)).is_some());
+    if is_undecided && let [.., previous, _] = starts[..] {
+        let has_failed =
+            lines[previous..start].iter().any(|line| is_failure_of_run(line) || known(&full_text(line)).is_some());
+        if has_failed {
+            start = previous;
+        }
+    }
+    let run = &lines[start..];
+    let end = run.iter().position(|line| is_end_of_run(line)).unwrap_or(run.len());
+    let ready = run[..end].iter().position(|line| line.starts_with("Started ")).unwrap_or_default();
+    run[ready..].to_vec()
+}
+
+/// Finds the first line of each run. For a unit that does not wait for its process, systemd logs only "Started".
+fn find_starts(lines: &[&str]) -> Vec<usize> {
+    let mut starts = Vec::new();
+    let mut is_within_run = false;
+    for (index, line) in lines.iter().enumerate() {
+        // systemd also logs "Started" after a process that has exited without an error before it was ready.
+        let is_followed_by_run = lines.get(index + 1).is_some_and(|next| !next.contains(": Scheduled restart job"));
+        let begins_simple_unit = line.starts_with("Started ") && !is_within_run && is_followed_by_run;
+        if begins_simple_unit || (line.starts_with("Starting ") && line.ends_with("...")) {
+            starts.push(index);
+            is_within_run = true;
+        } else if is_end_of_run(line) {
+            is_within_run = false;
+        }
+    }
+    starts
+}
+
+fn is_end_of_run(line: &str) -> bool {
+    let is_success = |message: &str| message.starts_with("Deactivated") || message.starts_with("Succeeded");
+    is_failure_of_run(line) || strip_unit(line).is_some_and(is_success)
+}
+
+fn is_failure_of_run(line: &str) -> bool {
+    strip_unit(line).is_some_and(|message| message.starts_with("Failed with result"))
+}
+
+/// Returns the message in a line of systemd that begins with the name of a service.
+fn strip_unit(line: &str) -> Option<&str> {
+    let (name, message) = line.split_once(".service: ")?;
+    if name.contains(' ') { None } else { Some(message) }
 }
 
 /// Whether systemd wrote the line, not the process.
 fn is_from_systemd(line: &str) -> bool {
     let jobs = ["Starting ", "Started ", "Stopping ", "Stopped ", "Failed to start "];
-    line.starts_with(&format!("{UNIT}: ")) || (jobs.iter().any(|job| line.starts_with(job)) && line.contains(UNIT))
+    strip_unit(line).is_some() || (jobs.iter().any(|job| line.starts_with(job)) && line.ends_with('.'))
 }
 
 /// Whether a line of systemd reports only that the process ended, and not why.
@@ -158,9 +218,9 @@ fn is_exit_notice(line: &str) -> bool {
         "Scheduled restart job",
         "Deactivated",
         "Consumed ",
+        "Start request repeated too quickly",
     ];
-    let message = line.strip_prefix(&format!("{UNIT}: "));
-    message.is_none_or(|message| notices.iter().any(|notice| message.starts_with(notice)))
+    strip_unit(line).is_none_or(|message| notices.iter().any(|notice| message.starts_with(notice)))
 }
 
 #[cfg(test)]
@@ -272,9 +332,32 @@ mod tests {
                 "etcd.service: Failed to execute /usr/local/bin/etcd: Permission denied\n",
                 "etcd.service: Failed to execute /usr/local/bin/etcd: Permission denied",
             ),
-            ("", "Stopped etcd.service - etcd."),
+            (
+                "SIGABRT: abort\nPC=0x46d1a1 m=0 sigcode=0\n\ngoroutine 0 [idle]:\nruntime.futex(0x1, 0x80)\nrax    0xca\ngs     0x0\n",
+                "SIGABRT: abort",
+            ),
+            (
+                "go.etcd.io/etcd/server/v3/etcdmain.(*config).parse({0x1, 0x2})\ngs     0x0\n",
+                "etcd.service: Main process exited, code=exited, status=3/NOTIMPLEMENTED",
+            ),
+            ("", "etcd.service: Main process exited, code=exited, status=3/NOTIMPLEMENTED"),
         ] {
             assert_eq!(exit_reason(format!("{before}{output}{ended}").lines()).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn no_line_from_before_the_member_last_served_is_a_reason() {
+        let old_error = r#"{"level":"error","msg":"m","error":"open /a: permission denied"}"#;
+        let exit = "k8s-etcd.service: Main process exited, code=killed, status=9/KILL";
+        let failed = "k8s-etcd.service: Failed with result 'signal'.";
+        let stopped = "k8s-etcd.service: Deactivated successfully.";
+        for lines in [
+            &["Starting etcd...", old_error, "Started etcd.", exit, failed][..],
+            &["Starting etcd...", "Started etcd.", old_error, stopped, "Starting etcd...", exit, failed],
+            &["Started etcd.", old_error, stopped, "Started etcd.", exit, failed],
+        ] {
+            assert_eq!(exit_reason(lines.iter().copied()).as_deref(), Some(exit), "{lines:?}");
         }
     }
 

@@ -16,6 +16,7 @@ pub mod observe;
 mod queries;
 pub mod scripts;
 pub mod served;
+mod start_inputs;
 pub mod timeline;
 pub mod tunnel;
 mod usage;

@@ -1,16 +1,19 @@
 //! Gathers the input of a diagnosis from the hosts, the members and the controller.
 
 use crate::served::served;
+use crate::start_inputs::add_start_inputs;
 use common::error::line;
-use diagnosis::observation::{Details, OldEndpoints, Upkeep, hosts_to_relay, may_hide_quorum};
+use diagnosis::observation::{Details, OldEndpoints, Upkeep, UserComparison, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;
 use futures::future::join_all;
+use hosts::fleet::users::{read_job_common_name, read_user_table};
 use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
-use hosts::probe::find_link_faults;
+use hosts::probe::{find_link_faults, probe_client_ports};
 use model::cluster::space::{Database, KeyCensus};
 use model::cluster::{Cluster, endpoints};
 use model::host::{HostAccess, OtherHost};
 use model::inventory::Host;
+use model::users::{UserSurvey, plan_users};
 use pki::Connected;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,14 +59,25 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     };
     details.close_ups =
         join_all(cluster.observed().map(|(host, _)| close_up(host))).await.into_iter().flatten().collect();
+    for (host, _) in cluster.observed().filter(|(host, _)| !details.close_ups.contains_key(&host.name)) {
+        details.unexamined.push(format!("the journal of {}", host.name));
+    }
     // With a PKI folder that does not fit, the ports would seem wrong, and the members would log this machine's certificate as that
     // of a peer.
     let fits = cluster.unfit_folder().is_none();
     let ports =
         async { if fits { served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default() } else { Vec::new() } };
     let census = count_keys_of_full_database(fleet, &cluster);
-    let (ports, link_faults, census) = tokio::join!(ports, find_link_faults(fleet), census);
+    let (ports, link_faults, client_ports, census, ()) = tokio::join!(
+        ports,
+        find_link_faults(fleet),
+        Box::pin(probe_client_ports(fleet, &cluster)),
+        census,
+        Box::pin(add_start_inputs(fleet, &cluster, limit, &mut details))
+    );
     details.ports = ports;
+    details.closed_client_ports = client_ports.closed;
+    details.unexamined.extend(client_ports.obstacles.into_iter().map(|reason| format!("the client port ({reason})")));
     details.narrow = link_faults.narrow;
     details.broken_links = link_faults.broken;
     details.key_census = census;
@@ -82,7 +96,7 @@ async fn count_keys_of_full_database(fleet: &Fleet, cluster: &Cluster<'_>) -> Op
     Some(KeyCensus { live_keys, is_mostly_history })
 }
 
-/// Reads the PKI folder.
+/// Reads the PKI folder, and etcd's users.
 pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
     let mut warning = old_folder_warning(cluster);
     if warning.is_none() && cluster.local.rotation.is_none() {
@@ -107,7 +121,28 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         reach: None,
         manual_backup: None,
         returned: Vec::new(),
+        users: Box::pin(compare_users(fleet, cluster)).await,
     }
+}
+
+/// Finds out what a deploy would change in etcd's users. It tries no client's password, so it needs none.
+async fn compare_users(fleet: &Fleet, cluster: &Cluster<'_>) -> UserComparison {
+    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    if !cluster.inventory.users.is_declared() || !has_quorum {
+        return UserComparison::NotMade;
+    }
+    // Each backup job has a user, and only root sees the jobs.
+    if let Some((host, _)) = cluster.observed().find(|(_, facts)| facts.login.uid != Some(0)) {
+        return UserComparison::Failed(format!("no root on {}", host.name));
+    }
+    let table = match read_user_table(fleet).await {
+        Ok(table) => table,
+        Err(error) => return UserComparison::Failed(line(&error)),
+    };
+    let survey =
+        UserSurvey { table, job_common_name: read_job_common_name(cluster.inventory), ..UserSurvey::default() };
+    let all_hosts = [];
+    UserComparison::Made(plan_users(cluster, &survey, &all_hosts))
 }
 
 /// Asks whether recorded clients reach another cluster. Makes no call for a client that has an endpoint of this one.

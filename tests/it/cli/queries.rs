@@ -211,7 +211,7 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
             serde_json::json!({
                 "v": 1, "time": null, "cluster": "prod", "health": "unhealthy", "voters": 3, "healthy_members": 0,
                 "has_quorum": null, "findings": [{ "host": null, "kind": "unreachable", "fault": true }],
-                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "ca_rotation": null, "backup": null, "rewind": null, "members": null,
+                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "drift": [], "ca_rotation": null, "backup": null, "rewind": null, "members": null,
             })
         );
     }
@@ -293,6 +293,8 @@ fn explain_unreachable_hosts() {
        check that sshd runs there and listens on port 1
        check that sshd runs there and listens on port 2
        check that sshd runs there and listens on port 3
+not examined: node01, node02, node03; users and rights; clients' networks and
+              logins
 ";
     assert_eq!(desk.run("explain -i prod.yaml"), said(3, words, ""));
     let ended = desk.run("-o json explain -i prod.yaml");
@@ -306,6 +308,7 @@ fn explain_unreachable_hosts() {
         lines[1],
         serde_json::json!({
             "v": 1, "cluster": "cluster prod does not serve this machine; its quorum is unknown", "well": false, "findings": 1,
+            "not_examined": ["node01, node02, node03", "users and rights", "clients' networks and logins"],
         })
     );
     assert_eq!(desk.logs(), Vec::<PathBuf>::new());

@@ -10,6 +10,7 @@ pub use hardened::kubeadm_nodes_with_the_cis_owner_are_rescued;
 use crate::adoption::{edit, inventory, try_adopt};
 use crate::waiting::eventually;
 use nodes::{ALL, Nodes, PATIENCE};
+use std::time::Duration;
 
 const RESTORE: &str = "restore latest --yes-restore lab";
 const UNDO: &str = "restore --undo --yes-restore lab";
@@ -45,6 +46,16 @@ pub fn kubeadm_gets_keys_and_members_back() {
     let remedy = site.run("explain").line_with("mv -n");
     site.run_printed_line(remedy.split_once("etcd-ha ").unwrap().1).exits(0);
     site.run("restart --yes").exits(0);
+    nodes.assert_all_serve(&["kept"]);
+
+    let manifest = "/etc/kubernetes/manifests/etcd.yaml";
+    nodes.on(3, &format!("sed -i 's/^    - etcd$/&\\n    - --cipher-suites=NONE/' {manifest}"));
+    eventually("the pod has failed", Duration::from_secs(90), || {
+        !nodes.on(3, "grep -rl NONE /var/log/pods/kube-system_etcd-* || true").is_empty()
+    });
+    site.run("explain").exits(3).says(&[&format!("UTC): the manifest {manifest} was"), "`cipher-suites` is NONE"]);
+    nodes.on(3, &format!("sed -i /--cipher-suites=NONE/d {manifest}"));
+    site.wait_until_healthy();
     nodes.assert_all_serve(&["kept"]);
 
     for host in [2, 3] {

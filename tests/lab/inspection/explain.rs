@@ -62,7 +62,10 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
     site.run("explain").exits(3).says(&["cluster lab is not deployed yet", DEPLOY]);
     site.run("deploy").exits(0);
     let ran = site.run("explain").exits(0);
-    assert_eq!(ran.stdout, "cluster lab is healthy: 3 of 3 voters; nothing to explain\n");
+    assert_eq!(
+        ran.stdout,
+        "cluster lab is healthy: 3 of 3 voters; nothing to explain\nnot examined: users and rights; clients' networks and logins\n"
+    );
 
     let address = site.lab.address(3);
     let thief = format!(

@@ -1,5 +1,6 @@
 //! Commands that report on a cluster.
 
+pub mod clues;
 pub mod ctl;
 pub mod elections;
 pub mod explain;

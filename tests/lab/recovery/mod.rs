@@ -1,6 +1,7 @@
 //! Clusters that have lost members, data or their quorum.
 
 pub mod broken_states;
+pub mod colleagues;
 pub mod combinations;
 pub mod dead_hosts;
 pub mod disks;

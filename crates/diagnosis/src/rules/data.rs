@@ -9,20 +9,23 @@ use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::Finding;
 use crate::fitness::data_problems;
-use crate::observation::{Observation, has_no_unit};
+use crate::observation::{Observation, Quorum, has_no_unit};
 use crate::remedy::{Fix, Remedy, SEE_ATTEMPT};
 use crate::unusable_data::member_with_unusable_data;
 use crate::why::crash_cause;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::strays;
 use model::cluster::bootstrap::{Damage, DataProblem, Found};
+use model::cluster::gate::find_voter_that_blocks_join;
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::problem::Problem;
 use model::cluster::{Fact, HostNode, MemberState};
 use model::desired::config::{has_place_of, peer_url};
 use model::host::DataFile;
+use model::inventory::Host;
 
-pub(super) const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";
+const OTHERS_FIRST: &str =
+    "leave every data dir as it is: the member can get its data from the others only once they serve";
 
 /// Whether the host has no voter with usable data.
 pub fn needs_new_member(node: &HostNode<'_>) -> bool {
@@ -78,9 +81,40 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         finding = with_new_member(observation, node, members, finding);
     }
     if members.voters() > 1 && finding.remedies.iter().all(|remedy| remedy.command().is_none()) {
-        finding = finding.outside(OTHERS_FIRST);
+        finding = finding.outside(explain_delay_of_new_member(observation, node));
     }
     Some(finding)
+}
+
+/// Says what has to happen before the host can get a new member.
+pub(super) fn explain_delay_of_new_member(observation: &Observation<'_>, node: &HostNode<'_>) -> String {
+    let members = observation.cluster.members.as_deref();
+    let Some(members) = members.filter(|members| members.has_undisputed_quorum()) else {
+        if observation.quorum() == Quorum::Present && observation.nodes().count() < node.cluster.inventory.hosts.len() {
+            return format!("{OTHERS_FIRST}, and their hosts have SSH");
+        }
+        return OTHERS_FIRST.to_owned();
+    };
+    let precondition = if let Some(voter) = find_voter_that_blocks_join(members, Some(&node.host.name)) {
+        format!("{} serves, and its host has SSH", voter.probe.host)
+    } else if let Some((_, outsider)) = members.outside().into_iter().find(|(_, outsider)| !outsider.serves) {
+        format!("the entry {outsider}, which the inventory lacks, is off the member list")
+    } else if let Some(host) = find_other_host_without_vote(observation, node) {
+        format!("{} has a vote", host.name)
+    } else {
+        "the other findings are dealt with".to_owned()
+    };
+    format!("leave its data dir as it is: it can get a new member only once {precondition}")
+}
+
+/// Finds another host that should have a voter, but whose member was removed, or is only a learner.
+fn find_other_host_without_vote<'a>(observation: &Observation<'a>, node: &HostNode<'_>) -> Option<&'a Host> {
+    let lacks_vote = |other: &HostNode<'_>| {
+        let state = other.member_state();
+        matches!(state, MemberState::Removed(_) | MemberState::New | MemberState::Added(_) | MemberState::Learner(_))
+    };
+    let others = observation.nodes().filter(|other| other.host.name != node.host.name);
+    others.filter(lacks_vote).map(|other| other.host).find(|host| !node.cluster.is_pending(host))
 }
 
 /// The finding if the majority has other data.
@@ -202,7 +236,12 @@ pub(super) fn with_new_member(
     if is_unlisted && members.unknown_hosts().iter().any(|other| other.serves) {
         return replace(finding.outside("the inventory lacks a member; if it is an old copy, get the current one"));
     }
-    let blocking_voter = model::cluster::gate::find_voter_that_blocks_join(members, Some(&host.name));
+    // A member that serves from deleted files still has correct data, and a vote that the cluster may need.
+    let serves_correct_data = node.member().is_some_and(MemberHealth::serves) && !members.has_wrong_data(&host.name);
+    if serves_correct_data && find_other_host_without_vote(observation, node).is_some() {
+        return finding;
+    }
+    let blocking_voter = find_voter_that_blocks_join(members, Some(&host.name));
     let others_serve = blocking_voter.is_none() && members.lost_unknown_voter().is_none();
     let has_other_learner = members
         .list()

@@ -38,6 +38,7 @@ pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
     settle_moves_first(&mut findings);
     misplaced::put_return_of_data_first(&mut findings);
     findings.extend(clients::findings(observation));
+    findings.extend(links::report_closed_client_ports(observation));
     findings.extend(notices::findings(observation));
     findings.extend(pods::list_notices(observation));
     findings.extend(upkeep::findings(observation));

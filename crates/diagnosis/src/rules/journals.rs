@@ -173,6 +173,10 @@ fn relevant_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Optio
     if signature.message == Message::Slow && why.said_by != host.name {
         return None;
     }
+    // A downgrade ends the start. A member that runs on logs the same words about older members.
+    if signature.message == Message::Downgrade && facts.unit.runs() && !facts.unit.keeps_crashing() {
+        return None;
+    }
     // A healthy member has its data. A listed member has joined again since it was removed.
     let is_healthy = node.member().is_some_and(MemberHealth::serves);
     let is_listed = observation.can_change_members() && cluster.node(host).listed().is_known_and(|id| id.is_some());

@@ -4,7 +4,8 @@ use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Observation;
 use crate::probes::BrokenLink;
-use etcd::signature::Message;
+use crate::remedy::Remedy;
+use etcd::signature::Specificity;
 
 const ADVICE: &str = "check the routes (`ip route get ADDRESS`), VPNs and firewalls between these hosts";
 
@@ -13,7 +14,7 @@ const ADVICE: &str = "check the routes (`ip route get ADDRESS`), VPNs and firewa
 pub(super) fn add_broken_links(observation: &Observation<'_>, findings: &mut Vec<Finding>) {
     // The port of a member that hangs can seem closed although the network works.
     let links: Vec<&BrokenLink> =
-        observation.details.broken_links.iter().filter(|link| does_member_answer(observation, &link.to)).collect();
+        observation.details.broken_links.iter().filter(|link| is_known_to_listen(observation, &link.to)).collect();
     if links.is_empty() {
         return;
     }
@@ -34,15 +35,42 @@ pub(super) fn add_broken_links(observation: &Observation<'_>, findings: &mut Vec
             *finding = finding.clone().because(evidence).outside(ADVICE);
         } else {
             evidence.push(finding.cause.to_string());
+            // Those words are for an unknown cause.
+            finding
+                .remedies
+                .retain(|remedy| !matches!(remedy, Remedy::Outside(_) | Remedy::IfFixFails(_) | Remedy::Manual(..)));
             *finding = finding.clone().refined_by(Finding::fault(Cause::BrokenLink).because(evidence).outside(ADVICE));
         }
     }
 }
 
-/// Whether the member on this host has told this machine its status.
-fn does_member_answer(observation: &Observation<'_>, host_name: &str) -> bool {
-    let Some(health) = &observation.health else { return false };
-    health.member(host_name).is_some_and(|member| member.probe.report.is_ok())
+/// Whether the member on this host has told this machine its status, or waits for its quorum with an open peer port.
+fn is_known_to_listen(observation: &Observation<'_>, host_name: &str) -> bool {
+    let Some(node) = observation.nodes().find(|node| node.host.name == host_name) else { return false };
+    if observation.member(node.host).is_some_and(|member| member.probe.report.is_ok()) {
+        return true;
+    }
+    let facts = node.facts;
+    let is_starting = facts.unit.comes_up() && !facts.unit.keeps_crashing() && !facts.runtime.is_halted();
+    is_starting && facts.network.listening.contains(&node.host.peer_port)
+}
+
+/// Returns one notice for all client ports that other hosts do not reach. It is no fault, since a firewall may admit only clients.
+pub(super) fn report_closed_client_ports(observation: &Observation<'_>) -> Option<Finding> {
+    let mut hosts = Vec::new();
+    let mut evidence = Vec::new();
+    for link in &observation.details.closed_client_ports {
+        if !hosts.contains(&link.to) {
+            hosts.push(link.to.clone());
+            evidence.push(format!("from {} to {}: {}", link.from, link.to, link.reason));
+        }
+    }
+    if hosts.is_empty() {
+        return None;
+    }
+    let step = "unless a firewall should admit only the clients, open that port; this has the commands:";
+    let notice = Finding::notice(Cause::ClientPortClosed { hosts }).because(evidence).outside(step);
+    Some(notice.next([observation.line("check", "--no-disk")]))
 }
 
 /// Whether the finding is a fault that says only that a member does not serve, or that its peers cannot connect to it.
@@ -51,8 +79,8 @@ fn could_follow_from_broken_link(finding: &Finding) -> bool {
         return false;
     }
     match finding.cause {
-        Cause::NotServing(_) => true,
-        Cause::Logged(signature) => signature.message == Message::PeerSilent,
+        Cause::NotServing(_) | Cause::OutsideQuorum => true,
+        Cause::Logged(signature) => signature.specificity == Specificity::Effect,
         _ => false,
     }
 }

@@ -87,16 +87,23 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
         Message::NoPermission => {
             let before_error = logged.line.summary.split(": permission denied").next().unwrap_or_default();
             let path = before_error.rsplit(' ').next().filter(|word| word.starts_with('/'));
-            let finding = path.map_or(plain, |path| of(Cause::NoPermission { path: path.to_owned() }));
+            let has_our_unit = !facts.installation().has_other_unit();
+            let finding = path.map_or(plain, |path| of(Cause::NoPermission { path: path.to_owned(), has_our_unit }));
             if facts.installation().is_foreign() {
-                return finding.outside("give the file back to the user of the member's unit, or:");
+                return finding.outside("give the file back to the user of the member's unit");
             }
             finding.next(new_files(signature.next))
         }
         // A member also times out if the leader has another history, or cannot reach it.
-        Message::NoQuorum | Message::StartTimeout if observation.can_change_members() => of(Cause::OutsideQuorum)
-            .outside("leave its data dir as it is, and check the network between the hosts:")
+        Message::NoQuorum | Message::StartTimeout | Message::NoAnswerOfOthers if observation.can_change_members() => {
+            of(Cause::OutsideQuorum)
+                .outside("the cause is unknown, so leave its data dir as it is; this tests the network and the disks:")
+                .next([observation.line("check", "")])
+        }
+        Message::PeerRefuses if facts.unit.runs() => plain
+            .outside("its process runs, so compare its listen URLs and its firewall with those of the others:")
             .next([observation.line("check", "")]),
+        Message::ClosedBinary => plain.next(advise_on_closed_program(node, signature)),
         Message::PeerRefuses
         | Message::PeerSilent
         | Message::NoAnswerOfOthers
@@ -114,6 +121,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
             let advice = format!("remove the drop-ins that change the unit ({}), then:", facts.unit.drop_ins);
             plain.outside(advice).next([observation.exec(host, "systemctl daemon-reload"), observation.deploy("")])
         }
+        Message::NoUser if !facts.installation().is_foreign() => plain.next(new_files(signature.next)),
         _ => plain.next(general_steps(observation, node, signature, has_fix)),
     }
 }
@@ -153,6 +161,15 @@ fn port_taken(observation: &Observation<'_>, node: &HostNode<'_>, finding: Findi
         .next([observation.exec(node.host, &format!("cat /proc/{pid}/cgroup"))])
 }
 
+/// The step for a program that etcd's user may not run. `None` if a folder of etcd-ha is closed, since `repair` opens that.
+fn advise_on_closed_program(node: &HostNode<'_>, signature: &Signature) -> Option<Remedy> {
+    let is_taken_over = !node.facts.installation().is_foreign();
+    if is_taken_over && !node.facts.path_problems.closed_own_folders.is_empty() {
+        return None;
+    }
+    Some(Remedy::text(signature.next))
+}
+
 /// The step after which the peers accept connections from this address.
 fn certify(observation: &Observation<'_>, node: &HostNode<'_>, address: &str) -> Remedy {
     let host = node.host;
@@ -179,7 +196,7 @@ fn general_steps(
     if node.facts.installation().is_foreign() {
         // The inventory does not describe the files of such a member.
         return vec![Remedy::text(if signature.next_needs_inventory {
-            "correct that in the member's own files, or:"
+            "correct that in the member's own files"
         } else {
             next
         })];
@@ -190,6 +207,12 @@ fn general_steps(
             steps.push(observation.deploy("deploy also reverts changes that were made on the host:"));
         }
         return steps;
+    }
+    if !node.facts.unit.drop_ins.is_empty() {
+        let drop_ins = &node.facts.unit.drop_ins;
+        let step =
+            format!("etcd-ha's own files are as the inventory says, so also look at the unit's drop-ins: {drop_ins}");
+        return vec![Remedy::text(next), Remedy::text(step)];
     }
     let mut steps = vec![Remedy::text(format!(
         "{next}; the member was started as the inventory says, so deploy changes nothing until the inventory or the host changes"

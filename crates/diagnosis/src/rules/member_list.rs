@@ -4,6 +4,7 @@ use super::addresses::find_old_address;
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::{Finding, Severity, Subject};
+use crate::manual_step::ManualStep;
 use crate::observation::Observation;
 use crate::remedy::{APPLIES_CHANGES, Fix, Remedy};
 use etcd::identity::MemberId;
@@ -118,7 +119,7 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let Some(members) = observation.cluster.members.as_deref() else { return Vec::new() };
     let may_be_old_copy = old_inventory(observation).is_some();
     let mut findings: Vec<Finding> =
-        members.outside().iter().map(|(id, host)| outsider(members, *id, host, may_be_old_copy)).collect();
+        members.outside().iter().map(|(id, host)| outsider(observation, members, *id, host, may_be_old_copy)).collect();
     findings.extend(rivals(observation));
     for problem in &members.problems {
         if let Problem::Moved { name, .. } = problem {
@@ -156,12 +157,25 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
 }
 
 /// The finding for a member that the inventory lacks.
-fn outsider(members: &ClusterHealth, id: MemberId, host: &UnknownHost, may_be_old_copy: bool) -> Finding {
+fn outsider(
+    observation: &Observation<'_>,
+    members: &ClusterHealth,
+    id: MemberId,
+    host: &UnknownHost,
+    may_be_old_copy: bool,
+) -> Finding {
     let never_started = members.list().iter().any(|member| member.id == id && member.name.is_empty());
     let cause = if never_started { Cause::OutsiderNeverStarted } else { Cause::Outsider { serves: host.serves } };
     let mut finding = Finding { subject: Subject::Outsider(host.to_string()), ..Finding::fault(cause) };
     if host.serves && may_be_old_copy {
         return finding.outside(GET_CURRENT);
+    }
+    // No command of etcd-ha can name such an entry, since the address stands for the host's own member.
+    let has_known_address = observation.cluster.inventory.hosts.iter().any(|known| known.address == host.address);
+    if never_started && has_known_address && members.has_undisputed_quorum() {
+        let step = "its port is not that of the host with this address; take it off the member list, and run `etcd-ha explain` again:";
+        let removal = observation.line("etcdctl", &format!("member remove {id}"));
+        return finding.by_hand(ManualStep::RemoveObstacle, step).next([removal]);
     }
     finding = finding.outside("if the member is wanted, add its host to the inventory");
     if host.serves {

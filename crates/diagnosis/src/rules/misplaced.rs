@@ -1,6 +1,6 @@
 //! Hosts with the data of another member: clones, copies and swapped disks.
 
-use super::data::{OTHERS_FIRST, needs_new_member, with_new_member};
+use super::data::{explain_delay_of_new_member, needs_new_member, with_new_member};
 use crate::cause::{Cause, Misplacement};
 use crate::finding::Finding;
 use crate::manual_step::ManualStep;
@@ -31,7 +31,7 @@ pub(super) fn diagnose_misplaced_data(observation: &Observation<'_>, node: &Host
         let finding = with_new_member(observation, node, health, add_stop_if_running(finding, node));
         return Some(add_manual_removal_if_stuck(finding, node));
     }
-    Some(add_steps_without_quorum(finding, node, owner.as_ref(), health))
+    Some(add_steps_without_quorum(observation, finding, node, owner.as_ref(), health))
 }
 
 /// Tells how the data of `member` has got onto the host of `node`, by what the host on which it belongs has now.
@@ -85,6 +85,7 @@ fn add_manual_removal_if_stuck(finding: Finding, node: &HostNode<'_>) -> Finding
 /// Adds the way out for a host with another member's data, if the remaining members are no quorum that could rebuild it.
 /// `owner` is the host on which the data belongs, if it was observed.
 fn add_steps_without_quorum(
+    observation: &Observation<'_>,
     finding: Finding,
     node: &HostNode<'_>,
     owner: Option<&HostNode<'_>>,
@@ -104,7 +105,7 @@ fn add_steps_without_quorum(
 name_data_folders(node.host)
             ),
         ),
-        _ => finding.outside(OTHERS_FIRST),
+        _ => finding.outside(explain_delay_of_new_member(observation, node)),
     }
 }
 

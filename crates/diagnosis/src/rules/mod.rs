@@ -26,6 +26,7 @@ mod running_process;
 #[cfg(test)]
 mod tests;
 mod upkeep;
+mod versions;
 
 pub use adopted_certificates::{expired_certificates_hide_quorum, is_renewable, key_on_host};
 pub use data::needs_new_member;

@@ -25,8 +25,9 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let mut notices: Vec<Finding> =
         versions(observation).into_iter().chain(cluster.local.rotation.map(rotation)).collect();
     for host in left_out(cluster.inventory, observation.nodes().map(|node| node.facts)) {
-        let retire = Remedy::run("this retires it:", Command::remove(&host));
-        notices.push(Finding::notice(Cause::LeftOut { host: host.name }).next([retire]));
+        let retire = Remedy::run("once that host is back, this retires it:", Command::remove(&host));
+        let forget = Remedy::text("if it is gone permanently, add `--forget`");
+        notices.push(Finding::notice(Cause::LeftOut { host: host.name }).next([retire, forget]));
     }
     for host in observation.details.upkeep.iter().flat_map(|upkeep| &upkeep.returned) {
         let retire = Remedy::run("this retires it:", Command::remove(host));

@@ -19,7 +19,9 @@ use model::cluster::health::{HealthIssue, MemberHealth};
 use model::desired::have_expired;
 use model::host::{HostFacts, Installation, Manifest, RetiredBy};
 
-pub(super) const CHECK_NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`";
+/// The step for a member that runs and does not serve, if no rule knows why.
+pub(super) const CAUSE_UNKNOWN: &str =
+    "the cause is unknown; `etcd-ha logs` has the members' messages, and `etcd-ha check` tests disks and network";
 
 pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     let HostNode { host, facts, cluster, .. } = *node;
@@ -85,7 +87,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         HealthIssue::Unreachable(error @ (CallError::Ssh(_) | CallError::Forbidden(_))) => {
             Finding::of(host, Cause::NotAsked(error.clone()))
                 .run([Fix::Wait])
-                .if_fix_fails(error.hint().unwrap_or(CHECK_NETWORK))
+                .if_fix_fails(error.hint().unwrap_or(CAUSE_UNKNOWN))
         }
         issue => {
             let cause = facts
@@ -102,7 +104,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
                 let step = "only if its journal gets no new lines for minutes, its start hangs: kill its process";
                 finding = finding.by_hand(ManualStep::RemoveObstacle, step);
             }
-            finding.run([Fix::Wait]).if_fix_fails(CHECK_NETWORK)
+            finding.run([Fix::Wait]).if_fix_fails(CAUSE_UNKNOWN)
         }
     })
 }

@@ -2,8 +2,8 @@
 
 use super::adopted_certificates::{self, expired_certificates_hide_quorum};
 use super::host::{obstacles, unit_state};
-use super::process::CHECK_NETWORK;
-use super::{access, credentials, logged, member_list};
+use super::process::CAUSE_UNKNOWN;
+use super::{access, credentials, logged, member_list, versions};
 use crate::cause::Cause;
 use crate::command::Command;
 use crate::finding::{Finding, Severity};
@@ -42,6 +42,9 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         let taken_ports =
             observation.nodes().filter_map(|node| logged::diagnose_port_of_new_member(observation, &node));
         return taken_ports.chain([finding]).collect();
+    }
+    if let Some(finding) = versions::diagnose_skipped_version(observation) {
+        return vec![finding];
     }
     let of_replaced_data = diagnose_replaced_data_of_only_member(observation);
     if !of_replaced_data.is_empty() {
@@ -107,7 +110,7 @@ fn obstacles_to_restore(observation: &Observation<'_>) -> Vec<Finding> {
             let finding = Finding::of(node.host, Cause::Crashing).because([unit_state(node.facts)]);
             findings.push(finding.next([observation.line("logs", &node.host.name)]));
         } else if unit.runs() && !unit.ready() && others_are_ready {
-            findings.push(Finding::of(node.host, Cause::NotReady).outside(CHECK_NETWORK));
+            findings.push(Finding::of(node.host, Cause::NotReady).outside(CAUSE_UNKNOWN));
         }
     }
     findings.iter_mut().for_each(Finding::postpone);

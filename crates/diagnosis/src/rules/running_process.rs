@@ -9,16 +9,24 @@ use crate::observation::Observation;
 use crate::remedy::{Fix, SEE_ATTEMPT};
 use model::cluster::HostNode;
 use model::cluster::bootstrap::wal_head;
-use model::cluster::health::{HealthIssue, MemberHealth};
+use model::cluster::health::{HealthIssue, MemberHealth, quorum};
 
 /// Whether a repair should write the member's deleted, open files back to its disk. That ends the process, so a member that
-/// serves beside others is rebuilt from them instead.
+/// serves is rebuilt from the others instead, if enough of those have their files.
 pub(super) fn should_save_open_files(node: &HostNode<'_>) -> bool {
     if !node.facts.runtime.holds_deleted_files || node.host.is_read_only() {
         return false;
     }
-    let is_only_voter = node.cluster.members.as_ref().is_some_and(|members| members.voters() == 1);
-    is_only_voter || !node.member().is_some_and(MemberHealth::serves)
+    if !node.member().is_some_and(MemberHealth::serves) {
+        return true;
+    }
+    let Some(members) = &node.cluster.members else { return false };
+    if members.voters() == 1 || members.is_data_only_in_processes() {
+        return true;
+    }
+    // Each such process exits within 30 seconds, which is too soon for several rebuilds.
+    let with_deleted_files = node.cluster.observed().filter(|(_, facts)| facts.runtime.holds_deleted_files).count();
+    with_deleted_files > 1 && members.voters().saturating_sub(with_deleted_files) < quorum(members.voters())
 }
 
 /// Returns the finding if the kernel shows what is wrong with the member's process: it has deleted files, is suspended, or

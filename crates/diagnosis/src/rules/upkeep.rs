@@ -6,7 +6,7 @@ use crate::certificates::{EXPIRES_SOON, expired_source, first_expiry};
 use crate::command::Command;
 use crate::drift::{drift, is_comparable};
 use crate::finding::Finding;
-use crate::observation::{Observation, OldEndpoints, Upkeep};
+use crate::observation::{Observation, OldEndpoints, Upkeep, UserComparison};
 use crate::remedy::Remedy;
 use common::text::some_of;
 use model::cluster::space::{has_room, quota_in_use};
@@ -38,6 +38,7 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         findings.extend(notices.into_iter().flatten().map(|notice| notice.on(node.host)));
     }
     findings.extend(near_quota(observation));
+    findings.extend(report_drift_of_users(observation, upkeep));
     findings
 }
 
@@ -110,6 +111,21 @@ fn drifted(node: &HostNode<'_>, upkeep: &Upkeep) -> Option<Finding> {
     let differences: Vec<String> =
         drift.into_iter().filter(|one| !one.is_not_deployed()).map(|one| one.message).collect();
     (!differences.is_empty()).then(|| Finding::notice(Cause::Drift(differences)))
+}
+
+/// Returns the notice if a deploy would change etcd's users, their rights, or authentication.
+fn report_drift_of_users(observation: &Observation<'_>, upkeep: &Upkeep) -> Option<Finding> {
+    let UserComparison::Made(plan) = &upkeep.users else { return None };
+    if plan.lines.is_empty() {
+        return None;
+    }
+    let notice = Finding::notice(Cause::UserDrift(plan.lines.clone()));
+    // The check of a `deploy` would read the clients' passwords, so the command is `plan`, which says if a deploy is refused.
+    Some(
+        notice
+            .outside("`etcd-ha deploy` applies that; this shows all that it would change:")
+            .next([observation.line("plan", "")]),
+    )
 }
 
 fn no_time_marks(node: &HostNode<'_>) -> Option<Finding> {

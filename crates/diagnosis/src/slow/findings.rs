@@ -53,6 +53,20 @@ pub fn ongoing(evidence: &Evidence, file: &str, has_faults: bool) -> Vec<Finding
     by_cause(evidence).into_iter().filter(matters).map(|(cause, all)| finding(evidence, &cause, &all, file)).collect()
 }
 
+/// The crashes of members that serve again. Those on `faulty_hosts` have a finding already.
+#[must_use]
+pub fn list_past_crashes(evidence: &Evidence, file: &str, faulty_hosts: &[&str]) -> Vec<Finding> {
+    let mut notices = Vec::new();
+    for (cause, incidents) in by_cause(evidence) {
+        if let SlownessCause::OomKill(host) | SlownessCause::Crash(host) = cause
+            && !faulty_hosts.contains(&evidence.name(host))
+        {
+            notices.push(finding(evidence, &cause, &incidents, file));
+        }
+    }
+    notices
+}
+
 fn harm(incidents: &[Incident<'_>]) -> f64 {
     incidents.iter().map(Incident::harm).sum()
 }

@@ -25,5 +25,6 @@ mod timeline;
 mod tests;
 
 pub use evidence::Evidence;
-pub use findings::{findings, ongoing};
+pub use findings::{findings, list_past_crashes, ongoing};
 pub use timeline::Timeline;
+pub(crate) use timeline::rfc3339;

@@ -51,7 +51,7 @@ pub struct Timeline<'a> {
     marks: Vec<(Option<usize>, Mark, Span)>,
 }
 
-pub(super) fn rfc3339(time: f64) -> String {
+pub(crate) fn rfc3339(time: f64) -> String {
     moment(time).format(&Rfc3339).unwrap_or_default()
 }
 

@@ -1,5 +1,6 @@
 //! The status as JSON.
 
+use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Quorum;
 use crate::{ClusterStatus, MemberStatus};
@@ -31,11 +32,23 @@ pub fn of(status: &ClusterStatus) -> Value {
         "raft_term": status.term,
         "refused_credentials": status.refused,
         "problems": status.problems,
+        "drift": list_drift_of_users(status),
         "ca_rotation": status.rotation.map(pki::Stage::name),
         "backup": status.backups.as_ref().map(|backups| json!({ "age_seconds": backups.age, "overdue": backups.overdue })),
         "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
     })
+}
+
+/// The differences from the inventory that belong to no host, in the form of a member's `drift`.
+fn list_drift_of_users(status: &ClusterStatus) -> Vec<Value> {
+    let mut drift = Vec::new();
+    for finding in &status.findings {
+        if let Cause::UserDrift(changes) = &finding.cause {
+            drift.extend(changes.iter().map(|change| json!({ "what": "users", "text": change })));
+        }
+    }
+    drift
 }
 
 fn finding(finding: &Finding) -> Value {

@@ -72,6 +72,7 @@ fn is_about_value_in_row(cause: &Cause) -> bool {
     matches!(
         cause,
         Cause::Drift(_)
+            | Cause::UserDrift(_)
             | Cause::CertificateEnds { .. }
             | Cause::LittleSpace
             | Cause::DiskFull

@@ -16,5 +16,5 @@ pub use checks::{ADVISED_QUOTA_BYTES, DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS,
 pub use common::units::bytes as size;
 pub use config_file::{GATEWAY_OPTION, match_effect_of_file};
 pub use resolve::{Conflict, Resolved, for_stopover, require_passable, resolve};
-pub use started::{Options, Started, started};
+pub use started::{Options, Started, find_config_file, started};
 pub use table::{environment_name, is_known, is_removed, list_option_names, managed, option_name};

@@ -66,6 +66,13 @@ pub fn started(arguments: &[String], variables: &[String], file: Option<&str>) -
     Ok(Started { options, overridden, ignored, left_out: BTreeMap::new() })
 }
 
+/// Returns the path of the configuration file that these arguments or variables name.
+#[must_use]
+pub fn find_config_file(arguments: &[String], variables: &[String]) -> Option<String> {
+    let from_variable = variables.iter().find_map(|line| line.strip_prefix("ETCD_CONFIG_FILE="));
+    flags(arguments).remove(CONFIG_FILE).or(from_variable.map(str::to_owned))
+}
+
 /// Go takes `-name value`, `--name value` and `--name=value`. etcd has no other arguments, so a flag without a value is a boolean.
 fn flags(arguments: &[String]) -> Options {
     let mut flags = Options::new();

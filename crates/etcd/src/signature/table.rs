@@ -210,9 +210,9 @@ pub(super) const SIGNATURES: &[Signature] = &[
         "open the peer port between the hosts, and check that they are up").effect()
         .of_member("its peer port does not answer"),
     cause(Message::PeerRefuses, "peer-refuses", &["connect: connection refused"],
-        "nothing listens on a member's peer port",
-        "start that member").effect()
-        .of_member("nothing listens on its peer port"),
+        "a member's peer port refuses connections",
+        "start that member if it is down; otherwise check its listen URLs and its firewall").effect()
+        .of_member("its peer port refuses connections"),
 
     // The disk.
     cause(Message::DiskFull, "disk-full", &["no space left on device"],
@@ -224,7 +224,8 @@ pub(super) const SIGNATURES: &[Signature] = &[
     cause(Message::Slow, "slow", &["leader failed to send out heartbeat on time"],
         "the leader's disk or CPU is too slow",
         "look what else uses that host's disk and CPU; `etcd_disk_wal_fsync_duration_seconds` should stay below 10 ms").ambiguous(),
-    cause(Message::BrokenWal, "broken-wal", &["walpb: crc mismatch", "proto: Record: illegal tag", "failed to open WAL…wal: file not found"],
+    cause(Message::BrokenWal, "broken-wal", &["walpb: crc mismatch", "proto: Record: illegal tag", "failed to open WAL…wal: file not found",
+        "failed to read WAL…slice bounds out of range"],
         "the write-ahead log is damaged",
         "leave its data directory in place: the member needs the data of the others, or a restore").of_data(),
     cause(Message::BrokenDb, "broken-db", &["failed to open database…invalid database", "panic: freepages: ", "Page expected to be: ", "fatal error: fault"],
@@ -241,9 +242,6 @@ pub(super) const SIGNATURES: &[Signature] = &[
     cause(Message::InvalidValue, "invalid-value", &["invalid value…for ETCD_", "unrecognized feature gate"],
         "an option has a value that this version does not accept",
         "correct that option in the inventory's settings").with_inventory(),
-    cause(Message::BadOptions, "bad-options", &["failed to verify flags"],
-        "the options do not fit together, or one of them is not of this version",
-        "correct that option in the inventory's settings").with_inventory(),
     cause(Message::UnknownFlag, "unknown-flag", &["flag provided but not defined"],
         "the unit starts etcd with a flag that this version does not know",
         "remove the flag from the unit or its drop-in; options belong in the inventory's settings").with_inventory(),
@@ -257,12 +255,12 @@ pub(super) const SIGNATURES: &[Signature] = &[
         "run deploy again, which installs it").with_inventory(),
     cause(Message::ClosedBinary, "closed-binary", &["Failed at step EXEC…Permission denied"],
         "etcd's user has no access to the binary or a folder above it, or its file system is mounted noexec",
-        "give all users access to the folders above `paths.install`, or choose another folder"),
+        "let that user run the binary, and enter each folder on the way to it; `namei -l` shows those"),
     cause(Message::NoUser, "no-user", &["status=217/USER"],
-        "etcd's user does not exist",
+        "the user of its unit does not exist",
         "run deploy again, which creates it").with_inventory(),
     cause(Message::NoEnvironment, "no-environment", &["Failed to load environment files"],
-        "the file with etcd's options is missing",
+        "an environment file of its unit is missing or unreadable",
         "run deploy again, which writes it").with_inventory(),
     cause(Message::BadUnit, "bad-unit", &["bad unit file setting"],
         "systemd does not understand the unit, or a drop-in of it",
@@ -278,4 +276,8 @@ pub(super) const SIGNATURES: &[Signature] = &[
     cause(Message::FileMissing, "file-missing", &["open …: no such file or directory"],
         "a file that the options name is missing",
         "run deploy again, which writes its own files; the inventory's settings name the others").with_inventory().ambiguous(),
+    // etcd also says this of a configuration file that it cannot open.
+    cause(Message::BadOptions, "bad-options", &["failed to verify flags"],
+        "the options do not fit together, or one of them is not of this version",
+        "correct that option in the inventory's settings").with_inventory(),
 ];

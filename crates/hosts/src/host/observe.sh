@@ -59,6 +59,7 @@ report_data_put_aside
 report_fence
 report_wrong_data_owner
 report_closed_ancestors
+report_closed_own_folders
 report_wal
 report_raft_snapshot
 

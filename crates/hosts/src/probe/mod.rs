@@ -1,5 +1,6 @@
 //! Measurements on a fleet: open ports, round trips, and a client that writes.
 
+mod client_ports;
 mod early;
 mod latency;
 mod names;
@@ -8,6 +9,7 @@ mod ports;
 mod reach;
 mod writer;
 
+pub use client_ports::{ClientPortProbes, probe_client_ports};
 pub(crate) use early::{EarlyProbes, probe_ports_early};
 pub use names::misresolved;
 pub use peer_certificates::rejected_peers;

@@ -40,7 +40,7 @@ const AMOUNT: usize = 16 << 10;
 const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
 /// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(200);
+pub(super) const PAUSE: Duration = Duration::from_millis(200);
 
 /// What is wrong with the network between the members.
 #[derive(Debug, Default)]
@@ -213,7 +213,7 @@ async fn start_listener(
 }
 
 /// Connects from one host to a port of another. Repeats failed attempts until `patience` is over.
-async fn connect(
+pub(super) async fn connect(
     fleet: &Fleet,
     from: &Host,
     to: &Host,

@@ -132,8 +132,10 @@ pub fn why_delay_downgrade(health: &ClusterHealth) -> Option<String> {
 /// is served, and only repairs can restore the quorum.
 fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healthy: bool) -> Gate {
     let (health, Margin { voters, healthy }) = (scene.health, margin);
+    // A forced restart first writes the deleted files back.
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::FilesGone(_)))
         && target_healthy
+        && scene.change != Change::ForceRestart
     {
         return Gate::Refuse { reason: Closed::Problem(problem.clone()), fix: Some(FirstStep::Explain) };
     }

@@ -186,9 +186,10 @@ impl UnitState {
     }
 }
 
-/// Whether the last process became ready, by when it was started and when the service last became ready.
+/// Whether the last process became ready, by when it was started and when the service last became ready. systemd resets
+/// the first time at each start, so that stays 0 if a step before the process fails.
 fn was_ready(started_at: u64, ready_at: u64) -> bool {
-    ready_at > 0 && ready_at >= started_at
+    started_at > 0 && ready_at >= started_at
 }
 
 /// The names of units in a list from a host. systemd quotes those with a backslash.

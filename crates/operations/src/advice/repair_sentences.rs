@@ -9,10 +9,16 @@ use common::error::line;
 use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
+use model::cluster::Change;
 
 /// What the preview of `repair` does about one finding.
 enum Treatment {
     Applies(Fix),
+    /// The member fails at each start, and the repair would only start it once more.
+    OnlyStarts {
+        /// Whether a run compares the member's certificates and keys with their originals, which no preview of advice does.
+        checks_tls_files: bool,
+    },
     /// The preview ends before the finding's turn, since the result of an earlier fix cannot be foreseen.
     ComesLater,
     /// Each fix that it tries fails. This is the reason for the first.
@@ -31,7 +37,13 @@ pub(super) fn align_fixes_with_preview(findings: &mut [Finding], known: Knowledg
         return Ok(());
     }
     for finding in findings.iter_mut().filter(|finding| promises_fix(finding)) {
-        let treatment = find_treatment(&preview, finding);
+        let mut treatment = find_treatment(&preview, finding);
+        if matches!(treatment, Treatment::Applies(_)) && would_only_start_again(&preview, finding, known) {
+            let mut own_facts = known.cluster.observed().filter(|(host, _)| finding.host() == Some(&host.name));
+            let checks_tls_files =
+                own_facts.any(|(host, facts)| host.tls.has_certificates() && facts.config.active.is_some());
+            treatment = Treatment::OnlyStarts { checks_tls_files };
+        }
         replace_fixes(finding, treatment);
     }
     Ok(())
@@ -40,6 +52,19 @@ pub(super) fn align_fixes_with_preview(findings: &mut [Finding], known: Knowledg
 /// Whether the finding says that `repair` will change something. A mere wait is not printed.
 fn promises_fix(finding: &Finding) -> bool {
     finding.fix().is_some_and(|fix| fix != Fix::Wait)
+}
+
+/// Whether the member of a finding keeps failing, and the repair changes nothing on its host before the next start.
+fn would_only_start_again(preview: &Outcome, finding: &Finding, known: Knowledge<'_>) -> bool {
+    let mut hosts = known.cluster.observed();
+    let Some((host, facts)) = hosts.find(|(host, _)| finding.host() == Some(&host.name)) else { return false };
+    let is_killed_once = facts.unit.was_killed_while_ready();
+    if !facts.unit.fails_to_start() || facts.unit.stopped() || is_killed_once {
+        return false;
+    }
+    let pending = preview.passes.iter().flat_map(|planned| &planned.plan.pending);
+    let mut changes = pending.filter(|pending| pending.host == host.name).map(|pending| pending.change);
+    changes.all(|change| matches!(change, Change::Start | Change::Restart | Change::StartDependents))
 }
 
 /// Looks through the passes of a previewed repair for those that concern the finding's host, or its cluster-wide fault.
@@ -87,6 +112,15 @@ fn replace_fixes(finding: &mut Finding, treatment: Treatment) {
     finding.remedies.retain(|remedy| !is_fix(remedy));
     match treatment {
         Treatment::Applies(fix) => finding.remedies.insert(position, Remedy::Repair(fix)),
+        Treatment::OnlyStarts { checks_tls_files } => {
+            let lead = if checks_tls_files {
+                "`repair` mends no other cause here than a damaged TLS file; once the cause is gone, it starts the member:"
+            } else {
+                "`repair` cannot remove the cause; once that is gone, it starts the member:"
+            };
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
+            finding.remedies.push(Remedy::run(lead, Command::Repair));
+        }
         Treatment::ComesLater => {
             let lead = format!("after its other fixes, repair tries to {action}:");
             finding.remedies.insert(position, Remedy::run(lead, Command::Repair));
@@ -111,6 +145,8 @@ pub(super) fn withdraw_failing_fixes(findings: &mut [Finding], known: Knowledge<
         let treatment = find_treatment(&preview, finding);
         if matches!(treatment, Treatment::Fails(_)) {
             replace_fixes(finding, treatment);
+        } else if finding.fix() == Some(Fix::RestoreFiles) && would_only_start_again(&preview, finding, known) {
+            replace_fixes(finding, Treatment::Applies(Fix::Start));
         }
     }
     Ok(())

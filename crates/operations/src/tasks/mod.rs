@@ -26,6 +26,7 @@ mod upgrade;
 
 pub use access::apply_users::ApplyUsers;
 pub use backup::write_keys::WriteKeys;
+pub(crate) use check::check_peers::CheckPeers;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use context::{Applied, TaskContext};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};

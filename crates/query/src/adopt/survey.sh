@@ -4,7 +4,7 @@
 # on_host PID PATH: prints the host's path of a file that a process, which may be in a container, has at this one.
 on_host() {
   # shellcheck disable=SC3013
-  if [ "/proc/$1/root" -ef / ] && [ -L "$2" ] || [ "/proc/$1/root$2" -ef "$2" ]; then printf '%s\n' "$2" | tr -s /; return; fi
+  if [ "/proc/$1/root" -ef / ] && { [ -L "$2" ] || [ ! -e "/proc/$1/root$2" ]; } || [ "/proc/$1/root$2" -ef "$2" ]; then printf '%s\n' "$2" | tr -s /; return; fi
   while read -r _ _ device root at _; do
     case $2/ in "${at%/}"/*) inner=${root%/}${2#"${at%/}"};; *) continue;; esac
     while read -r _ _ own top where _; do
@@ -51,6 +51,8 @@ running() {
   for file in "/proc/$1"/fd/*; do
     if [ ! -f "$file" ]; then continue; fi
     target=$(readlink "$file") || continue
+    # A member serves from deleted files for a while. If other data has taken their place, its next start uses that.
+    if [ ! -e "${target% (deleted)}" ]; then target=${target% (deleted)}; fi
     case $target in
       */member/snap/db) database=$target;;
       *.wal) bytes=$(wal_head 1024 "$file" | base64 -w 0); if [ -n "$bytes" ]; then log=$target identity=$bytes; fi;;

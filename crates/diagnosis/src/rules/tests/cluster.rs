@@ -16,7 +16,10 @@ use std::time::Duration;
 fn a_healthy_cluster() {
     let explanation = explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(runs()), Ok(runs())]));
     assert!(explanation.is_healthy());
-    assert_eq!(text(&explanation), "cluster prod is healthy: 3 of 3 voters; nothing to explain\n");
+    assert_eq!(
+        text(&explanation),
+        "cluster prod is healthy: 3 of 3 voters; nothing to explain\nnot examined: users and rights; clients' networks and logins\n"
+    );
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn an_added_member_that_never_started() {
     let explanation = explain(&half);
     assert_eq!(kinds(&explanation), [("node03", "awaited")]);
     let text = text(&explanation);
-    let next = "       etcd-ha repair -i prod.yaml\n";
+    let next = "       etcd-ha repair -i prod.yaml\nnot examined: users and rights; clients' networks and logins\n";
     assert!(text.ends_with(next), "{text}");
 }
 

@@ -103,6 +103,16 @@ report_closed_ancestors() {
   done
 }
 
+# Reports the folders of the releases and the generations that ACCOUNT may not pass. An access control list may admit the account.
+report_closed_own_folders() {
+  for own_folder in "$INSTALL" "$INSTALL/releases" "$CONFIG" "$CONFIG/generations"; do
+    if [ -d "$own_folder" ] && is_closed_folder "$own_folder" && has_single_group "$ACCOUNT" 2>/dev/null &&
+      ! as_user "$ACCOUNT" test -x "$own_folder" 2>/dev/null; then
+      v closed-own "$own_folder"
+    fi
+  done
+}
+
 # is_closed_folder PATH: whether the folder exists, and ACCOUNT may not pass it.
 is_closed_folder() {
   if is_plain_folder "$1"; then return 1; fi

@@ -43,7 +43,7 @@ list_pod_logs() { ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log; }
 # report_pod_log FILE: reports its end like a unit's journal. Each line begins with the time, the stream and a flag.
 report_pod_log() {
   if [ -z "$1" ]; then return 0; fi
-  v journal "$(tail -n 400 "$1" | cut -d ' ' -f 4- | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
+  v journal "$(tail -n 4000 "$1" | cut -d ' ' -f 4- | drop_routine_lines | tail -n 80 | base64 -w 0)"
 }
 
 # Reports a process `pid` that has not loaded its data yet: only then does etcd open the port for the kubelet's probes. It may be about

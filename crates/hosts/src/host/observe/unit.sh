@@ -137,13 +137,18 @@ report_abandoned_setup() {
 # Whether the member has failed, or was restarted by systemd.
 has_crashed() { [ "$active_state" = failed ] || [ "$sub_state" = auto-restart ] || [ "${restart_count:-0}" -gt 0 ]; }
 
-# Reports the end of the journal if the member has crashed. Stack traces and messages of the level `info` are left out, since they
-# can be longer than everything else that a crashing process says.
+# Copies a log without its stack dumps and its messages of the level `info`, which can be longer than all else that a crashing process says.
+drop_routine_lines() {
+  grep -Ev -e '^[[:space:]]|^$' -e '^\{"level":"info"' -e '^(goroutine [0-9]|created by )' -e '^[^ {]+\(.*\)$' -e '^[a-z0-9]+ +0x[0-9a-f]+$'
+}
+
+# Reports the end of the journal if the member has crashed.
 report_crash_journal() {
-  if has_crashed; then
-    v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null |
-      grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
-  fi
+  if ! has_crashed; then return 0; fi
+  # A dump of all goroutines has thousands of lines, and its first one names the crash.
+  journal_lines=4000
+  if [ "$active_state" = active ]; then journal_lines=400; fi
+  v journal "$(journalctl -u "$UNIT" -n "$journal_lines" -o cat --no-pager -q 2>/dev/null | drop_routine_lines | tail -n 80 | base64 -w 0)"
 }
 
 # Reports a frozen unit whose process has ended. systemd 256 and later can neither thaw nor start it; earlier ones thaw it at its start.

@@ -8,7 +8,8 @@ use etcd::api::CallError;
 /// That holds for the only voter, whose restart is an outage at any time. It also holds for a member that does not serve, if the
 /// others have a quorum without it, or if there is no quorum to protect.
 pub(super) fn may_kill_member(health: &ClusterHealth, host: &str) -> bool {
-    if health.voters() <= 1 {
+    // A short outage is better than the loss of all data with the last process.
+    if health.voters() <= 1 || health.is_data_only_in_processes() {
         return true;
     }
     let issue = health.member(host).and_then(|member| member.issue.as_ref());

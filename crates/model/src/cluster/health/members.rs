@@ -272,6 +272,14 @@ impl ClusterHealth {
         list.is_empty() || list.iter().any(|listed| !listed.learner && Some(listed.id) == member.id)
     }
 
+    /// Whether members serve, and each of those from deleted files.
+    #[must_use]
+    pub fn is_data_only_in_processes(&self) -> bool {
+        let lacks_files =
+            |member: &MemberHealth| self.problems.contains(&Problem::FilesGone(member.probe.host.clone()));
+        self.serving() > 0 && self.members.iter().filter(|member| member.serves()).all(lacks_files)
+    }
+
     /// Whether more than half of the voters serve.
     #[must_use]
     pub fn has_quorum(&self) -> bool {

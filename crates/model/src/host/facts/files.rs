@@ -22,6 +22,8 @@ pub struct PathProblems {
     pub not_owned: Option<String>,
     /// The folders above the data of an adopted member that the user of our unit may not enter.
     pub closed_parents: BTreeSet<String>,
+    /// The folders of the releases and the generations that etcd's user may not enter.
+    pub closed_own_folders: BTreeSet<String>,
     /// Another program's file in the folder of an adopted member's log.
     pub beside_log: Option<String>,
     /// A folder above the releases or the configuration that another user than root can change.

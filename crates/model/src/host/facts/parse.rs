@@ -107,6 +107,7 @@ impl HostFacts {
                     (facts.path_problems.exposed, facts.path_problems.config_is_exposed) =
                         (Some(value.to_owned()), true)
                 }
+                "closed-own" => _ = facts.path_problems.closed_own_folders.insert(value.to_owned()),
                 "closed" => _ = facts.path_problems.closed_parents.insert(value.to_owned()),
                 "beside-log" => facts.path_problems.beside_log = Some(value.to_owned()),
                 "ca-key" => {

@@ -159,7 +159,7 @@ fn list_restores(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Evidenc
     let lead = if unread.is_empty() {
         "no backup was found; if you have one elsewhere:".to_owned()
     } else {
-        format!("no backup was found, but {} could not be searched; if you have one:", some_of(&unread))
+        format!("no backup was found (not searched: {}); if you have one:", some_of(&unread))
     };
     Ok(vec![Remedy::run(lead, Command::Restore(Source::File { again: false }, without))])
 }

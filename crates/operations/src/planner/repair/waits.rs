@@ -1,7 +1,9 @@
 //! Keeps a repair from waiting for what cannot come.
 
 use crate::playbook::Playbook;
-use crate::tasks::{AwaitMembers, ControllerTaskKind, is_quorum_possible_without, list_hosts_that_stay_down};
+use crate::tasks::{
+    AwaitMembers, CheckPeers, ControllerTaskKind, is_quorum_possible_without, list_hosts_that_stay_down,
+};
 use diagnosis::cause::Cause;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Fix;
@@ -14,10 +16,17 @@ fn list_dead_and_hung_hosts(findings: &[Finding]) -> Vec<String> {
     of_absent_members.filter_map(Finding::host).map(str::to_owned).collect()
 }
 
-/// Builds the playbook that waits for the members on these hosts, as long as they can come.
+/// Builds the playbook that waits for the members on these hosts, as long as they can come. Without a quorum, it fails at once if a
+/// peer port is closed.
 pub(super) fn build_waiting_playbook(findings: &[Finding], host_names: &[String]) -> Playbook {
     let task = AwaitMembers { awaited_hosts: host_names.to_vec(), absent_hosts: list_dead_and_hung_hosts(findings) };
-    Playbook::of_task("Wait for the members", ControllerTaskKind::AwaitMembers(task))
+    let mut playbook = Playbook::of_task("Wait for the members", ControllerTaskKind::AwaitMembers(task));
+    if findings.iter().any(|finding| finding.cause.is_of_quorum()) {
+        let probe =
+            Playbook::of_task("Check the network between the hosts", ControllerTaskKind::CheckPeers(CheckPeers {}));
+        playbook.plays.splice(..0, probe.plays);
+    }
+    playbook
 }
 
 /// Whether a quorum can form once `fix` has brought back the members on `fixed_hosts`.

@@ -11,6 +11,9 @@ use model::host::{FileKind, USER};
 use model::inventory::{Host, ROOT, WHY_NOT_ROOT};
 use serde::Deserialize;
 
+/// The mode of the folders with the releases and the generations.
+const SHARED_MODE: u32 = 0o755;
+
 /// Create the system user and the folders.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,7 +33,7 @@ fn leaves_data(node: &HostNode<'_>) -> bool {
 }
 
 fn folders(host: &Host, with_data: bool) -> Vec<Folder> {
-    let shared = |path: String| Folder { path, owner: "root:root", mode: 0o755, exact: false };
+    let shared = |path: String| Folder { path, owner: "root:root", mode: SHARED_MODE, exact: false };
     // etcd refuses a data directory that other users can read.
     let own = |path: &String| Folder { path: path.clone(), owner: "etcd:etcd", mode: 0o700, exact: true };
     let mut folders = vec![
@@ -82,6 +85,10 @@ impl HostTask for PrepareHost {
         if let Some(path) = node.facts.path_problems.not_owned.as_ref().filter(|_| !leaves_data(node)) {
             changes.push(Summary::new(format!("give `{USER}` its data, of which {path} belongs to another user")));
         }
+        for folder in &node.facts.path_problems.closed_own_folders {
+            changes
+                .push(Summary::new(format!("give {folder} the mode {SHARED_MODE:04o}, so that `{USER}` can enter it")));
+        }
         for folder in &node.facts.path_problems.closed_parents {
             changes.push(Summary::new(format!(
                 "let others pass `{folder}`, but not list it, so that `{USER}` reaches its data"
@@ -93,8 +100,11 @@ impl HostTask for PrepareHost {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let open = |folder: &String| format!("enter {}\nchmod o+x .\n", common::shell::quote(folder));
-        let text = script(node.host, !leaves_data(node))
+        let mut text = script(node.host, !leaves_data(node))
             + &node.facts.path_problems.closed_parents.iter().map(open).collect::<String>();
+        for folder in &node.facts.path_problems.closed_own_folders {
+            text += &format!("enter {}\nchmod {SHARED_MODE:o} .\n", common::shell::quote(folder));
+        }
         context.run(Script::new("create the user and the folders", &text)).await
     }
 }

@@ -7,6 +7,7 @@ use crate::tasks::service::stop::stop;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use diagnosis::unusable_data::member_with_unusable_data;
 use hosts::fleet::TaskError;
+use model::cluster::bootstrap::Found;
 use model::cluster::health::HealthIssue;
 use model::cluster::{Change, HostNode, Needs};
 use serde::Deserialize;
@@ -33,10 +34,15 @@ impl HostTask for RemoveMember {
         // Only a member that runs shows that its data differs, so the next run needs it if this one is interrupted.
         let answers =
             node.member().is_some_and(|member| !matches!(member.probe.issue(), Some(HealthIssue::Unreachable(_))));
+        let blocks_start = true;
         if !answers && !node.facts.unit.stopped() {
-            let blocks_start = true;
             stop(node, context, blocks_start).await?;
         }
-        remove(node.cluster, context.fleet, node.host, id).await
+        remove(node.cluster, context.fleet, node.host, id).await?;
+        // Such a member has no data that `retire_data` would put aside, so nothing else stops its process.
+        if answers && Found::runs_without_files(node.host, node.facts) {
+            stop(node, context, blocks_start).await?;
+        }
+        Ok(())
     }
 }

@@ -99,8 +99,10 @@ impl HostTask for Restart {
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let is_parked = node.host.is_pod() && node.facts.unit.is_stopping();
-        // systemd is about to start a member that was killed.
-        if is_parked || (node.facts.unit.is_down() && !node.facts.unit.comes_up()) {
+        // systemd is about to start a member that was killed. But a new member needs a start of its own: the last exit is that of
+        // the old one, and must not count as its crash.
+        let replaces_crashed_member = node.facts.unit.crashed() && node.facts.config.join.is_some();
+        if is_parked || replaces_crashed_member || (node.facts.unit.is_down() && !node.facts.unit.comes_up()) {
             fit(node)?;
             require_safe_start(node)?;
             return Ok(Decision::one(Change::Restart, "start etcd, which is down"));
