@@ -53,7 +53,9 @@ pub fn kubeadm_gets_keys_and_members_back() {
     eventually("the pod has failed", Duration::from_secs(90), || {
         !nodes.on(3, "grep -rl NONE /var/log/pods/kube-system_etcd-* || true").is_empty()
     });
-    site.run("explain").exits(3).says(&[&format!("UTC): the manifest {manifest} was"), "`cipher-suites` is NONE"]);
+    let ran = site.run("explain").exits(3).says(&["`cipher-suites` is NONE"]).never_says(&["journald"]);
+    let newest_change = ran.stdout.split("changed: ").nth(1).unwrap();
+    assert!(newest_change.contains(manifest), "{}", ran.report());
     nodes.on(3, &format!("sed -i /--cipher-suites=NONE/d {manifest}"));
     site.wait_until_healthy();
     nodes.assert_all_serve(&["kept"]);

@@ -198,7 +198,8 @@ fn relevant_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Optio
 
 fn last_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<String> {
     let message = match observation.close_up(node.host) {
-        Some(close_up) if close_up.journal.is_empty() => {
+        // A pod's log is not in the journal.
+        Some(close_up) if close_up.journal.is_empty() && !node.host.is_of_kubeadm() => {
             return Some(
                 "there is no journal of it since the boot; with `Storage=none`, journald keeps none".to_owned(),
             );
