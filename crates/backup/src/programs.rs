@@ -14,6 +14,7 @@ fn allows_programs(_: &Path) -> bool {
 
 #[cfg(target_os = "linux")]
 fn allows_programs(folder: &Path) -> bool {
+    // A folder that cannot be examined is passed over. The callers have just written a file in their own folder.
     access(folder, Access::WRITE_OK).is_ok()
         && statvfs(folder).is_ok_and(|mount| !mount.f_flag.contains(StatVfsMountFlags::NOEXEC))
 }

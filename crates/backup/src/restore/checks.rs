@@ -8,6 +8,7 @@ use crate::take::salvage::read_member_revision;
 use crate::verify::renew_proof;
 use crate::workspace::{Notifier, Workspace};
 use common::boxed;
+use common::error::line;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::snapshot::manifest::{Manifest, Proof};
@@ -78,19 +79,31 @@ fn is_same_cluster(one: &Manifest, other: &Manifest) -> bool {
     one.cluster == other.cluster && (one.cluster_id == other.cluster_id || one.ca == other.ca)
 }
 
-/// Reads the users and roles of the running cluster. `None` if no member serves, or a call fails.
+/// Reads the users and roles of the running cluster. `None` if no member is known to serve or, with a warning, if a call fails.
 pub async fn read_live_auth(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<Auth> {
     let members = fleet.health_cache.get().await.ok()?;
     let serving_host =
         fleet.inventory.hosts.iter().find(|host| members.member(&host.name).is_some_and(MemberHealth::serves))?;
-    let member = fleet.member(serving_host).await.ok()?;
+    match read_auth_of_member(fleet, workspace, serving_host).await {
+        Ok(auth) => Some(auth),
+        Err(error) => {
+            workspace.notifier.warn(format!("the cluster's users and roles are unknown: {}", line(&error)));
+            None
+        }
+    }
+}
+
+/// Reads the users and roles from the member on `host`.
+async fn read_auth_of_member(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Auth, TaskError> {
+    let member = fleet.member(host).await?;
+    let users = member.users().await.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
     // Without users, authentication is not in use, which saves the download.
-    if member.users().await.ok()?.is_empty() {
-        return Some(Auth::default());
+    if users.is_empty() {
+        return Ok(Auth::default());
     }
     // Only a snapshot shows the hashes of passwords.
-    let snapshot = download_snapshot(fleet, workspace, serving_host).await.ok()?;
-    Some(snapshot.keys.auth.clone())
+    let snapshot = download_snapshot(fleet, workspace, host).await?;
+    Ok(snapshot.keys.auth.clone())
 }
 
 /// Compares a backup with the members before its data is used, and tells the user the result. Also warns if it is only partly

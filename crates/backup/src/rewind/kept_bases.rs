@@ -3,7 +3,7 @@
 
 use super::bases::{Candidate, manifest_if_of_cluster};
 use super::logs::{Chain, Logs};
-use super::saved::{Saved, list_saved_logs};
+use super::saved::{Saved, explain_unreadable_saved_logs, list_saved_logs};
 use crate::catalog::listing::BackupFilter;
 use crate::catalog::name::BackupKind;
 use crate::catalog::{Catalog, Stored};
@@ -101,6 +101,10 @@ async fn copy_to_base_folder(catalog: &Catalog<'_>, source: &Stored, manifest: M
 /// The newest few that restores and upgrades have taken stay, since the members' own logs continue them.
 pub(super) async fn delete_unneeded_bases(catalog: &Catalog<'_>) {
     let Workspace { folder, notifier } = catalog.workspace;
+    if let Some(problem) = explain_unreadable_saved_logs(folder) {
+        notifier.warn(format!("no backup that a saved log may need is deleted: {problem}"));
+        return;
+    }
     let saved_logs = list_saved_logs(folder);
     let newest_first = catalog.list(&[folder.base_place()], BackupFilter::Ordinary).await.backups;
     let mut spared = 0;

@@ -5,7 +5,7 @@ use super::download::{Download, LogPlace, sum_file_sizes};
 use super::kept_bases::delete_unneeded_bases;
 use super::marks::{Mark, Marks};
 use super::present::{LogHolders, NamedClient, Present, collect_hashes, find_log_holders};
-use super::saved::{Saved, delete_old_logs, list_saved_logs, save_log};
+use super::saved::{Saved, delete_old_logs, explain_unreadable_saved_logs, list_saved_logs, save_log};
 use crate::catalog::Catalog;
 use crate::live::identity::identify_live_cluster;
 use crate::snapshot::Opened;
@@ -112,6 +112,9 @@ impl<'a> Logs<'a> {
     ) -> Result<(Self, Vec<NamedClient>), TaskError> {
         let notifier = workspace.notifier;
         let holders = find_log_holders(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, notifier).await;
+        if let Some(problem) = explain_unreadable_saved_logs(&workspace.folder) {
+            notifier.warn(format!("a saved log may be missed: {problem}"));
+        }
         let saved_logs = list_saved_logs(&workspace.folder);
         let cluster_id = choose_cluster_id(search.cluster_id, &holders, &saved_logs);
         let hosts = select_hosts_of_cluster(holders, &cluster_id);

@@ -29,6 +29,7 @@ pub struct Period {
 fn is_quiet_before(log: &etcd::wal::Log, index: u64, selection: &Selection) -> bool {
     let mut next = index.saturating_sub(GAP).max(log.first());
     while next <= index {
+        // Entries that cannot be read may have a deletion, so the answer is then no.
         let entries = log.entries_from(next).unwrap_or_default();
         let Some(last) = entries.back() else { return false };
         if entries.iter().any(|entry| entry.index <= index && selection.may_lose_to(&entry.request)) {

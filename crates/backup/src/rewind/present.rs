@@ -160,6 +160,7 @@ async fn choose_live_cluster(
         return Some(ClusterId(live.cluster));
     }
     let split = health_cache.find_split().await?;
+    // Without the members' health, the first side is taken. The warning names it.
     let members = health_cache.get().await.ok();
     let serving_side = members.and_then(|members| split.default_side(&members));
     let side = serving_side.or(split.sides.first())?;
@@ -219,6 +220,7 @@ pub(super) async fn find_log_holders<'a>(
     // A damaged log may not tell its cluster. It can still be the right one, so its host is kept.
     candidates.retain(|candidate| candidate.cluster.is_none() || candidate.cluster == cluster);
     let mut hosts: Vec<&Host> = candidates.into_iter().map(|candidate| candidate.host).collect();
+    // The health only decides the order. Without it, the hosts are read in that of the inventory.
     if let Ok(members) = health_cache.get().await {
         sort_for_reading(&mut hosts, &members);
     }

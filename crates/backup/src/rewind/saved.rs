@@ -99,7 +99,7 @@ impl Saved {
         Ok(())
     }
 
-    /// Reads the text of the time marks that the hosts had when this log was saved. Empty if there are none.
+    /// Reads the text of the time marks that the hosts had when this log was saved. Empty if there are none, or they are unreadable.
     pub fn read_marks(&self, folder: &StateFolder) -> String {
         let bytes = folder.saved_logs().head(&format!("{}.marks", self.file), MAX_SIZE).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -159,7 +159,28 @@ fn scan_file(scanner: &mut Scanner, path: &Path) -> std::io::Result<FileEnd> {
     }
 }
 
+/// Says why the folder of the saved logs, or a description or time marks in it, cannot be read. `None` if all can.
+pub(super) fn explain_unreadable_saved_logs(state: &StateFolder) -> Option<String> {
+    let folder = state.saved_logs();
+    let describe =
+        |name: &str, error: std::io::Error| format!("cannot read `{}`: {error}", folder.path(name).display());
+    let files = match folder.files() {
+        Ok(files) => files,
+        Err(error) => return Some(describe("", error)),
+    };
+    for name in files.keys().filter(|name| name.ends_with(".json") || name.ends_with(".marks")) {
+        // Another run may have deleted the file since the listing.
+        if let Err(error) = folder.head(name, 1)
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
+            return Some(describe(name.as_str(), error));
+        }
+    }
+    None
+}
+
 /// Lists the logs that earlier runs have saved, the newest first. Those of a newer format are left out, and so never deleted.
+/// Unreadable ones are left out, too: [`explain_unreadable_saved_logs`] tells of them.
 pub(super) fn list_saved_logs(state: &StateFolder) -> Vec<Saved> {
     let folder = state.saved_logs();
     let files = folder.files().unwrap_or_default();

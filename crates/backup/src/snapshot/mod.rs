@@ -121,6 +121,7 @@ pub(crate) async fn open_snapshot(notifier: Notifier<'_>, name: String, file: Lo
     /// The file is read once for its checksum, and once for its pages.
     const READINGS: u64 = 2;
     let reader = Reader::open(&file.path).map_err(|error| unreadable(&name, &error.into()))?;
+    // The size only scales the progress bar.
     let total = reader.size().unwrap_or_default();
     let progress = || ByteProgress { done: reader.bytes_read() / READINGS, total };
     let thread_reader = reader.clone();

@@ -68,6 +68,7 @@ async fn take_from_member(
     let notifier = workspace.notifier;
     let unobserved_error = || TaskError::Unobserved { host: member.probe.host.clone() };
     let host = fleet.inventory.host(&member.probe.host).ok_or_else(unobserved_error)?;
+    // Only a member that has answered is chosen as the source.
     let Ok(report) = &member.probe.report else { return Err(unobserved_error()) };
     let cluster_id = report.status.cluster;
     sources.warn_of_other_clusters(notifier, &host.name, cluster_id);
@@ -177,6 +178,7 @@ async fn warn_unless_adopted_cluster(facts_cache: &FactsCache, notifier: Notifie
         return;
     }
     // Once etcd-ha has its own configuration on the host, a restore may have changed the ID, so a difference means nothing.
+    // If the host cannot be observed, the warning is given: the IDs do differ.
     let is_managed = facts_cache.get_or_observe(host).await.is_ok_and(|facts| {
         facts.config.active.is_some() || model::cluster::pods::find_expected_cluster_id(adopted, &facts) == served
     });

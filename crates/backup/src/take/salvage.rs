@@ -313,7 +313,7 @@ async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &
         return Ok(());
     };
     let connection = connections.get(host).await?;
-    let Ok(Some(stored)) = read_cluster_from_database(&connection, &host.paths.data).await else { return Ok(()) };
+    let Some(stored) = read_cluster_from_database(&connection, &host.paths.data).await? else { return Ok(()) };
     let Some(data_version) = stored.version else { return Ok(()) };
     if !would_upgrade_data(program_version.minor, data_version.minor) {
         return Ok(());

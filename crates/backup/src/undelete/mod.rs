@@ -121,8 +121,8 @@ impl Finder<'_> {
             first_read,
             log.read_marks(&self.fleet.connections, &self.fleet.facts_cache, self.workspace.notifier)
         );
-        // A host that does not give its time marks has none.
-        let marks = marks.unwrap_or_default();
+        // Only `--since` depends on the time marks. Otherwise, deletions just lack their times if the host does not give them.
+        let marks = if matches!(self.pick, Pick::Since(_)) { marks? } else { marks.unwrap_or_default() };
         if matches!(self.pick, Pick::Since(_)) && marks.is_empty() {
             let problem =
                 "`--since` does not work, because the members note times only with `backup: { rewind: true }`";

@@ -231,9 +231,9 @@ pub(crate) async fn written_since(
     revision: i64,
     counts: impl Fn(&[u8]) -> bool,
 ) -> usize {
+    // The result is a lower bound for a warning, so a failure of either request only makes it smaller.
     let Ok(mut recent) = Recent::new(live, selection).await else { return 0 };
     recent.oldest = recent.oldest.max(revision);
-    // The result is only a warning.
     let _ = recent.extend().await;
     let written = recent
         .changes

@@ -86,6 +86,7 @@ impl Notifier<'_> {
     pub(crate) async fn show_reading<T>(self, label: &str, files: &[&Reader], work: impl Future<Output = T>) -> T {
         let bytes_read = || files.iter().map(|file| file.bytes_read()).sum::<u64>();
         let read_before = bytes_read();
+        // The sizes only scale the progress bar.
         let total = files.iter().filter_map(|file| file.size().ok()).sum();
         self.show_progress(label, || ByteProgress { done: bytes_read() - read_before, total }, work).await
     }
