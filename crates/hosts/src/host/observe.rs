@@ -140,6 +140,7 @@ impl Observer<'_> {
 
 /// Clones share the machine's ID, and containers may share that of the boot.
 fn is_this_machine(system: &System) -> bool {
+    // A machine without these files, such as a Mac, is none of the hosts.
     let has = |path: &str, id: &str| !id.is_empty() && std::fs::read_to_string(path).is_ok_and(|own| own.trim() == id);
     has("/proc/sys/kernel/random/boot_id", &system.boot_id) && has("/etc/machine-id", &system.machine_id)
 }

@@ -66,6 +66,7 @@ pub(crate) async fn probe_ports_early(fleet: &Fleet) {
     }
     let mut paths = Vec::new();
     for probe in join_all(probes).await {
+        // A path that fails here is probed again by `probe_ports`, which reports the reason.
         if let Ok(Some(path)) = probe {
             paths.push(path);
         }

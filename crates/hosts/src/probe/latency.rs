@@ -23,6 +23,7 @@ pub(super) async fn measure(fleet: &Fleet, hosts: &[&Host], paths: &[(usize, usi
 /// A connection through the host's SSH server to another host takes one round trip longer than one to the host itself. The
 /// connections are made one after the other, or they would wait for each other.
 async fn measure_from(fleet: &Fleet, hosts: &[&Host], from: usize, others: Vec<usize>) -> Vec<Latency> {
+    // The probes of the ports come first, and report what cannot be reached. Here, a failure only leaves out a measurement.
     let Ok(connection) = fleet.connection(hosts[from]).await else { return Vec::new() };
     if others.is_empty() {
         return Vec::new();

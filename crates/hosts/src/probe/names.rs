@@ -22,6 +22,7 @@ pub async fn misresolved(fleet: &Fleet, hosts: &[&Host]) -> Vec<(usize, String)>
     }
     let text = text + "wait\n";
     let ask = async |(asked, host): (usize, &&Host)| {
+        // A host that cannot be asked gives no wrong answer. The probes of the ports report a host that is out of reach.
         let answer =
             fleet.connection(host).await.ok()?.run(Script::read_only("look up the members", &text)).await.ok()?;
         let line = |line: &str| {

@@ -27,6 +27,7 @@ impl Peer<'_> {
         let calls: String =
             questions.iter().map(|(function, argument)| format!("{function} {} &\n", quote(argument))).collect();
         let text = LookupsScript.text() + &calls + "wait\n";
+        // A lookup without an answer counts in favour of the certificate, so a failure here rejects none.
         let Ok(connection) = fleet.connection(self.host).await else { return };
         let Ok(answer) = connection.run(Script::read_only("look up the names of certificates", &text)).await else {
             return;
@@ -64,6 +65,7 @@ pub async fn rejected_peers<'a>(
     }
     let mut peers = Vec::new();
     for host in hosts {
+        // The probes of the ports report a host that cannot be observed.
         if let Ok(facts) = fleet.facts(host).await {
             peers.push(Peer { host, facts, lookups: Lookups::new() });
         }

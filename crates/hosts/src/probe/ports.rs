@@ -8,6 +8,7 @@ use super::latency;
 use crate::fleet::Fleet;
 use crate::host::scripts::ListenScript;
 use crate::host::{Connection, Held, HostError, Script};
+use common::error::line;
 use diagnosis::probes::{BrokenLink, Latency, Port, PortProbe, PortState};
 use etcd::api::{CallError, MemberUrl};
 use futures::future::join_all;
@@ -52,6 +53,7 @@ pub struct LinkFaults {
 
 /// Connects from each host with a running member to the peer ports of the others, and returns what fails.
 pub async fn find_link_faults(fleet: &Fleet) -> LinkFaults {
+    // A host that cannot be observed has a finding of its own, with the reason.
     let runs = async |host| fleet.facts(host).await.is_ok_and(|facts| facts.unit.runs()).then_some(host);
     let hosts: Vec<&Host> = join_all(fleet.inventory.hosts.iter().map(runs)).await.into_iter().flatten().collect();
     let probes = probe_ports(fleet, &hosts, &[Port::Peer]).await;
@@ -134,8 +136,9 @@ async fn is_starting(fleet: &Fleet, host: &Host) -> bool {
 async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Held>) {
     let name = &host.name;
     let unknown = |why| (PortState::Unknown(why), None);
-    let (Ok(facts), Ok(connection)) = (fleet.facts(host).await, fleet.connection(host).await) else {
-        return unknown(format!("host `{name}` could not be observed"));
+    let (facts, connection) = match (fleet.facts(host).await, fleet.connection(host).await) {
+        (Ok(facts), Ok(connection)) => (facts, connection),
+        (Err(error), _) | (_, Err(error)) => return unknown(line(&error)),
     };
     let is_for_peers = port == host.peer_port;
     let address = if is_for_peers { listen_address(host, &facts) } else { client_listen_address(host, &facts) };
@@ -220,9 +223,7 @@ pub(super) async fn connect(
     port: Port,
     patience: Duration,
 ) -> Result<impl AsyncRead + AsyncWrite + Unpin, PortState> {
-    let Ok(connection) = fleet.connection(from).await else {
-        return Err(PortState::Unknown(format!("host `{}` could not be observed", from.name)));
-    };
+    let connection = fleet.connection(from).await.map_err(|error| PortState::Unknown(line(&error)))?;
     let session = connection.session();
     let address = port.address_on(to);
     let started = Instant::now();

@@ -107,6 +107,7 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
 
 /// Whether other hosts are not meant to reach the member's client port: it is private, a restore has fenced it, or it is a learner.
 async fn keeps_clients_out(fleet: &Fleet, host: &Host) -> bool {
+    // Without facts, the port may be closed on purpose, so it gets no warning.
     let Ok(facts) = fleet.facts(host).await else { return true };
     let is_learner = async {
         let members = fleet.get_health_not_older_than(None).await;
@@ -137,6 +138,7 @@ async fn resolves(fleet: &Fleet, host: &Host, name: &str) -> bool {
     if name.parse::<IpAddr>().is_ok() {
         return true;
     }
+    // If the host cannot be asked, the name is not blamed, and the caller reports the probe's own failure.
     let Ok(connection) = fleet.connection(host).await else { return true };
     // 2 means that the name is unknown.
     let text = IsNameKnownScript { name: &name }.text();

@@ -40,7 +40,8 @@ async fn schedule_reboot(connections: &Connections, host: &Host, script: &str) -
     Ok(())
 }
 
-/// Waits until the host has rebooted, which a new boot ID shows. Returns false if `limit` expires first.
+/// Waits until the host has rebooted, which a new boot ID shows. Returns false if `limit` expires first, and warns
+/// of the error if the last attempt to observe the host has failed.
 /// The reboot has released this run's lock on the host, and reconnecting takes it again.
 ///
 /// # Errors
@@ -55,6 +56,7 @@ pub async fn wait_for_boot(
 ) -> Result<bool, TaskError> {
     let started = Instant::now();
     let mut first_seen_rebooted = None;
+    let mut last_failure: Option<String> = None;
     while started.elapsed() < limit {
         report_progress(reporter, &host.name, "reboot", &describe_wait(started.elapsed()));
         tokio::time::sleep(RECONNECT_INTERVAL).await;
@@ -63,9 +65,13 @@ pub async fn wait_for_boot(
         let facts = match facts_cache.get_or_observe(host).await {
             Ok(facts) => facts,
             Err(error) if error.is_of_lock() => return Err(error),
-            // The host is still down.
-            Err(_) => continue,
+            // Usually the host is still down. It may also be up, and refuse the login or sudo.
+            Err(error) => {
+                last_failure = Some(line(&error));
+                continue;
+            }
         };
+        last_failure = None;
         if facts.system.boot_id == old_boot_id {
             continue;
         }
@@ -74,6 +80,9 @@ pub async fn wait_for_boot(
         if do_members_of_other_clusters_run(&facts) || time_since_reboot > OTHER_MEMBERS_START_LIMIT {
             return Ok(true);
         }
+    }
+    if let Some(failure) = last_failure {
+        warn_about_host(reporter, &host.name, format!("the last attempt to reach it failed: {failure}"));
     }
     Ok(false)
 }

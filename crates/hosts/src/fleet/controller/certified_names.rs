@@ -5,6 +5,7 @@ use model::host::{HostFacts, Undo};
 use model::inventory::{Host, Inventory};
 use pki::{PkiError, Profile};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 
 /// What a host says about the names of its member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,10 +62,16 @@ fn proven_names(host: &Host, claim: &NameClaim, proofs: &[Profile]) -> Result<pk
 /// The claim's certificates that our CA has issued, and the members' certificates in the PKI folder.
 fn proofs(inventory: &Inventory, claim: &NameClaim, stand_in_ca: Option<&str>) -> Result<Vec<Profile>, PkiError> {
     let settings = &inventory.pki;
-    let mut cas = std::fs::read_to_string(settings.ca_files().certificate)
-        .unwrap_or_else(|_| stand_in_ca.unwrap_or_default().to_owned());
+    let path = settings.ca_files().certificate;
+    let mut cas = match std::fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(source) if source.kind() == ErrorKind::PermissionDenied => return Err(PkiError::Read { path, source }),
+        // A CA that is missing or damaged proves no name.
+        Err(_) => stand_in_ca.unwrap_or_default().to_owned(),
+    };
     cas.extend(pki::Rotation::read(settings)?.map(|rotation| rotation.old));
     let issued = claim.certificates.iter().filter(|text| pki::is_issued_by(text, &cas)).cloned();
+    // The folder need not have these files: the certificates in the claim prove names as well.
     let stored = |host: &Host| std::fs::read_to_string(settings.dir.join(format!("{}-server.pem", host.name))).ok();
     let profiles = issued.chain(inventory.hosts.iter().filter_map(stored)).filter_map(|text| Profile::of(&text));
     Ok(profiles.filter(|profile| profile.server_auth).collect())

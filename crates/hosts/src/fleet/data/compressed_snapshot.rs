@@ -54,6 +54,7 @@ impl CompressedSnapshot {
         let said = tokio::time::timeout(self.idle_limit, self.stream.next()).await;
         match said.map_err(|elapsed| StorageError::Io(elapsed.into()))?? {
             Some(Said::Out(bytes)) => Ok(Some(self.decode(&bytes).map_err(StorageError::Io)?)),
+            // The script discards its stderr. If the snapshot ends early, the check of its SHA-256 fails.
             Some(Said::Err(_)) | None => Ok(None),
         }
     }

@@ -107,6 +107,7 @@ struct ExpectedContents {
 /// all that the member has.
 async fn ask_expected_contents(member: &MemberClient) -> Result<ExpectedContents, CallError> {
     let has_leader = member.report().await?.status.leader.is_some();
+    // A member can still name a leader after the quorum is lost. Its own revision has to do then, or there would be no backup.
     let min_revision = if has_leader && let Ok(acknowledged_revision) = member.acknowledged_revision().await {
         acknowledged_revision
     } else {

@@ -26,6 +26,7 @@ impl MemberClients {
     /// Returns those of `hosts` on which a member with this cluster's CA answers, each with its status report. The report is
     /// `None` if the member refuses this machine's credentials. Needs no SSH access to `hosts`.
     pub async fn find_answering_members(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Option<Report>)> {
+        // Without credentials on this machine, the hosts ask with their own certificates.
         let access = self.credentials.get_valid().await.ok();
         let answers = join_all(hosts.iter().map(|host| self.ask_without_ssh_to(host, access.as_ref()))).await;
         let mut answering_members = Vec::new();

@@ -141,7 +141,11 @@ impl RunRecorder {
         };
         match tokio::time::timeout(WRITE_LIMIT, appending).await {
             Ok(result) => result,
-            Err(_elapsed) => Err(TaskError::unobserved(host)),
+            Err(_elapsed) => {
+                let problem =
+                    format!("host `{}` did not take the record within {} s", host.name, WRITE_LIMIT.as_secs());
+                Err(TaskError::Problems { problems: vec![problem], hint: None, exit: ExitStatus::Failed })
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Gives an inventory without `etcd.version` the version that its cluster runs.
 
-use crate::fleet::{Connections, Controller, FactsCache, Fleet, Note, TaskError, read_past_runs};
-use common::error::ExitStatus;
+use crate::fleet::{Controller, FactsCache, Fleet, Note, TaskError, read_past_runs};
+use common::error::{ExitStatus, line};
 use etcd::version;
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, Needs, Scope};
@@ -32,7 +32,7 @@ impl Fleet {
             return Ok(None);
         }
         let cluster = observe_or_use_cache(self).await?;
-        let evidence = collect_version_evidence(&self.connections, &cluster, self.scope.restore.as_ref()).await;
+        let evidence = collect_version_evidence(self, &cluster, self.scope.restore.as_ref()).await;
         let ImpliedVersion { version, warnings } =
             choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
         require_supported_or_newer(&version)?;
@@ -101,7 +101,7 @@ async fn choose_version_for_new_cluster(
 
 /// Collects all signs of the etcd version that the cluster runs. Reads the hosts' logs of past runs only as a last resort.
 async fn collect_version_evidence(
-    connections: &Connections,
+    fleet: &Fleet,
     cluster: &Cluster<'_>,
     requested_restore: Option<&Restore>,
 ) -> Evidence {
@@ -112,7 +112,7 @@ async fn collect_version_evidence(
         recorded: Vec::new(),
     };
     if evidence.members.is_empty() && evidence.installed.is_empty() {
-        evidence.recorded = read_last_installed_versions(connections, cluster).await;
+        evidence.recorded = read_last_installed_versions(fleet, cluster).await;
     }
     evidence
 }
@@ -129,16 +129,24 @@ fn find_version_of_restore(cluster: &Cluster<'_>, requested_restore: Option<&Res
 }
 
 /// For each host with etcd data, reads from its log of past runs which etcd version was last installed successfully.
-async fn read_last_installed_versions(connections: &Connections, cluster: &Cluster<'_>) -> Vec<Version> {
+/// If no log tells, warns of those that cannot be read, since the data may then get another version than it had.
+async fn read_last_installed_versions(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<Version> {
     let mut versions = Vec::new();
+    let mut failures = Vec::new();
     for host in &cluster.inventory.hosts {
         let has_data = cluster.node(host).facts().is_known_and(|facts| facts.has_wal());
         if !has_data {
             continue;
         }
-        let runs = read_past_runs(connections, &cluster.inventory.cluster, host).await.unwrap_or_default();
-        if let Some(version) = find_last_installed_version(&runs) {
-            versions.push(version);
+        match read_past_runs(&fleet.connections, &cluster.inventory.cluster, host).await {
+            Ok(runs) => versions.extend(find_last_installed_version(&runs)),
+            Err(error) => failures.push((host, line(&error))),
+        }
+    }
+    if versions.is_empty() {
+        for (host, failure) in failures {
+            let message = format!("the etcd version of its data is unknown, so set `etcd.version`: {failure}");
+            fleet.warn(&host.name, message);
         }
     }
     versions

@@ -116,6 +116,7 @@ impl Fleet {
     /// Fetches the members' health. Unless the run replaces their data, it also compares that data, and probes the ports before a
     /// deploy to a healthy cluster. None of that needs the hosts' facts, so it can run during their observation.
     async fn check_members_early(&self) {
+        // This only fills the cache. The error shows where the health is needed.
         let Ok(health) = self.health_cache.get().await else { return };
         if !self.keeps_data_of_members() {
             return;

@@ -29,6 +29,7 @@ pub async fn read_user_table(fleet: &Fleet) -> Result<UserTable, TaskError> {
 pub async fn survey_users(fleet: &Fleet) -> Result<Option<UserSurvey>, TaskError> {
     // Read the passwords now, so that a missing one stops even a first deploy before any change.
     fleet.controller.client_passwords().await?;
+    // A new cluster has no member yet. The task that needs the users looks for a member again, and reports the error.
     if find_serving_host(fleet).await.is_err() {
         return Ok(None);
     }

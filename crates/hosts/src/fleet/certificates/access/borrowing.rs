@@ -83,12 +83,14 @@ impl MemberCredentials {
     }
 
     fn is_rotating_ca(&self) -> bool {
+        // A stage that cannot be read also keeps the PKI folder from loading, and that error names the file.
         pki::Stage::read(&self.inventory.pki).is_ok_and(|stage| stage.is_some())
     }
 
     /// Asks all hosts at once for their members' credentials, and returns the first that arrive.
     async fn borrow_from_any_host(&self) -> Option<Access> {
         let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.borrow_from(host)));
+        // The hosts only stand in for the PKI folder. If all fail, the run goes on with the folder, and reports its failure.
         let (access, _slower_attempts) = select_ok(attempts).await.ok()?;
         Some(access)
     }
@@ -173,6 +175,7 @@ impl MemberCredentials {
             self.inventory.hosts.iter().map(|host| self.borrow_from(host)).collect();
         let mut of_other_ca = None;
         while let Some(attempt) = attempts.next().await {
+            // One host is enough. If all fail, the run goes on with the PKI folder, and reports its failure.
             let Ok(access) = attempt else { continue };
             if pki::chains_to(&access.certificate, own_ca) {
                 return Some(Access { ca: own_ca.to_owned(), ..access });
