@@ -238,8 +238,9 @@ impl Hosts {
         let mut text = inventory_text(&members, &Given { enables_v2, ..draft });
         let mut user_table = None;
         if census.answer.is_some() {
-            user_table = read_user_table(&fleet).await.ok();
-            let comments = users::describe_existing_users(&fleet, user_table.as_ref());
+            let table = read_user_table(&fleet).await;
+            let comments = users::describe_existing_users(&fleet, table.as_ref());
+            user_table = table.ok();
             text = text.replacen("\nhosts:\n", &format!("\n{comments}hosts:\n"), 1);
         }
         let inventory = search.parse(&text)?;

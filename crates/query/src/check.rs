@@ -61,8 +61,13 @@ pub async fn check(
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
     let mut firewall = operations::tasks::Firewall::default();
-    if all && let Ok(informed) = Box::pin(firewall.informed(fleet)).await {
-        firewall = informed;
+    // If the cluster cannot be observed, the findings say why.
+    if all && cluster.is_ok() {
+        let informed = Box::pin(firewall.informed(fleet)).await;
+        match informed {
+            Ok(informed) => firewall = informed,
+            Err(error) => fleet.warn("controller", format!("the firewalls' rules were not checked: {}", line(&error))),
+        }
     }
     let lacks_rules = cluster.iter().any(|cluster| !firewall.changes(cluster).is_empty());
     let opens_ports =

@@ -34,6 +34,7 @@ fn serves_apart(own: &Report, members: &ClusterHealth) -> bool {
 
 impl HostClusters {
     pub async fn observe(fleet: &Fleet) -> Self {
+        // Without an answer of its member, a host is judged by its data.
         let members = fleet.health_cache.get_health_without_strays().await.ok();
         Self::of(&fleet.health_cache.look_for_second_cluster().await, members.as_deref())
     }

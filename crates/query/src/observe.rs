@@ -54,19 +54,24 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     let running = join_all(fleet.inventory.hosts.iter().map(holder)).await.into_iter().flatten().next();
     let (cluster, mut details) = survey(fleet, Depth::Hashes, limit).await;
     details.running = running;
-    let close_up = async |host: &Host| {
-        Some((host.name.clone(), timeout(limit, read_close_up(&fleet.connections, host)).await.ok()?.ok()?))
-    };
-    details.close_ups =
-        join_all(cluster.observed().map(|(host, _)| close_up(host))).await.into_iter().flatten().collect();
-    for (host, _) in cluster.observed().filter(|(host, _)| !details.close_ups.contains_key(&host.name)) {
-        details.unexamined.push(format!("the journal of {}", host.name));
+    let close_up =
+        async |host: &Host| (host.name.clone(), timeout(limit, read_close_up(&fleet.connections, host)).await);
+    let close_ups = join_all(cluster.observed().map(|(host, _)| close_up(host))).await;
+    for (name, result) in close_ups {
+        let reason = match result {
+            Ok(Ok(close_up)) => {
+                details.close_ups.insert(name, close_up);
+                continue;
+            }
+            Ok(Err(error)) => line(&error),
+            Err(_elapsed) => "no answer in time".to_owned(),
+        };
+        details.unexamined.push(format!("the journal of {name} ({reason})"));
     }
     // With a PKI folder that does not fit, the ports would seem wrong, and the members would log this machine's certificate as that
     // of a peer.
     let fits = cluster.unfit_folder().is_none();
-    let ports =
-        async { if fits { served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default() } else { Vec::new() } };
+    let ports = async { if fits { served(fleet, OffsetDateTime::now_utc()).await } else { Ok(Vec::new()) } };
     let census = count_keys_of_full_database(fleet, &cluster);
     let (ports, link_faults, client_ports, census, ()) = tokio::join!(
         ports,
@@ -75,7 +80,14 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
         census,
         Box::pin(add_start_inputs(fleet, &cluster, limit, &mut details))
     );
-    details.ports = ports;
+    match ports {
+        Ok(ports) => details.ports = ports,
+        Err(error) if cluster.observed().any(|(host, _)| host.tls.serves_https()) => {
+            details.unexamined.push(format!("the ports' certificates ({})", line(&error)));
+        }
+        // Members without TLS need no CA, and hosts that were not observed count as unexamined already.
+        Err(_) => {}
+    }
     details.closed_client_ports = client_ports.closed;
     details.unexamined.extend(client_ports.obstacles.into_iter().map(|reason| format!("the client port ({reason})")));
     details.narrow = link_faults.narrow;
@@ -89,6 +101,7 @@ async fn count_keys_of_full_database(fleet: &Fleet, cluster: &Cluster<'_>) -> Op
     const NEWEST_REVISION: i64 = 0;
     let is_full = |host: &Host| Database::of(cluster, host).is_some_and(|database| database.needs_compaction());
     let host = cluster.inventory.hosts.iter().find(|host| cluster.node(host).serves() && is_full(host))?;
+    // Without the numbers, the full database is still reported, with advice for either case.
     let member = fleet.member(host).await.ok()?;
     let (revision, live_keys) = tokio::try_join!(member.revision(), member.count_keys(NEWEST_REVISION)).ok()?;
     let old_revision = revision.saturating_sub_unsigned(live_keys.saturating_mul(2));

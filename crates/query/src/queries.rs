@@ -76,16 +76,13 @@ impl Hosts {
     pub async fn record_clients(&self) -> Option<String> {
         self.observe_briefly().await;
         let cluster = self.fleet.read_cached_and_local_state(Needs::default()).await.ok();
-        let is_recorded = matches!(
-            update_pki_records(
-                &self.fleet.inventory,
-                &self.fleet.connections,
-                &self.fleet.facts_cache,
-                PkiRecordScope::Clients
-            )
-            .await,
-            Ok(1..)
-        );
+        let recorded = update_pki_records(
+            &self.fleet.inventory,
+            &self.fleet.connections,
+            &self.fleet.facts_cache,
+            PkiRecordScope::Clients,
+        )
+        .await;
         if let Some(pki) = cluster.as_ref().and_then(|cluster| cluster.unfit_folder()) {
             return Some(format!(
                 "the certificate may not work, or not for long, since the PKI folder is an old copy{}",
@@ -93,7 +90,11 @@ impl Hosts {
             ));
         }
         let warning = "no host has recorded the certificate, so only this copy of the PKI folder can revoke it until its next deploy";
-        (!is_recorded).then(|| warning.to_owned())
+        match recorded {
+            Ok(0) => Some(warning.to_owned()),
+            Ok(_) => None,
+            Err(error) => Some(format!("{warning}: {}", common::error::line(&error))),
+        }
     }
 
     async fn observe_briefly(&self) {

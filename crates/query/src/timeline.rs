@@ -104,12 +104,12 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     sleep(INTERVAL).await;
     evidence.samples = [first, sample(fleet, host, facts, answers).await];
     read_log(fleet, host, facts, period, &mut evidence).await;
-    let notes = timeout(LIMIT, read_past_runs(&fleet.connections, &fleet.inventory.cluster, host))
-        .await
-        .ok()
-        .and_then(Result::ok);
-    if notes.is_none() {
-        evidence.problems.push("its record of the runs of etcd-ha was not read".to_owned());
+    let notes = match timeout(LIMIT, read_past_runs(&fleet.connections, &fleet.inventory.cluster, host)).await {
+        Ok(notes) => notes.map_err(|error| line(&error)),
+        Err(_elapsed) => Err("no answer in time".to_owned()),
+    };
+    if let Err(reason) = &notes {
+        evidence.problems.push(format!("its record of the runs of etcd-ha was not read: {reason}"));
     }
     if evidence.samples.iter().any(|sample| !sample.counters.contains_key(&Counter::Uptime)) {
         evidence.problems.push("the counters of its kernel were not read".to_owned());

@@ -65,6 +65,7 @@ impl Forward {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((local, _)) => drop(connections.spawn(self.clone().forward(local))),
+                    // Such errors pass: a client has given up, or there are too many open files.
                     Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
                 },
                 // Free the memory of connections that ended.

@@ -62,6 +62,7 @@ impl Hosts {
         // The inventory may have a quota that is not deployed yet.
         let facts = self.fleet.facts(host).await.ok();
         let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);
+        // This only shapes the advice. A compaction asks for the API server again.
         let has_api_server = async { self.fleet.member(host).await.ok()?.has_api_server().await.ok() };
         let is_tight = space.is_short_and_old && !has_room(report.status.db_in_use, quota);
         let keeps_history = (space.keeps_history && !is_tight) || has_api_server.await == Some(true);

@@ -56,6 +56,7 @@ async fn search<T>(
     known: Evidence,
     find: impl Fn(&Cluster<'_>, &Evidence) -> Result<T, Halt>,
 ) -> Option<T> {
+    // The search only improves advice. After an error, the caller still reports its findings or its refusal.
     let mut evidence = Evidence { effort: Effort::Quick, ..known };
     let search = async {
         loop {

@@ -35,12 +35,23 @@ impl<W: World> Steps<'_, W> {
         if !self.with_dependents.borrow().contains(&host.name) {
             return None;
         }
-        if self.engine.world.facts(host).await.ok()?.service.stopped_dependents.is_empty() {
-            return None;
-        }
         let task = HostTaskKind::start_dependents();
-        self.due(host, &task).await.ok()??;
-        self.on_host(host, &task).await.err()
+        let due = match self.engine.world.facts(host).await {
+            Ok(facts) if facts.service.stopped_dependents.is_empty() => return None,
+            Ok(_) => self.due(host, &task).await,
+            Err(error) => Err(error),
+        };
+        match due {
+            Ok(Some(_)) => self.on_host(host, &task).await.err(),
+            Ok(None) => None,
+            Err(error) => {
+                let reason = common::error::line(&error);
+                let warning =
+                    format!("the units that depend on etcd may be stopped; `etcd-ha start` starts them: {reason}");
+                self.record.warn(&host.name, vec![warning]);
+                None
+            }
+        }
     }
 
     /// Starts the dependent units on all hosts at the end of a playbook. Members may have been stopped outside of a turn, or by an
@@ -64,6 +75,7 @@ impl<W: World> Steps<'_, W> {
 
     /// Waits for a starting member whose dependent units are stopped. A playbook need not wait for each member that it starts.
     async fn wait_for_member_with_dependents(&self, host: &Host) {
+        // `start_dependents` follows, and warns about a host that cannot be observed.
         let Ok(facts) = self.engine.world.facts(host).await else { return };
         if facts.service.stopped_dependents.is_empty() || facts.restores.fenced || !facts.unit.comes_up() {
             return;

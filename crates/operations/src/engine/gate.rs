@@ -190,6 +190,7 @@ impl<W: World> Steps<'_, W> {
         let mut crashing = BTreeSet::new();
         let mut transfers = Transfers::default();
         loop {
+            // The gate observes the cluster again before a change, and reports the error.
             let Ok(cluster) = world.observe(None, Needs::default(), None).await else { return };
             for (host, facts) in cluster.observed() {
                 if progress.entry(&host.name).or_default().goes_on(facts, Instant::now()) {

@@ -113,6 +113,7 @@ impl<W: World> Steps<'_, W> {
                 let within = self.patience() + GRACE;
                 return Err(stays(failure, &|cause| TaskError::OutOfReach { cause, within }));
             }
+            // This turn has set no timer on the host, and the run ends with the failure that came first.
             Err(_) => return Err(failure),
         };
         let Some(before) = facts.unconfirmed() else { return Err(failure) };
@@ -210,6 +211,7 @@ impl<W: World> Steps<'_, W> {
     /// agreed on a newer minor version.
     async fn cut_off(&self, host: &Host, facts: &HostFacts) -> Option<(Version, Version)> {
         let version = facts.version_of(facts.unconfirmed()?)?;
+        // If this fails, the rollback is tried. The host keeps the newer version if the members have agreed on it.
         let cluster = self.engine.world.observe(Some(host), Needs::default(), None).await.ok()?.agreed_version?;
         ((cluster.major, cluster.minor) > (version.major, version.minor)).then_some((version, cluster))
     }

@@ -115,10 +115,10 @@ impl<W: World> Engine<'_, W> {
     /// Runs the playbook. The [`Run`] contains the failures on hosts.
     ///
     /// # Errors
-    /// The playbook does not fit the inventory. Nothing was changed.
+    /// The playbook does not fit the inventory, or needs a leader that cannot be found. Nothing was changed.
     #[boxed(?Send)]
     pub async fn run(&self) -> Result<Run, TaskError> {
-        let leader = self.leader().await;
+        let leader = self.leader().await?;
         let hosts_of: Vec<Vec<&Host>> =
             self.playbook.plays.iter().map(|play| self.hosts(play, leader.as_deref())).collect::<Result<_, _>>()?;
         let steps = Steps::new(self);
@@ -189,18 +189,18 @@ impl<W: World> Engine<'_, W> {
     }
 
     /// The host of the leader, if a play wants to know it.
-    async fn leader(&self) -> Option<String> {
+    async fn leader(&self) -> Result<Option<String>, TaskError> {
         let wants = |play: &Play| matches!(&play.tasks, Tasks::Hosts { hosts: Some(names), .. } if *names == [LEADER]);
         // The name of a host takes precedence.
         if self.inventory.hosts.iter().any(|host| host.name == LEADER) {
-            return Some(LEADER.to_owned());
+            return Ok(Some(LEADER.to_owned()));
         }
         if !self.playbook.plays.iter().any(wants) {
-            return None;
+            return Ok(None);
         }
-        let cluster = self.world.observe(None, Needs { members: true, ..Needs::default() }, None).await.ok()?;
-        let members = cluster.members?;
-        members.hosts_by_id().remove(&members.leader()?)
+        let cluster = self.world.observe(None, Needs { members: true, ..Needs::default() }, None).await?;
+        let Some(members) = cluster.members else { return Ok(None) };
+        Ok(members.leader().and_then(|leader| members.hosts_by_id().remove(&leader)))
     }
 
     /// The hosts of a play that may be changed.

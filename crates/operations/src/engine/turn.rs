@@ -255,6 +255,7 @@ impl<W: World> Steps<'_, W> {
     pub async fn wait_until_up(&self, host: &Host) -> Result<(), Failure> {
         let task = HostTaskKind::wait_healthy();
         let observed = self.observe(host, &task, None).await;
+        // If the observation has failed, the task repeats it and reports the error.
         if observed.is_ok_and(|observed| stays_down(host, &observed.facts)) {
             return Ok(());
         }

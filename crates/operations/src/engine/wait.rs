@@ -243,6 +243,7 @@ impl<W: World> Steps<'_, W> {
     pub async fn wait_for_others(&self, host: &Host) -> Result<(), TaskError> {
         let needs = Needs { members: true, ..Needs::default() };
         let (limit, mut since) = (self.limit(), None);
+        // An error or the time limit only ends this wait: the gate checks all members before the next one is changed.
         while let Ok(cluster) = self.engine.world.observe(Some(host), needs, since).await {
             let silent_hosts = list_silent_hosts(&cluster, &self.served.borrow());
             let is_any_starting =

@@ -53,7 +53,7 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     })?;
     let folder = if path.is_dir() { path } else { path.parent().unwrap_or(Path::new("")) };
     groups.add_files(&group, |kind, name| yaml::variables_in(&folder.join(kind), name, &mut notes));
-    let defaults = defaults(folder);
+    let defaults = defaults(folder, &mut notes);
     let mut convert = |name: &str| {
         let variables = defaults.clone().into_iter().chain(groups.variables_of(name)).collect();
         let converted = hosts::convert(name, &variables, &mut notes);
@@ -92,8 +92,18 @@ fn describe_host_problem(inventory: &Path, sources: &[Source], host: &str, findi
 }
 
 /// The variables that hosts have without the inventory: its folder, and the SSH settings of the `ansible.cfg` here or beside it.
-fn defaults(folder: &Path) -> Variables {
-    let text = [Path::new(""), folder].iter().find_map(|at| common::files::text(&at.join("ansible.cfg"), 1 << 20).ok());
+fn defaults(folder: &Path, notes: &mut Vec<String>) -> Variables {
+    let text = [Path::new(""), folder].iter().find_map(|at| {
+        let file = at.join("ansible.cfg");
+        match common::files::text(&file, 1 << 20) {
+            Ok(text) => Some(text),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+            Err(error) => {
+                notes.push(format!("{} was left out: {error}", quoted(&file.display().to_string())));
+                None
+            }
+        }
+    });
     let variable = |line: &str| {
         let (key, value) = line.split_once('=')?;
         let name = match key.trim() {

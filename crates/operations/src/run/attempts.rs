@@ -54,6 +54,7 @@ impl Attempt {
         let mut outdated = read_times(&folder);
         outdated.pop_last();
         for time in outdated {
+            // A record that stays is older than the one that is kept, and the next deploy tries again.
             let _ = fs::remove_file(folder.join(time.to_string()));
         }
         let file = folder.join(unix_millis(OffsetDateTime::now_utc()).to_string());
@@ -88,18 +89,23 @@ pub(crate) async fn find_failed_deploys(fleet: &Fleet) -> BTreeSet<i64> {
             .await;
     let mut notes = Vec::new();
     for (host, log) in inventory.hosts.iter().zip(logs) {
-        if let Ok((notes_of_host, _newer_format)) = log {
-            notes.extend(notes_of_host);
-            continue;
-        }
+        let reason = match log {
+            Ok((notes_of_host, _newer_format)) => {
+                notes.extend(notes_of_host);
+                continue;
+            }
+            Err(error) => common::error::line(&error),
+        };
         // The run itself reports a host that it cannot observe.
         if fleet.facts_cache.last_observed(host).await.is_some() {
-            fleet.warn(&host.name, "its history cannot be read, so a failed deploy may go unnoticed".to_owned());
+            fleet
+                .warn(&host.name, format!("its history cannot be read, so a failed deploy may go unnoticed: {reason}"));
         }
     }
     let mut failures = find_failures_in_history(&notes);
     for subject in [Subject::Cluster(&inventory.cluster), Subject::Path(&inventory.path), Subject::Path(Path::new("."))]
     {
+        // `Attempt::begin` needs the same folder, so it can write no record without one.
         if let Ok(folder) = subject.folder_of_records() {
             failures.extend(read_times(&folder));
         }

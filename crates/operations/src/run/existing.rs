@@ -60,6 +60,7 @@ pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Fin
     let serves = observation.health.as_ref().is_some_and(|health| health.can_elect());
     let is_empty = if serves {
         let (probe, _) = cluster.members.as_ref()?.reports().next()?;
+        // The notice is only for a cluster that is known to be empty.
         fleet.member(cluster.inventory.host(&probe.host)?).await.ok()?.revision().await.ok()? == 1
     } else {
         !cluster.observed().any(|(_, facts)| facts.has_data())

@@ -1,17 +1,19 @@
 //! The users of an adopted cluster, as comments for its inventory.
 
 use super::inventory_text::text;
-use common::error::paints;
+use common::error::{line, paints};
+use common::text::one_line;
 use etcd::rights::{Extent, Mode, Permission};
 use etcd::users::{ROOT, UserTable};
-use hosts::fleet::{Fleet, read_cluster_from_database};
+use hosts::fleet::{Fleet, TaskError, read_cluster_from_database};
 use model::users::find_host_of_job_user;
 use pki::ClientName;
 
-/// Returns comment lines that would declare the cluster's users. Empty if it has none. `table` is `None` if they could not be read.
-pub(super) fn describe_existing_users(fleet: &Fleet, table: Option<&UserTable>) -> String {
-    let Some(table) = table else {
-        return "# etcd's users could not be read.\n".to_owned();
+/// Returns comment lines that would declare the cluster's users. Empty if it has none. If they could not be read, one says why.
+pub(super) fn describe_existing_users(fleet: &Fleet, table: Result<&UserTable, &TaskError>) -> String {
+    let table = match table {
+        Ok(table) => table,
+        Err(error) => return format!("# etcd's users could not be read: {}\n", one_line(&line(error))),
     };
     let own_user = fleet.inventory.auth.as_ref().map_or(ROOT, |(user, _)| user);
     format_users(table, own_user)

@@ -153,14 +153,18 @@ fn may_have_variables(path: &Path) -> bool {
 
 /// Reads a file of variables, or adds a note that the file was left out.
 fn read_variables(file: &Path, notes: &mut Vec<String>) -> Variables {
-    if let Ok(text) = common::files::text(file, MAX_SIZE) {
-        let text = text.trim_start_matches('\u{feff}');
-        if !text.starts_with("$ANSIBLE_VAULT")
-            && let Ok(root) = yaml::parse(text)
-        {
-            return variables(&root);
+    let reason = match common::files::text(file, MAX_SIZE) {
+        Ok(text) => {
+            let text = text.trim_start_matches('\u{feff}');
+            if !text.starts_with("$ANSIBLE_VAULT")
+                && let Ok(root) = yaml::parse(text)
+            {
+                return variables(&root);
+            }
+            "it is encrypted, or no YAML".to_owned()
         }
-    }
-    notes.push(format!("{} was left out: it is encrypted, or no YAML", quoted(&file.display().to_string())));
+        Err(error) => error.to_string(),
+    };
+    notes.push(format!("{} was left out: {reason}", quoted(&file.display().to_string())));
     Variables::new()
 }

@@ -40,6 +40,7 @@ impl Remote<'_> {
                 // A host on which no script runs may still allow a tunnel to its member.
                 for host in &others.inventory.hosts {
                     let other = OtherHost::of(host);
+                    // This is only an extra attempt: after an error, no answer is recorded.
                     if evidence.hosts[&other].is_none()
                         && others.connections.find_open_connection(host).is_some()
                         && let Ok(member) = others.member(host).await

@@ -3,6 +3,7 @@
 use super::certificates::require_unfrozen;
 use crate::files::is_client_of_etcd_ha;
 use crate::tasks::{ControllerTask, Decision};
+use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::{Fleet, TaskError, renew_adopted_certificates};
@@ -109,9 +110,15 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
     let backup = &cluster.inventory.backup;
     if stage == Stage::Switch
         && let Some((file, _)) = backup.client.as_ref().filter(|_| backup.schedule.is_some())
-        && !std::fs::read_to_string(file).is_ok_and(|text| is_new(&text))
     {
-        return Err(TaskError::refused(CertificateObstacle::OldBackupClient { path: file.display().to_string() }));
+        let path = file.display().to_string();
+        let text = std::fs::read_to_string(file).map_err(|error| {
+            let problem = format!("`backup.client`, `{path}`, cannot be read: {error}");
+            TaskError::problem(ExitStatus::Refused, problem, "name a readable certificate of the new CA there")
+        })?;
+        if !is_new(&text) {
+            return Err(TaskError::refused(CertificateObstacle::OldBackupClient { path }));
+        }
     }
     Ok(())
 }

@@ -46,6 +46,7 @@ async fn has_member(fleet: &Fleet, other: &OtherHost) -> Option<bool> {
 
 /// The noted hosts that are back with their members.
 pub async fn returned(fleet: &Fleet) -> Vec<OtherHost> {
+    // The folder exists only once a host was noted.
     let Some(Ok(files)) = folder(&fleet.inventory).map(fs::read_dir) else { return Vec::new() };
     let look = async |file: fs::DirEntry| {
         let noted = OtherHost::read(fs::read_to_string(file.path()).ok()?.trim());

@@ -44,6 +44,7 @@ impl History {
             member.has_revision(newest - 2 * KEPT),
             member.has_api_server()
         )?;
+        // Without the number of keys, a short history is not known to be mostly old, and is kept.
         let keys = if is_long || has_api_server { None } else { member.count_keys(0).await.ok() };
         let is_mostly_old = match keys {
             Some(keys) => member.has_revision(newest.saturating_sub_unsigned(2 * keys)).await?,
