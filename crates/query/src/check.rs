@@ -18,6 +18,7 @@ use model::cluster::{HostNode, Needs};
 use model::desired::unit::OPEN_FILES;
 use model::host::{HostFacts, Resources};
 use model::inventory::{Firewall, Host, Inventory};
+use operations::tasks::CheckBackupJob;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,11 +63,12 @@ pub async fn check(
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
     let mut firewall = operations::tasks::Firewall::default();
     // If the cluster cannot be observed, the findings say why.
+    let mut firewall_problem = None;
     if all && cluster.is_ok() {
         let informed = Box::pin(firewall.informed(fleet)).await;
         match informed {
             Ok(informed) => firewall = informed,
-            Err(error) => fleet.warn("controller", format!("the firewalls' rules were not checked: {}", line(&error))),
+            Err(error) => firewall_problem = Some(format!("the rules were not checked: {}", line(&error))),
         }
     }
     let lacks_rules = cluster.iter().any(|cluster| !firewall.changes(cluster).is_empty());
@@ -90,6 +92,19 @@ pub async fn check(
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(rejected.iter().filter(|(own, _)| own.name == host.name).map(|(_, why)| why.finding()));
                 findings.extend(peer_certificates::unusable_files(host, &facts));
+                if let Err(error) = Box::pin(CheckBackupJob::try_on_host(fleet, &node)).await {
+                    findings.push(CheckResult {
+                        hint: error.hint(),
+                        ..CheckResult::new("backups", Verdict::Failed, line(&error))
+                    });
+                }
+                if let Some(problem) = firewall_problem.take() {
+                    findings.push(CheckResult::new("firewall", Verdict::Warning, problem));
+                }
+                if is_managed && facts.firewall.program.is_none() {
+                    let text = "neither ufw nor firewalld is active, so `firewall: manage` limits no client";
+                    findings.push(CheckResult::new("firewall", Verdict::Warning, text.to_owned()));
+                }
                 findings.extend(Arch::from_uname(&facts.system.machine).and_then(|arch| releases.get(&arch).cloned()));
                 findings
             }

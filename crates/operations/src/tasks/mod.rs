@@ -25,6 +25,7 @@ pub(crate) mod tests;
 mod upgrade;
 
 pub use access::apply_users::ApplyUsers;
+pub use backup::check_backup_job::CheckBackupJob;
 pub use backup::write_keys::WriteKeys;
 pub(crate) use check::check_peers::CheckPeers;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};

@@ -1,10 +1,11 @@
 //! `check_backup_job`: checks beforehand that the host can take the backups that the inventory schedules.
 
+use crate::engine::World;
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use common::shell::quote;
 use diagnosis::fitness::pods::warn_of_missing_etcdutl;
-use hosts::fleet::TaskError;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{HostNode, Needs};
 use model::host::install_hint;
 use model::inventory::{BackupSettings, Place};
@@ -32,6 +33,18 @@ fn tests(settings: &BackupSettings) -> Vec<(String, &'static str)> {
         (!settings.recipients.is_empty(), "command -v age", "encrypted backups need `age`"),
     ];
     all.into_iter().filter(|(needed, ..)| *needed).map(|(_, test, problem)| (test.to_owned(), problem)).collect()
+}
+
+impl CheckBackupJob {
+    /// Makes the same check outside of a run.
+    ///
+    /// # Errors
+    /// The host lacks a program, or cannot be asked.
+    pub async fn try_on_host(fleet: &Fleet, node: &HostNode<'_>) -> Result<(), TaskError> {
+        let Some(script) = Self {}.probe(node) else { return Ok(()) };
+        let exit_status = World::probe(fleet, node.host, &script).await?;
+        Self {}.check(&HostNode { probe: Some(exit_status), ..*node }).map(drop)
+    }
 }
 
 impl HostTask for CheckBackupJob {
