@@ -15,7 +15,7 @@ use crate::cli::terminal::confirm::confirm;
 use crate::cli::terminal::interrupt;
 use clap::Args;
 use common::error::{self, Error, ExitStatus, Explain};
-use etcd_ha::inventory::Host;
+use etcd_ha::inventory::{Host, Inventory, Place};
 use etcd_ha::query::{HostKeys, Machine};
 use etcd_ha::report::{Reporter, count};
 use shown::Seen;
@@ -53,10 +53,29 @@ struct Tally {
     hints: BTreeSet<String>,
 }
 
+/// The SSH targets for backups, each as a host that has its SSH settings.
+fn list_backup_servers(inventory: &Inventory) -> Vec<Host> {
+    let mut servers: Vec<Host> = Vec::new();
+    for backup_target in &inventory.backup.targets {
+        if let Place::Ssh { target, .. } = &backup_target.place
+            && let Some(template) = inventory.hosts.first()
+            && !inventory.hosts.iter().chain(&servers).any(|known| known.ssh.address == target.address)
+        {
+            servers.push(Host { name: target.address.clone(), ssh: (**target).clone(), ..template.clone() });
+        }
+    }
+    servers
+}
+
 impl Trust {
     fn selected(&self) -> Result<Vec<Host>, Error> {
         if self.hosts.is_empty() {
-            return Ok(select_hosts(&self.target.load()?, &self.limit)?);
+            let inventory = self.target.load()?;
+            let mut hosts = select_hosts(&inventory, &self.limit)?;
+            if self.limit.is_empty() {
+                hosts.extend(list_backup_servers(&inventory));
+            }
+            return Ok(hosts);
         }
         if self.limit.is_empty() && matches!(self.target.path(), Err(NoInventory::Missing(_))) {
             return self.hosts.iter().map(|login| host_alone(login)).collect();

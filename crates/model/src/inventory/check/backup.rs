@@ -107,6 +107,10 @@ impl Checker<'_> {
                     && key.starts_with("AAAA")
                 {
                     public_key = Some(format!("{kind} {key}"));
+                    // A server with several keys shows this machine its Ed25519 key.
+                    if kind == "ssh-ed25519" && target.host_key.is_empty() {
+                        target.host_key.extend(compute_fingerprint(key));
+                    }
                 } else if scheduled {
                     let help = "copy the line from its /etc/ssh/ssh_host_ed25519_key.pub";
                     self.refuse(&to.span, "with a `schedule`, the members need this host's `public_key`", help);
@@ -177,4 +181,11 @@ impl Checker<'_> {
             }
         }
     }
+}
+
+/// The fingerprint of an SSH key in Base64, as `ssh-keygen -l` prints it. `None` if the key is no Base64.
+fn compute_fingerprint(key: &str) -> Option<String> {
+    let bytes = data_encoding::BASE64.decode(key.as_bytes()).ok()?;
+    let digest = <sha2::Sha256 as sha2::Digest>::digest(bytes);
+    Some(format!("SHA256:{}", data_encoding::BASE64_NOPAD.encode(&digest)))
 }
