@@ -53,7 +53,7 @@ pub(super) fn describe_possible_revert(
 }
 
 /// Whether `run` has used the inventory with these digests. The digest of the members' specs counts only if the run recorded one.
-fn has_used_inventory(run: &Note, inventory_digest: &str, specs_digest: &str) -> bool {
+pub(super) fn has_used_inventory(run: &Note, inventory_digest: &str, specs_digest: &str) -> bool {
     if run.inventory.as_deref() != Some(inventory_digest) {
         return false;
     }

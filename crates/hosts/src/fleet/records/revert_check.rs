@@ -7,8 +7,8 @@ use futures::future::join_all;
 use model::cluster::Scope;
 use model::desired::next_record::digest_of_specs;
 use model::desired::{Founding, config};
-use model::host::RunName;
-use model::inventory::{Host, Inventory};
+use model::host::{RunName, Undo};
+use model::inventory::{Host, Inventory, MemberSpec};
 use std::sync::Arc;
 
 /// Finds out whether a deploy may revert later changes.
@@ -65,6 +65,11 @@ impl RevertCheck {
         let changed_options = self.list_changed_options(host).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
         let specs_digest = digest_of_specs(&self.inventory);
+        let was_deployed =
+            past_runs.iter().any(|run| last_inventory::has_used_inventory(run, &inventory_digest, &specs_digest));
+        if !self.may_undo_changes(host, was_deployed).await {
+            return None;
+        }
         last_inventory::describe_possible_revert(
             &past_runs,
             &inventory_digest,
@@ -72,6 +77,24 @@ impl RevertCheck {
             &run.by,
             &changed_options,
         )
+    }
+
+    /// Whether the inventory lacks a member, or changes a key that the last deploy has changed. If the inventory `was_deployed`
+    /// before, any key counts. Also true if the host has no record of the deployed keys.
+    async fn may_undo_changes(&self, host: &Host, was_deployed: bool) -> bool {
+        let Some(facts) = self.facts_cache.last_observed(host).await else { return true };
+        let Some(state) = facts.spec_state() else { return true };
+        let pending = state.deployed.spec.changes_to(&MemberSpec::of(&self.inventory, host));
+        let may_undo_key = match &state.undo {
+            _ if was_deployed => !pending.is_empty(),
+            Undo::To { previous, .. } => {
+                let last_changes = previous.spec.changes_to(&state.deployed.spec);
+                last_changes.iter().any(|last| pending.iter().any(|change| change.key == last.key))
+            }
+            Undo::Nothing => false,
+            Undo::Files | Undo::Done { .. } => true,
+        };
+        may_undo_key || self.list_members_not_in_inventory().await.is_none_or(|names| !names.is_empty())
     }
 
     /// Returns the names of the etcd options that the inventory would change on `host`. Empty if its present options are unknown.
