@@ -46,6 +46,7 @@ pub fn risks(
         if names.len() == members.len() { risk } else { format!("{}: {risk}", names.join(", ")) }
     };
     let mut risks: Vec<String> = grouped(each).into_iter().map(phrase).collect();
+    risks.extend(describe_floating_ssh_addresses(&members));
     risks.extend(v2_keys.map(|keys| format!("{keys}: no backup has them, and etcd 3.6 drops them")));
     let defects: Vec<&str> = version::defects(runs).map(|defect| defect.effect).collect();
     match (version::series(runs), version::supported(runs)) {
@@ -61,6 +62,24 @@ pub fn risks(
             };
             risks.extend(defects.first().map(|first| format!("etcd {runs} has a known defect: {first}{more}")));
         }
+    }
+    risks
+}
+
+/// Warns of a node of Kubernetes that was reached at another address than its own, unlike other nodes. kube-vip drops its
+/// address when the API server stops.
+fn describe_floating_ssh_addresses(members: &[&Member]) -> Vec<String> {
+    let has_own_address = |member: &Member| member.ssh == member.client().0;
+    if !members.iter().any(|member| has_own_address(member)) {
+        return Vec::new();
+    }
+    let mut risks = Vec::new();
+    for member in members.iter().filter(|member| member.is_pod_of_kubeadm() && !has_own_address(member)) {
+        risks.push(format!(
+            "{}: its `ssh.address` is {}; if that address moves between the nodes, as that of kube-vip does, delete that key",
+            member.name(),
+            quoted(&member.ssh)
+        ));
     }
     risks
 }
