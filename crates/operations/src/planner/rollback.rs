@@ -212,7 +212,7 @@ fn announce_what_is_undone(
     let note_on_users = describe_kept_users(&request.inventory, &pass.key_changes);
     pass.key_changes.retain(|(_, change)| !change.is_about_users());
     remarks.extend(announce_undo(last_applied_deploy, members, &pass.key_changes, request.dry_run));
-    pass.closing_notes.extend(note_on_users);
+    remarks.extend(note_on_users.into_iter().map(|line| Remark::Note(report::visible(&line) + "\n")));
     remarks.extend(members.iter().filter_map(|member| warn_of_kept_edit(member, members)));
 }
 
