@@ -48,6 +48,17 @@ impl Permission {
         Self { mode, key: prefix.into(), extent: Extent::Prefix }
     }
 
+    /// The same as etcdctl grants for the empty prefix.
+    #[must_use]
+    pub fn on_all_keys(mode: Mode) -> Self {
+        Self { mode, key: vec![0], extent: Extent::Range(vec![0]) }
+    }
+
+    #[must_use]
+    pub fn is_for_all_keys(&self) -> bool {
+        self.has_keys_of(&Self::on_all_keys(self.mode))
+    }
+
     /// Whether both permissions are for the same keys, whatever they allow there.
     #[must_use]
     pub fn has_keys_of(&self, other: &Self) -> bool {
@@ -61,7 +72,7 @@ impl Permission {
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.key == [0] && self.extent == Extent::Range(vec![0]) {
+        if self.is_for_all_keys() {
             return write!(f, "{} all keys", verbs(self.mode));
         }
         let extent = match self.extent {

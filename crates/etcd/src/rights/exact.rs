@@ -7,8 +7,8 @@ use super::{Extent, Mode, Permission};
 use crate::users::AuthRequest;
 use common::text::one_line;
 
-/// Returns the requests that change a role's permissions from `present` to `desired`. Each desired permission is for a prefix, and
-/// allows reading.
+/// Returns the requests that change a role's permissions from `present` to `desired`. Each desired permission is for a prefix or
+/// for all keys, and allows reading.
 #[must_use]
 pub fn plan_exact_permissions(role: &str, present: &[Permission], desired: &[Permission]) -> Vec<AuthRequest> {
     // Add rights before any is taken away.
@@ -71,7 +71,8 @@ fn split_prefix(whole: &Permission) -> [Permission; 2] {
     let mut first_longer_key = whole.key.clone();
     first_longer_key.push(0);
     let same_key = Permission { extent: Extent::Key, ..whole.clone() };
-    let longer_keys = Permission { mode: whole.mode, key: first_longer_key, extent: Extent::Range(end_of(&whole.key)) };
+    let extent = if whole.is_for_all_keys() { whole.extent.clone() } else { Extent::Range(end_of(&whole.key)) };
+    let longer_keys = Permission { mode: whole.mode, key: first_longer_key, extent };
     [same_key, longer_keys]
 }
 
@@ -95,13 +96,23 @@ fn lies_below(permission: &Permission, prefix: &[u8]) -> bool {
     }
 }
 
+/// What the `desired` permissions allow with each key of the `old` one. `None` if none of them covers all those keys.
+fn find_widest_kept_mode(old: &Permission, desired: &[Permission]) -> Option<Mode> {
+    let covering = desired.iter().filter(|wanted| wanted.is_for_all_keys() || lies_below(old, &wanted.key));
+    covering.map(|wanted| wanted.mode).max()
+}
+
+/// Whether the `old` permission allows reading a key, and the `desired` ones do not.
+#[must_use]
+pub fn loses_reading(old: &Permission, desired: &[Permission]) -> bool {
+    old.mode != Mode::Write && find_widest_kept_mode(old, desired).is_none()
+}
+
 /// Describes what the `old` permission allows and the `desired` prefixes do not, such as `write the keys below /shop/`.
 /// `None` if nothing is lost.
 #[must_use]
 pub fn describe_loss(old: &Permission, desired: &[Permission]) -> Option<String> {
-    let covering = desired.iter().filter(|wanted| lies_below(old, &wanted.key));
-    let widest_kept_mode = covering.map(|wanted| wanted.mode).max();
-    let lost_mode = match widest_kept_mode {
+    let lost_mode = match find_widest_kept_mode(old, desired) {
         None => old.mode,
         Some(Mode::Read) if old.mode != Mode::Read => Mode::Write,
         Some(_) => return None,
@@ -118,7 +129,8 @@ pub fn describe_loss(old: &Permission, desired: &[Permission]) -> Option<String>
 fn list_exceptions(lost: &Permission, desired: &[Permission]) -> Vec<String> {
     let mut exceptions = Vec::new();
     for wanted in desired {
-        let is_within = lost.extent == Extent::Prefix && wanted.key.starts_with(&lost.key);
+        let is_below_prefix = lost.extent == Extent::Prefix && wanted.key.starts_with(&lost.key);
+        let is_within = is_below_prefix || lost.is_for_all_keys();
         let keeps_some_access = wanted.mode == Mode::ReadWrite || lost.mode != Mode::Write;
         if is_within && keeps_some_access {
             exceptions.push(one_line(&String::from_utf8_lossy(&wanted.key)).to_string());

@@ -25,6 +25,8 @@ pub struct DeclaredClient {
     pub kind: ClientKind,
     /// What the client may do below each prefix.
     pub prefixes: BTreeMap<String, Mode>,
+    /// What the client may do with every key.
+    pub all_keys: Option<Mode>,
     /// Whether the client calls etcd's HTTP gateway, which refuses certificates with a common name.
     pub uses_gateway: bool,
     pub password: Option<SecretSource>,
@@ -72,7 +74,14 @@ impl DeclaredClient {
     /// The permissions of the client's own role.
     #[must_use]
     pub fn permissions(&self) -> Vec<Permission> {
-        self.prefixes.iter().map(|(prefix, mode)| Permission::on_prefix(prefix, *mode)).collect()
+        let on_prefixes = self.prefixes.iter().map(|(prefix, mode)| Permission::on_prefix(prefix, *mode));
+        on_prefixes.chain(self.all_keys.map(Permission::on_all_keys)).collect()
+    }
+
+    /// A key that the client may read, if it has any right.
+    #[must_use]
+    pub fn name_key_for_test(&self) -> &str {
+        self.prefixes.keys().next().map_or("/", String::as_str)
     }
 
     /// The common name of the client's certificate. Empty means none.
@@ -93,6 +102,8 @@ impl DeclaredClient {
         }
         if self.kind == ClientKind::Kubernetes {
             parts.push("all rights".to_owned());
+        } else if let Some(mode) = self.all_keys {
+            parts.push(if mode == Mode::Read { "read all keys" } else { "write all keys" }.to_owned());
         } else if self.prefixes.is_empty() {
             parts.push("no rights".to_owned());
         }

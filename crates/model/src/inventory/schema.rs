@@ -2,7 +2,7 @@
 
 mod users;
 
-pub(super) use users::{Auth, ClientEntry};
+pub(super) use users::{AllKeys, Auth, ClientEntry};
 
 use super::model::{Become, Confirm, Firewall, Hardening};
 use super::tls::{ClientCertificates, ClientSchemes, PeerScheme};
@@ -326,7 +326,7 @@ pub(super) struct Target {
     pub(super) part_size: Field<String>,
     /// S3: CA certificates of the server (PEM). Default: the system's.
     pub(super) ca: Field<String>,
-    /// SSH, with a `schedule`: the host's public key, by which the members recognize it.
+    /// SSH, with a `schedule`: the host's public key, by which the members recognize it. This machine does, too, if it is an Ed25519 key.
     pub(super) public_key: Field<String>,
     /// SSH: the controller's connection to the host, where it differs.
     pub(super) ssh: Field<Ssh>,

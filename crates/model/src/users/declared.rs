@@ -6,7 +6,7 @@ use super::plan::{UserPlan, plan_administrators};
 use crate::cluster::Cluster;
 use crate::inventory::{ClientKind, DeclaredClient, Inventory};
 use common::words::quoted;
-use etcd::rights::exact::{describe_loss, list_missing_permissions, plan_exact_permissions};
+use etcd::rights::exact::{describe_loss, list_missing_permissions, loses_reading, plan_exact_permissions};
 use etcd::users::{AuthRequest, PasswordCheck, ROOT, marker_of};
 
 /// Plans all that a deploy does to etcd's users. `limit` has the hosts that may be changed; empty means all.
@@ -25,6 +25,7 @@ pub fn plan_users(cluster: &Cluster<'_>, survey: &UserSurvey, limit: &[String]) 
         plan_passwords_before_enabling(&mut plan, inventory, survey);
         plan.lines.push("turn authentication on".to_owned());
         plan.add_request(AuthRequest::EnableAuth);
+        plan.takes_right_to_read = true;
     }
     if wants_auth_off && survey.table.is_auth_enabled {
         plan.lines.push("turn authentication off: every client may then use all keys".to_owned());
@@ -84,6 +85,7 @@ fn plan_limited_rights(plan: &mut UserPlan, client: &DeclaredClient) {
     }
     plan.lines.push(format!("revoke from {} the role `root`: it loses all rights but the declared ones", quoted(user)));
     if plan.table.has_role(user, ROOT) {
+        plan.takes_right_to_read |= client.all_keys.is_none();
         plan.add_request(AuthRequest::RevokeRole { user: user.clone(), role: ROOT.to_owned() });
     }
     plan.add_request(AuthRequest::DeleteRole(marker_of_all_rights));
@@ -98,6 +100,8 @@ fn plan_own_role(plan: &mut UserPlan, client: &DeclaredClient) {
     if requests.is_empty() {
         return;
     }
+    let has_all_rights = client.kind == ClientKind::Kubernetes;
+    plan.takes_right_to_read |= !has_all_rights && present.iter().any(|permission| loses_reading(permission, &desired));
     let name = quoted(role);
     let mut lines = Vec::new();
     for permission in list_missing_permissions(&present, &desired) {
@@ -120,6 +124,7 @@ fn plan_removal(plan: &mut UserPlan, user: &str) {
     if plan.table.users.contains_key(user) {
         plan.lines.push(format!("delete the user {}, who loses all rights", quoted(user)));
         plan.add_request(AuthRequest::DeleteUser(user.to_owned()));
+        plan.takes_right_to_read = true;
     }
     let is_own_role_unused = plan.table.list_others_with_role_of(user).is_empty();
     let roles: Vec<String> = plan.table.roles.keys().cloned().collect();

@@ -21,13 +21,15 @@ pub struct UserPlan {
     pub lines: Vec<String>,
     /// The users and roles after the requests so far.
     pub table: UserTable,
+    /// Whether a client may no longer read a key that it could read before.
+    pub takes_right_to_read: bool,
 }
 
 impl UserPlan {
     /// An empty plan that starts from these users and roles.
     #[must_use]
     pub fn starting_from(table: &UserTable) -> Self {
-        Self { actions: Vec::new(), lines: Vec::new(), table: table.clone() }
+        Self { actions: Vec::new(), lines: Vec::new(), table: table.clone(), takes_right_to_read: false }
     }
 
     pub fn add_request(&mut self, request: AuthRequest) {
@@ -50,6 +52,24 @@ impl UserPlan {
                     | UserAction::CreateJobUser { .. }
             )
         })
+    }
+
+    /// The existing users who get the inventory's password in the place of another one.
+    #[must_use]
+    pub fn list_users_with_new_password(&self) -> Vec<&str> {
+        let mut users = Vec::new();
+        for action in &self.actions {
+            match action {
+                UserAction::Send(AuthRequest::SetPassword(user)) => users.push(user.as_str()),
+                UserAction::Send(AuthRequest::AddUser(user))
+                    if self.has_request(AuthRequest::DeleteUser(user.clone())) =>
+                {
+                    users.push(user.as_str());
+                }
+                _ => {}
+            }
+        }
+        users
     }
 
     /// Adds the role unless it exists.

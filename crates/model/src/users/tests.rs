@@ -23,6 +23,7 @@ fn covers(permission: &Permission, key: &[u8]) -> bool {
     match &permission.extent {
         Extent::Key => key == permission.key,
         Extent::Prefix => key.starts_with(&permission.key),
+        Extent::Range(end) if *end == [0] => key >= &permission.key[..],
         Extent::Range(end) => (&permission.key[..]..&end[..]).contains(&key),
     }
 }
@@ -49,6 +50,8 @@ fn any_entry() -> impl Strategy<Value = String> {
     prop_oneof![
         1 => Just("shop: { absent: true }".to_owned()),
         1 => Just("shop: { kind: kubernetes }".to_owned()),
+        2 => (prefixes(), proptest::sample::select(&["read", "write"][..]))
+            .prop_map(|(write, right)| format!("shop: {{ write: {write:?}, all_keys: {right} }}")),
         6 => (prefixes(), prefixes()).prop_map(|(write, read)| format!("shop: {{ write: {write:?}, read: {read:?} }}")),
     ]
 }
@@ -71,6 +74,8 @@ proptest! {
         let declared = list_rights(&plan_for(&UserTable::default(), &new).table);
         let plan = plan_for(&table, &new);
         prop_assert!(before.is_subset(&declared) || plan.lines.iter().any(|line| line.contains(" loses ")), "{plan:?}");
+        let loses_reading = before.difference(&declared).any(|(_, mode)| *mode == Mode::Read);
+        prop_assert!(plan.takes_right_to_read || !loses_reading, "{plan:?}");
         for action in &plan.actions {
             let UserAction::Send(request) = action else { panic!("{action:?}") };
             table.apply(request);
@@ -97,6 +102,16 @@ fn the_plan_names_grants_and_losses() {
             "revoke: the role `shop` loses the right to write the keys below /shop/, except as declared for /shop/cart/",
         ]
     );
+}
+
+#[test]
+fn only_the_key_for_all_keys_grants_all_keys() {
+    let table = plan_for(&UserTable::default(), "shop: { read: all }").table;
+    assert!(list_rights(&table).is_empty());
+    let plan = plan_for(&table, "shop: { all_keys: read }");
+    assert_eq!(plan.lines, ["grant: the role `shop` may read all keys"]);
+    assert!(!plan.takes_right_to_read);
+    assert_eq!(list_rights(&plan.table), KEYS.map(|key| (key, Mode::Read)).into());
 }
 
 #[test]
@@ -147,6 +162,14 @@ fn a_name_from_a_host_or_a_certificate_never_gets_the_role_of_the_job() {
 fn a_wrong_entry_is_refused_with_its_place() {
     for (sections, column, words) in [
         ("clients: { a: { write: [''] } }", 25, "empty"),
+        ("clients: { a: { write: [''] } }", 25, "`all_keys: write`"),
+        ("clients: { a: { read: '' } }", 23, "`all_keys: read`"),
+        ("clients: { a: { read: '*' } }", 23, "`all_keys: read`"),
+        ("clients: { a: { read: } }", 17, "has no value"),
+        ("clients: { a: { read: { b: c } } }", 23, "a list of values"),
+        ("clients: { a: { all_keys: '' } }", 27, "empty"),
+        ("clients: { a: { all_keys: true } }", 27, "`read`"),
+        ("clients: { a: { kind: kubernetes, all_keys: read } }", 12, "takes no"),
         ("clients: { a: { read: ' ' } }", 23, "is blank"),
         ("clients: { a: { read: /a/* } }", 23, "ends with a star"),
         ("clients: { root: {} }", 12, "cannot be named `root`"),

@@ -451,7 +451,7 @@ fn the_schema_describes_every_key() {
         ),
         (Some("Tls"), "client_certificates clients peers"),
         (Some("Auth"), "enabled password user"),
-        (Some("ClientEntry"), "absent gateway kind namespace password read scope user write"),
+        (Some("ClientEntry"), "absent all_keys gateway kind namespace password read scope user write"),
         (Some("Adopted"), "cluster_id managed_by read_only"),
         (Some("Certificates"), "ca cert key peer_ca peer_cert peer_key"),
         (Some("Etcd"), "client_port local_plaintext metrics peer_port settings unchecked_settings version"),

@@ -7,6 +7,7 @@ use super::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
 use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind};
+use diagnosis::command::Command;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::users::{AuthRequest, PasswordCheck, UserTable};
 use hosts::fleet::users::find_obstacle_to_passwords;
@@ -33,6 +34,7 @@ pub(super) fn add_pass_for_users(
         return Ok(());
     }
     let task = prepare_task(request, cluster, evidence)?;
+    let mut effects = Vec::new();
     if let Some(survey) = &task.survey {
         let plan = task.plan(cluster, survey)?;
         warn_of_what_stays(request, &plan.table, remarks);
@@ -46,6 +48,7 @@ pub(super) fn add_pass_for_users(
         }
         if !is_new_cluster(cluster) {
             protect_clients(request, cluster, evidence, survey, &plan, remarks)?;
+            effects = describe_effects_on_clients(request, &plan);
             if is_deploy_of_its_own(cluster, evidence, survey)? {
                 record_deploy_on_hosts(passes);
             }
@@ -59,8 +62,31 @@ pub(super) fn add_pass_for_users(
     {
         playbook.plays.extend(deploy.playbook.plays.pop_if(|play| play.checks_health()));
     }
-    passes.push(Pass::new(Step::Users, playbook, &request.inventory));
+    let mut pass = Pass::new(Step::Users, playbook, &request.inventory);
+    // The user has to know before the question, and the end of a long run must not hide it.
+    remarks.extend(effects.iter().cloned().map(Remark::Warning));
+    if !request.dry_run {
+        pass.closing_notes = effects;
+    }
+    passes.push(pass);
     Ok(())
+}
+
+/// Says which passwords the plan replaces, and that open watches outlast a lost right.
+fn describe_effects_on_clients(request: &Request, plan: &UserPlan) -> Vec<String> {
+    let mut effects = Vec::new();
+    let users: Vec<String> = plan.list_users_with_new_password().into_iter().map(common::words::quoted).collect();
+    if !users.is_empty() {
+        effects
+            .push(format!("this deploy sets the password of {}; no other password works afterwards", users.join(", ")));
+    }
+    if plan.takes_right_to_read && plan.table.is_auth_enabled {
+        let restart = Command::Restart(Vec::new()).line(&request.inventory.shell_path());
+        effects.push(format!(
+            "a watch that is open keeps receiving values without the right to read them; after this deploy, `{restart}` ends such watches"
+        ));
+    }
+    effects
 }
 
 /// Returns the task that applies the users, with what is known of them now, and with what the user's flags allow.

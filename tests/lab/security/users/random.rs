@@ -33,13 +33,17 @@ fn password_of(name: &str) -> Option<&'static str> {
 /// Returns the random keys of a client's entry, and adds what they allow to `rights`.
 fn choose_entry(name: &str, random: &mut StdRng, rights: &mut Rights) -> String {
     let mut write = vec![*PREFIXES.choose(random).unwrap()];
-    let read = [*PREFIXES.choose(random).unwrap()];
+    let mut read = [*PREFIXES.choose(random).unwrap()];
     let mut keys = format!("write: {write:?}, read: {read:?}");
-    match *["absent", "kubernetes", "client", "client", "client"].choose(random).unwrap() {
+    match *["absent", "kubernetes", "all", "client", "client", "client"].choose(random).unwrap() {
         "absent" => return "absent: true".to_owned(),
         "kubernetes" if password_of(name).is_none() => {
             keys = "kind: kubernetes".to_owned();
             write = vec![""];
+        }
+        "all" => {
+            keys = format!("write: {write:?}, all_keys: read");
+            read = [""];
         }
         _ => {}
     }

@@ -3,7 +3,7 @@
 use super::checker::Checker;
 use crate::inventory::clients::{ClientKind, DeclaredClient, UserSettings, certificates_name_users, patroni_prefix};
 use crate::inventory::model::Host;
-use crate::inventory::schema::ClientEntry;
+use crate::inventory::schema::{AllKeys, ClientEntry};
 use crate::yaml::{At, Entries};
 use common::error::paints;
 use common::words::{ValueProblem, quoted};
@@ -57,6 +57,10 @@ fn read_client(checker: &mut Checker<'_>, name: &At<String>, entry: &ClientEntry
         user: entry.user.clone().value().unwrap_or_else(|| name.value.clone()),
         kind,
         prefixes: read_prefixes(checker, kind, entry),
+        all_keys: entry.all_keys.clone().value().map(|right| match right {
+            AllKeys::Read => Mode::Read,
+            AllKeys::Write => Mode::ReadWrite,
+        }),
         uses_gateway: kind == ClientKind::Patroni || entry.gateway.clone().value() == Some(true),
         password,
         is_absent: entry.absent.clone().value() == Some(true),
@@ -67,8 +71,11 @@ fn read_client(checker: &mut Checker<'_>, name: &At<String>, entry: &ClientEntry
 fn read_prefixes(checker: &mut Checker<'_>, kind: ClientKind, entry: &ClientEntry) -> BTreeMap<String, Mode> {
     let mut prefixes = BTreeMap::new();
     for (list, mode) in [(&entry.read, Mode::Read), (&entry.write, Mode::ReadWrite)] {
-        for prefix in list.clone().value().unwrap_or_default().0 {
-            checker.check(&prefix, check_prefix);
+        for prefix in list.0.clone() {
+            // `Checker::check` would skip an empty text, and that prefix would cover all keys.
+            if let Err(problem) = check_prefix(&prefix.value) {
+                checker.add(crate::yaml::Problem::from_finding(problem, prefix.span.clone()));
+            }
             prefixes.insert(prefix.value, mode);
         }
     }
@@ -85,6 +92,9 @@ fn read_prefixes(checker: &mut Checker<'_>, kind: ClientKind, entry: &ClientEntr
 
 fn check_prefix(prefix: &str) -> Result<(), ValueProblem> {
     let problem = |what: &str| ValueProblem::new(format!("the prefix {} {what}", quoted(prefix)));
+    if prefix.is_empty() || prefix == "*" {
+        return Err(problem("is empty, or only a star").help("write the beginning of the keys, such as `/shop/`; for all keys, write `all_keys: read` or `all_keys: write`"));
+    }
     if prefix.trim().is_empty() || prefix.chars().any(|character| character.is_control() || paints(character)) {
         return Err(
             problem("is blank, or has a control character").help("write the beginning of the keys, such as `/shop/`")
@@ -150,9 +160,11 @@ fn require_keys_of_kind(client: &DeclaredClient, entry: &ClientEntry) -> Result<
     if has_patroni_keys && client.kind != ClientKind::Patroni {
         return Err(ValueProblem::new("`scope` and `namespace` are only for Patroni").help("add `kind: patroni`"));
     }
-    let has_general_keys = !client.prefixes.is_empty() || client.uses_gateway || client.password.is_some();
+    let has_general_keys =
+        !client.prefixes.is_empty() || client.all_keys.is_some() || client.uses_gateway || client.password.is_some();
     if has_general_keys && client.kind == ClientKind::Kubernetes {
-        let problem = ValueProblem::new("`kind: kubernetes` takes no `read`, `write`, `gateway` or `password`");
+        let problem =
+            ValueProblem::new("`kind: kubernetes` takes no `read`, `write`, `all_keys`, `gateway` or `password`");
         return Err(problem.help("API servers need all rights, and log in with their certificate"));
     }
     Ok(())
