@@ -12,7 +12,7 @@ mod stored;
 mod timeline;
 pub(super) mod writing;
 
-use crate::cli::backups::{change_backups, place};
+use crate::cli::backups::{change_backups, place, require_secret_or_targets};
 use crate::cli::context::Context;
 use crate::cli::flags::change::{ChangeFlags, would};
 use crate::cli::flags::common::select_hosts;
@@ -105,6 +105,10 @@ impl Backup {
         let inventory = self.query.target.load()?;
         self.from = self.from.map(|typed| inventory.resolve_host_name(&typed));
         select_hosts(&inventory, self.from.as_slice())?;
+        let logs_in = !self.unconfirmed && !self.without_auth;
+        if let Some((_user, password)) = inventory.auth.as_ref().filter(|_| logs_in && self.to.is_empty()) {
+            require_secret_or_targets(&inventory, "auth.password", password)?;
+        }
         let is_plain = inventory.backup.recipients.is_empty();
         let (asks, prunes) =
             (self.change.asks(context, &inventory), inventory.backup.keep.is_some() && self.to.is_empty());

@@ -70,7 +70,18 @@ pub(super) fn with_backups<T>(
     })?
 }
 
-/// The same for a subcommand that may delete backups.
+/// Fails if the secret at `key` is missing, and the credentials of a target, too. The subcommand would name only one of them.
+pub(super) fn require_secret_or_targets(inventory: &Inventory, key: &str, source: &SecretSource) -> Result<(), Error> {
+    let Err(error) = storage::read_secret_of_key(key, source) else { return Ok(()) };
+    let mut missing = etcd_ha::fleet::list_missing_credentials_of_targets(inventory);
+    if missing.is_empty() {
+        return Ok(());
+    }
+    missing.insert(0, error.into());
+    etcd_ha::fleet::join_missing_secrets(missing).map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// Like [`with_backups`], for a subcommand that may delete backups.
 pub(super) fn change_backups(
     command: &'static str,
     query: Query,

@@ -12,7 +12,9 @@ use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
-use etcd::etcdctl::{granted_user, replaced_device, snapshot_file};
+use etcd::api::Login;
+use etcd::etcdctl::{granted_user, has_user, replaced_device, snapshot_file};
+use etcd_ha::fleet::read_client_password;
 use pki::{ClientCertificate, ClientName};
 use rpc::Access;
 use std::time::Duration;
@@ -68,12 +70,23 @@ impl Etcdctl {
             ));
         }
         let Self { query, on, client, arguments, change } = self;
+        let declared = client.as_ref().and_then(|name| inventory.users.find_client(&name.to_string()));
+        let mut login = None;
+        // The certificate of a gateway's client names no user.
+        if let Some(declared) = declared.filter(|declared| declared.uses_gateway && !has_user(&arguments)) {
+            match read_client_password(declared) {
+                Ok(password) => login = password.map(|password| Login { user: declared.user.clone(), password }),
+                Err(error) => {
+                    context.output.warn(&format!("{}; etcdctl runs without the login", common::error::line(&error)))
+                }
+            }
+        }
         let client = client.map(|name| client_certificate(&context, &inventory, &name)).transpose()?;
         let access = client.map(|ClientCertificate { ca, pair, .. }| Access {
             ca,
             certificate: pair.certificate,
             key: Zeroizing::new(pair.key.expose().to_owned()),
-            login: None,
+            login,
         });
         if change.dry_run {
             return would(&context, &format!("run etcdctl on {host}"));

@@ -135,6 +135,9 @@ impl Query {
             if let Some(warning) = hosts.version_warning().await {
                 context.output.warn(&warning);
             }
+            if let Some(warning) = hosts.unsigned_admin_warning() {
+                context.output.warn(warning);
+            }
             hosts.close().await;
             answer
         });

@@ -64,7 +64,7 @@ pub fn configuration(inventory: &Inventory, name: &ClientName, control_plane: Op
     };
     let (mut comment, mut files) = (String::new(), String::new());
     if inventory.serves_https() {
-        comment = copies(inventory, name, "every control-plane node, readable by root", [CA, CERTIFICATE, KEY]);
+        comment = copies(inventory, name, "every control-plane node, readable by root", [CA, CERTIFICATE, KEY], None);
         files = format!("    caFile: {CA}\n    certFile: {CERTIFICATE}\n    keyFile: {KEY}\n");
     }
     if inventory.hosts.iter().any(|host| host.paths.data == "/var/lib/etcd") {

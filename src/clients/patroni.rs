@@ -13,7 +13,8 @@ const KEY: &str = "/etc/patroni/etcd/key.pem";
 
 /// Patroni takes hosts without `https://`, and refuses them with it.
 pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {
-    let copies = copies(inventory, name, "every Patroni node, readable by Patroni's user", [CA, CERTIFICATE, KEY]);
+    let copies =
+        copies(inventory, name, "every Patroni node, readable by Patroni's user", [CA, CERTIFICATE, KEY], None);
     let host = |host: &Host| format!("    - \"{}:{}\"\n", url_host(&host.address), host.client_port);
     let hosts: String = inventory.hosts.iter().map(host).collect();
     if !inventory.serves_https() {

@@ -29,7 +29,7 @@ pub fn scrape_url(host: &Host) -> String {
 /// An item of `scrape_configs`. Members that serve metrics over HTTP need no certificate.
 pub fn scrape_config(inventory: &Inventory, client: Option<&ClientName>) -> String {
     let files = [CA, CERTIFICATE, KEY];
-    let comment = client.map(|name| copies(inventory, name, "Prometheus, readable by its user", files));
+    let comment = client.map(|name| copies(inventory, name, "Prometheus, readable by its user", files, None));
     comment.unwrap_or_default() + &scrape_job(inventory, client.map(|_| files))
 }
 

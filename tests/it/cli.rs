@@ -18,6 +18,7 @@ mod habits;
 mod help;
 mod history;
 mod logs;
+mod missing_secrets;
 mod operations;
 mod queries;
 mod trust;

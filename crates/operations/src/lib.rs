@@ -29,5 +29,6 @@ pub use run::outcome::{NotStarted, Outcome, Planned};
 pub use run::passes::Settings;
 pub use run::remote::Finished;
 pub use run::remote::Remote;
+pub use run::secrets::require_secrets;
 pub use run::side_steps::SideStep;
 pub use run::site::{Site, User};

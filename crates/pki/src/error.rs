@@ -159,7 +159,8 @@ impl Explain for PkiError {
             Self::NothingToRevoke { known, .. } => {
                 let known: Vec<_> = known.iter().map(|name| format!("`{name}`")).collect();
                 return Some(format!(
-                    "there is {}; `etcd-ha certs rotate-ca` also locks out certificates that were issued elsewhere",
+                    "there is {}; `etcd-ha certs rotate-ca` also locks out certificates that were issued elsewhere. To revoke only \
+                     one of those, copy it to `clients/NAME.pem` in the PKI folder",
                     known.join(", ")
                 ));
             }

@@ -59,10 +59,20 @@ impl Hosts {
         activity: Option<Activity>,
         tell: &dyn Fn(Notice),
     ) -> (Result<Outcome, NotStarted>, Finished) {
+        let secrets = Box::pin(operations::require_secrets(request, &self.fleet)).await;
         let mut site = Remote::new(self.fleet, activity, tell, settings.stop.clone());
-        let outcome = Box::pin(operations::run(request, &mut site, user, settings)).await;
+        let outcome = match secrets {
+            Ok(()) => Box::pin(operations::run(request, &mut site, user, settings)).await,
+            Err(error) => Err(NotStarted::Failed(error)),
+        };
         let finished = site.finish(outcome.as_ref().ok()).await;
         (outcome, finished)
+    }
+
+    /// Says so if the members wanted an admin certificate, and the command for the CA key has failed.
+    #[must_use]
+    pub fn unsigned_admin_warning(&self) -> Option<&str> {
+        self.fleet.controller.unsigned_admin_warning.get().map(String::as_str)
     }
 
     /// Runs `work` with the cluster's backups. `stop` ends it at once.

@@ -2,7 +2,7 @@
 
 use crate::error::StorageError;
 use crate::profiles::{self, DEFAULT, Profile, Variables, variable};
-use crate::secret::read_secret;
+use crate::secret::{read_secret, read_secret_of_key};
 use common::storage::{Keys, SecretSource};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
@@ -19,7 +19,7 @@ pub struct Credentials {
 /// # Errors
 /// The source cannot be read, or has no credentials.
 pub fn load_credentials(keys: &Keys) -> Result<Credentials, StorageError> {
-    load_profile(keys, Some(&profile_name(keys, &variable)))
+    load_profile("backup.targets.credentials", keys, Some(&profile_name(keys, &variable)))
 }
 
 /// Reads the credentials for members. Members get the written profile or the first one, and not the one that this machine uses.
@@ -27,16 +27,17 @@ pub fn load_credentials(keys: &Keys) -> Result<Credentials, StorageError> {
 /// # Errors
 /// As [`load_credentials`].
 pub fn load_credentials_for_members(keys: &Keys) -> Result<Credentials, StorageError> {
-    load_profile(keys, keys.profile.as_deref())
+    load_profile("backup.targets.member_credentials", keys, keys.profile.as_deref())
 }
 
 pub(crate) fn profile_name(keys: &Keys, variables: Variables<'_>) -> String {
     keys.profile.clone().or_else(|| variables("AWS_PROFILE")).unwrap_or_else(|| DEFAULT.to_owned())
 }
 
-fn load_profile(keys: &Keys, name: Option<&str>) -> Result<Credentials, StorageError> {
+/// Reads the profile `name` from the source in `keys`, or else from the user's own files. Errors name the source by `setting`.
+fn load_profile(setting: &str, keys: &Keys, name: Option<&str>) -> Result<Credentials, StorageError> {
     let Some(source) = &keys.source else { return credentials_of_user(keys, name.unwrap_or(DEFAULT)) };
-    credentials_in_text(keys, &read_secret(source)?, name).ok_or_else(|| {
+    credentials_in_text(keys, &read_secret_of_key(setting, source)?, name).ok_or_else(|| {
         let profile = keys.profile.as_ref().map(|name| format!("the profile `{name}` in "));
         StorageError::NoCredentials(format!("{}{source}", profile.unwrap_or_default()))
     })

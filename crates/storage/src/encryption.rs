@@ -3,7 +3,7 @@
 #![expect(deprecated, reason = "the `age` of most distributions has no post-quantum keys yet")]
 
 use crate::error::StorageError;
-use crate::secret::read_secret;
+use crate::secret::{read_secret, read_secret_of_key};
 use age::x25519::{Identity, Recipient};
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile};
 use common::storage::SecretSource;
@@ -43,6 +43,14 @@ pub fn encrypt(recipients: &[String], from: &Path, to: &Path) -> Result<(), Stor
     Ok(())
 }
 
+/// Reads the private key of the backups.
+///
+/// # Errors
+/// Its file cannot be read, or its command fails.
+pub fn read_private_key(identity: &SecretSource) -> Result<zeroize::Zeroizing<String>, StorageError> {
+    read_secret_of_key("backup.encrypt.identity", identity)
+}
+
 /// Decrypts a file with private keys as `age-keygen` writes them.
 ///
 /// # Errors
@@ -51,7 +59,7 @@ pub fn decrypt(identity: &SecretSource, from: &Path, to: &Path) -> Result<(), St
     fn failed(error: impl Display) -> StorageError {
         StorageError::Decrypt(error.to_string())
     }
-    let keys = IdentityFile::from_buffer(read_secret(identity)?.as_bytes()).map_err(failed)?;
+    let keys = IdentityFile::from_buffer(read_private_key(identity)?.as_bytes()).map_err(failed)?;
     let keys = keys.into_identities().map_err(failed)?;
     let decryptor = Decryptor::new_buffered(BufReader::new(File::open(from)?)).map_err(cause)?;
     let mut reader = decryptor.decrypt(keys.iter().map(|key| &**key as _)).map_err(cause)?;

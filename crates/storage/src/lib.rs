@@ -11,7 +11,7 @@ mod settings;
 mod transport;
 
 pub use common::storage::{BucketSettings, DEFAULT_REGION, Keys, Login, PART_SIZES, SecretSource};
-pub use credentials::{Credentials, load_credentials_for_members};
+pub use credentials::{Credentials, load_credentials, load_credentials_for_members};
 pub use error::StorageError;
 pub use s3::Bucket;
-pub use secret::read_secret;
+pub use secret::{read_secret, read_secret_of_key};

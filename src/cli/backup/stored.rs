@@ -206,6 +206,9 @@ impl Verify {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.applied_to(self.query.target.load_for([Some(&*self.file)])?);
         let inventory = self.source.applied_to(inventory);
+        if let Some(key) = inventory.backup.identity.as_ref().filter(|_| self.file == etcd_ha::backup::LATEST) {
+            crate::cli::backups::require_secret_or_targets(&inventory, "backup.encrypt.identity", key)?;
+        }
         with_backups(self.query, context, inventory, async |backups| {
             let (mut exit, mut good) = (ExitStatus::Done, None);
             for mut copy in backups.find_copies(&self.file).await? {
@@ -236,7 +239,12 @@ impl Verify {
 
 impl Prune {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let inventory = self.identity.applied_to(self.query.target.load()?);
+        let mut inventory = self.identity.applied_to(self.query.target.load()?);
+        if let Some(Err(error)) = inventory.backup.identity.as_ref().map(storage::encryption::read_private_key) {
+            let reason = common::error::line(&error);
+            context.output.warn(&format!("{reason}; only the checksums of encrypted backups are verified"));
+            inventory.backup.identity = None;
+        }
         if inventory.backup.keep.is_none() {
             context.output.warn("the inventory has no `backup.keep`, so all backups stay");
         }

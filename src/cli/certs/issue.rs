@@ -92,7 +92,7 @@ impl Issue {
             ("key", issued.key.display().to_string()),
             ("CA", pki::client_files(&inventory.pki, &request.name).ca.display().to_string()),
             ("endpoints", endpoints(&inventory.hosts)),
-            ("test it", test_command(&inventory, &request.name)),
+            ("test it", test_command(&inventory, &request.name, None)),
         ];
         match context.global.output {
             OutputFormat::Json => context.output.out(&as_json(&name, &issued))?,

@@ -41,18 +41,34 @@ impl Revoke {
             known => known?,
         }
         let has_password = pki::client_files(&inventory.pki, &name).certificate.with_extension("yaml").exists();
-        let notes = |inventory: &Inventory| {
-            let next = if is_client_of_etcd_ha(inventory, &name) {
-                "etcd-ha has a new certificate under that name".to_owned()
-            } else {
-                format!("`etcd-ha certs issue -i {} --name {name}` issues a new certificate", inventory.shell_path())
-            };
-            let delete = format!(
-                "its password stays valid until `etcd-ha etcdctl -i {} user delete {name}`",
-                inventory.shell_path()
-            );
-            Ok([format!("`{name}` is revoked; {next}")].into_iter().chain(has_password.then_some(delete)).collect())
-        };
+        let notes = |inventory: &Inventory| Ok(describe_result(inventory, &name, has_password));
         self.change.run(context, inventory, "revoke", CertificateAction::Revoke(name.clone()), notes)
     }
+}
+
+/// Says how the client gets back in, or how to keep it out if it has a password. `has_login_file` shows a password from `connect`.
+fn describe_result(inventory: &Inventory, name: &ClientName, has_login_file: bool) -> Vec<String> {
+    let file = inventory.shell_path();
+    let declared = inventory.users.find_client(&name.to_string());
+    if declared.is_some_and(|client| client.is_absent) {
+        return vec![format!("`{name}` is revoked; its user and any password end with the deploy of `absent: true`")];
+    }
+    let next = if is_client_of_etcd_ha(inventory, name) {
+        "etcd-ha has a new certificate under that name".to_owned()
+    } else {
+        format!("`etcd-ha certs issue -i {file} --name {name}` issues a new certificate")
+    };
+    let mut notes = vec![format!("`{name}` is revoked; {next}")];
+    match declared {
+        // The next deploy would add a deleted user again.
+        Some(client) if client.password.is_some() || has_login_file => notes.push(format!(
+            "its password stays valid until you deploy another one, or `absent: true` in `clients.{}`",
+            client.name
+        )),
+        None if has_login_file => {
+            notes.push(format!("its password stays valid until `etcd-ha etcdctl -i {file} user delete {name}`"));
+        }
+        _ => {}
+    }
+    notes
 }

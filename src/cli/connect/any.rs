@@ -86,8 +86,9 @@ impl AnyClient {
             connecting.warn_if_gateway_is_off();
             connecting.require_no_common_name(&common_name)?;
         }
-        let configuration = configuration(&inventory, name);
         let has_password = common_name.is_empty();
+        // `etcdctl --client` knows only the passwords of declared clients.
+        let configuration = configuration(&inventory, name, (!has_password).then_some(&prefix));
         let user = if has_password {
             User::with_password(&inventory, name, prefix, &configuration)?
         } else if common_name == "root" {
@@ -110,8 +111,20 @@ impl AnyClient {
 /// the PKI folder, which gets the same endpoints. Also works without the hosts.
 fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<ExitStatus, Error> {
     let Connecting { context, inventory, .. } = connecting;
-    let configuration = configuration(inventory, name);
-    context.output.out(&configuration)?;
+    let configuration = configuration(inventory, name, None);
+    // The configuration also helps a client whose files this folder lacks, or cannot read.
+    if let Ok(client) = pki::client_certificate(&inventory.pki, name, time::OffsetDateTime::now_utc()) {
+        super::client::require_present_ca(inventory, &client)?;
+    }
+    let has_files = pki::client_files(&inventory.pki, name).certificate.exists();
+    if has_files || ca_without_client_certificate(inventory).is_some() {
+        context.output.out(&configuration)?;
+    } else {
+        // The comments are about files that this folder lacks.
+        context
+            .output
+            .out(&configuration.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect::<String>())?;
+    }
     if !connecting.is_recorded && !connecting.is_recorded_on_hosts() {
         context.output.warn(&format!(
             "the PKI folder shows no earlier `connect client` for `{name}`; `--prefix KEY` gives a new client its certificate and user"

@@ -82,7 +82,10 @@ impl<'a> Connecting<'a> {
                 })
                 .into());
             }
-            Ok(client) => client.common_name,
+            Ok(client) => {
+                require_present_ca(inventory, &client)?;
+                client.common_name
+            }
             Err(PkiError::NoClient { .. } | PkiError::NoCaKey(_))
                 if inventory.orders_certificates() && inventory.pki.is_without_ca_key() =>
             {
@@ -192,6 +195,18 @@ impl Drop for Connecting<'_> {
             self.record_on_hosts();
         }
     }
+}
+
+/// Refuses a client's certificate if the cluster's CA has been replaced since, and etcd-ha can issue another one.
+pub(super) fn require_present_ca(inventory: &Inventory, client: &pki::ClientCertificate) -> Result<(), Error> {
+    let is_trusted = pki::chains_to(&client.pair.certificate, &client.ca);
+    if is_trusted || inventory.pki.is_without_ca_key() {
+        return Ok(());
+    }
+    let name = &client.name;
+    let problem = format!("the members do not accept the certificate of `{name}` in this PKI folder");
+    let hint = format!("`etcd-ha certs issue -i {} --name {name} --force` replaces it", inventory.shell_path());
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint).into())
 }
 
 /// What to ask the CA for, and where the printed configuration expects it.

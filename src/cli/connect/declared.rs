@@ -64,7 +64,8 @@ pub(super) fn require_declared_rights(
     wants_gateway: bool,
 ) -> Result<(), Error> {
     let lacks_prefix = prefix.is_some_and(|prefix| client.prefixes.get(prefix) != Some(&Mode::ReadWrite));
-    if lacks_prefix || (wants_gateway && !client.uses_gateway) {
+    let writes_all_keys = client.all_keys == Some(Mode::ReadWrite);
+    if (lacks_prefix && !writes_all_keys) || (wants_gateway && !client.uses_gateway) {
         return Err(refuse_other_rights(client));
     }
     Ok(())
@@ -116,7 +117,7 @@ pub(super) fn connect(
     let password = read_client_password(client)?;
     ensure_certificate(&connecting, name, client, passphrase)?;
     let mut configuration = match client.kind {
-        ClientKind::Client => any::configuration(inventory, name),
+        ClientKind::Client => any::configuration(inventory, name, None),
         ClientKind::Patroni => patroni::configuration(inventory, name),
         ClientKind::Kubernetes => kubeadm::configuration(inventory, name, None),
     };

@@ -4,6 +4,8 @@ mod application;
 pub mod ci_jobs;
 mod colleague;
 pub mod lying_host;
+pub mod missing_secrets;
 pub mod only_ca;
 pub mod random_changes;
 pub mod team_rotation;
+pub mod worst_day;

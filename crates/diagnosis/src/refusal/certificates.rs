@@ -97,7 +97,7 @@ impl From<CertificateObstacle> for Refusal {
                  seconds; `etcd-ha status` shows the members' state",
             ),
             CertificateObstacle::NoClientCertificates { .. } => {
-                refusal.text(Also, "delete the client's user instead: `etcd-ha etcdctl user delete NAME`")
+                refusal.text(Also, "delete the client's user instead: `etcd-ha etcdctl user delete NAME`, or `absent: true` if `clients` has it")
             }
             CertificateObstacle::FolderCannotIssue { leaving, in_restore, .. } => {
                 refusal.text(Also, "use the current PKI folder").change_ca_without(leaving, in_restore)

@@ -114,6 +114,11 @@ impl Playbook {
         tasks.map(|named| &mut named.task)
     }
 
+    #[must_use]
+    pub fn has_rolling_play(&self) -> bool {
+        self.plays.iter().any(|play| matches!(play.tasks, Tasks::Hosts { mode: Mode::Rolling, .. }))
+    }
+
     /// The plays before the first rolling one, which check and prepare the hosts.
     #[must_use]
     pub fn preparation(mut self) -> Self {

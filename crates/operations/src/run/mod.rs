@@ -9,5 +9,6 @@ pub(crate) mod outcome;
 pub(crate) mod passes;
 pub(crate) mod probe;
 pub(crate) mod remote;
+pub(crate) mod secrets;
 pub(crate) mod side_steps;
 pub(crate) mod site;

@@ -231,7 +231,9 @@ impl MemberCredentials {
         }
         let folder = self.inventory.pki.dir.display();
         let file = self.inventory.shell_path();
-        Some(format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"))
+        Some(format!(
+            "`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one, even without other changes"
+        ))
     }
 
     /// Returns the warning that the PKI folder lacks the cluster's CA, with the ways to repair that.

@@ -5,7 +5,7 @@ use common::shell::quote;
 use common::storage::{DEFAULT_REGION, Keys, Login, SecretSource};
 use model::desired::BackupJob;
 use model::inventory::{BackupSettings, Place};
-use storage::{Credentials, StorageError, load_credentials_for_members, read_secret};
+use storage::{Credentials, StorageError, load_credentials_for_members, read_secret_of_key};
 use zeroize::Zeroizing;
 
 /// Reads the members' credentials on the controller.
@@ -14,12 +14,13 @@ use zeroize::Zeroizing;
 /// A file cannot be read, a command fails, or there are no credentials in it.
 pub fn load_backup_job(settings: &BackupSettings) -> Result<BackupJob, StorageError> {
     let BackupJob { mut files, mut senders, mut expiring } = BackupJob::default();
-    let read = |path: &std::path::PathBuf| read_secret(&SecretSource::File(path.clone()));
+    let read = |key: &str, path: &std::path::PathBuf| read_secret_of_key(key, &SecretSource::File(path.clone()));
     if !settings.recipients.is_empty() {
         files.insert("recipients".to_owned(), (settings.recipients.join("\n") + "\n").into());
     }
     if let Some((certificate, key)) = &settings.client {
-        files.extend([("client.pem".to_owned(), read(certificate)?), ("client-key.pem".to_owned(), read(key)?)]);
+        files.insert("client.pem".to_owned(), read("backup.client", certificate)?);
+        files.insert("client-key.pem".to_owned(), read("backup.client", key)?);
     }
     for (number, target) in (1..).zip(&settings.targets) {
         let mut add = |name: &str, text: Zeroizing<String>| files.insert(format!("{number}.{name}"), text);
@@ -40,12 +41,15 @@ pub fn load_backup_job(settings: &BackupSettings) -> Result<BackupJob, StorageEr
                     quote(region)
                 );
                 if let Some(path) = &bucket.ca {
-                    add("ca.pem", read(path)?);
+                    add("ca.pem", read("backup.targets.ca", path)?);
                 }
                 send
             }
             (Place::Ssh { target: ssh, folder }, Some(Login::Keys(Keys { source: Some(source), .. }))) => {
-                add("key", format!("{}\n", read_secret(source)?.trim_end()).into());
+                add(
+                    "key",
+                    format!("{}\n", read_secret_of_key("backup.targets.member_credentials", source)?.trim_end()).into(),
+                );
                 add("known_hosts", format!("target {}\n", target.public_key.as_deref().unwrap_or_default()).into());
                 add("receive.sh", ReceiveFromMemberScript { folder, replace: &"" }.text().into());
                 let destination = format!("{}@{}", ssh.user.as_deref().unwrap_or("root"), ssh.address);
@@ -58,4 +62,13 @@ pub fn load_backup_job(settings: &BackupSettings) -> Result<BackupJob, StorageEr
         senders.insert(number, format!("{name}\n{reach}\n"));
     }
     Ok(BackupJob { files, senders, expiring })
+}
+
+/// Loads the job's own files and each target apart, and returns all errors.
+pub(super) fn list_problems_of_backup_job(settings: &BackupSettings) -> Vec<StorageError> {
+    let mut parts = vec![BackupSettings { targets: Vec::new(), ..settings.clone() }];
+    for target in &settings.targets {
+        parts.push(BackupSettings { targets: vec![target.clone()], client: None, ..settings.clone() });
+    }
+    parts.iter().filter_map(|part| load_backup_job(part).err()).collect()
 }

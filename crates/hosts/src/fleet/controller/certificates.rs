@@ -155,6 +155,7 @@ impl Controller {
             Err(error) => {
                 if self.inventory.pki.key_command.is_some() {
                     let message = format!("no admin certificate was signed: {}", common::error::line(&error));
+                    self.unsigned_admin_warning.get_or_init(|| message.clone());
                     self.reporter.emit(report::Event::Warning { host: None, message });
                 }
                 None

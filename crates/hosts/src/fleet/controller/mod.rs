@@ -6,6 +6,7 @@ pub mod certified_names;
 pub mod chosen_release;
 pub mod passwords;
 pub mod pki_inputs;
+pub mod secrets;
 
 use self::certified_names::NameClaims;
 use self::chosen_release::choose_release;
@@ -41,6 +42,8 @@ pub struct Controller {
     backup_job: OnceCell<BackupJob>,
     login: OnceCell<Option<Login>>,
     client_passwords: OnceCell<Passwords>,
+    /// The warning that the command for the CA key has failed, so that this machine has no admin certificate.
+    pub unsigned_admin_warning: OnceLock<String>,
     /// The snapshot that this run has taken.
     pub snapshot: OnceLock<PathBuf>,
     /// The snapshot of a restore as a gzip file, which all uploads share. `None` if the plain one arrives sooner.
@@ -71,6 +74,7 @@ impl Controller {
             backup_job: OnceCell::new(),
             login: OnceCell::new(),
             client_passwords: OnceCell::new(),
+            unsigned_admin_warning: OnceLock::new(),
             snapshot: OnceLock::new(),
             compressed_upload: OnceCell::new(),
             uncompared: OnceLock::new(),

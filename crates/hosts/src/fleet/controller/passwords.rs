@@ -60,7 +60,7 @@ pub fn read_client_password(client: &DeclaredClient) -> Result<Option<Zeroizing<
     const BYTE_ORDER_MARK: char = '\u{feff}';
     const MAX_BYTES_OF_BCRYPT: usize = 72;
     let Some(source) = &client.password else { return Ok(None) };
-    let text = storage::read_secret(source)?;
+    let text = storage::read_secret_of_key(&format!("clients.{}.password", client.name), source)?;
     let password = text.trim_start_matches(BYTE_ORDER_MARK).lines().next().unwrap_or_default();
     if password.is_empty() || password.len() > MAX_BYTES_OF_BCRYPT {
         let problem =

@@ -94,6 +94,7 @@ async fn load_scheduled_backup_job<'a>(
     }
     match controller.backup_job().await {
         Ok(job) => Ok(Some(job)),
+        // The task that would install the job warns of that, and a deploy names the secret.
         Err(_) if needs.backup_job_is_optional => Ok(None),
         Err(error) => Err(error),
     }
