@@ -28,7 +28,7 @@ check:
   extends: .each-cluster
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
-  environment: { name: $CLUSTER, action: verify }
+  environment: { name: $CLUSTER-check, action: verify }
   script:
     - . ./write-keys.sh
     - etcd-ha status -i "$CLUSTER.yaml" --strict

@@ -19,7 +19,9 @@ backup:
     - to: s3://backups/staging
       endpoint: https://s3.example.com
       member_credentials: { command: printenv MEMBER_S3_CREDENTIALS }
-# The rights count once you add `auth: { enabled: true }`. The job `plan` then needs a credential.
+auth:
+  enabled: true
+  password: { command: printenv ETCD_PASSWORD }
 clients:
   shop: { write: [/shop/], read: [/shared/] }
 hosts:

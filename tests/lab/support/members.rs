@@ -20,6 +20,8 @@ pub struct Members<'a> {
     pub pki: PathBuf,
     /// The protocol with which the checks call them.
     pub scheme: &'static str,
+    /// Further flags of etcdctl over TLS, such as a login.
+    pub flags: &'static str,
 }
 
 impl<'a> Members<'a> {
@@ -32,6 +34,7 @@ impl<'a> Members<'a> {
             config: "/etc/etcd",
             pki: site.path("lab.pki"),
             scheme: "https",
+            flags: "",
         }
     }
 
@@ -45,13 +48,13 @@ impl<'a> Members<'a> {
 
     /// The etcdctl command line for a host's shell, with the host's certificate.
     fn etcdctl_with(&self, endpoints: &str) -> String {
-        let Self { bin, config, .. } = self;
+        let Self { bin, config, flags, .. } = self;
         if self.scheme == "http" {
             return format!("{bin}/etcdctl --endpoints {endpoints}");
         }
         format!(
             "{bin}/etcdctl --endpoints {endpoints} --cacert {config}/active/ssl/ca.pem \
-             --cert {config}/active/ssl/server.pem --key {config}/active/ssl/server-key.pem"
+             --cert {config}/active/ssl/server.pem --key {config}/active/ssl/server-key.pem {flags}"
         )
     }
 

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/team");
 /// The secrets that `docs/ci.md` gives to every environment.
-const PLAN_SECRETS: [&str; 2] = ["SSH_KEY", "MEMBER_S3_CREDENTIALS"];
+const PLAN_SECRETS: [&str; 3] = ["SSH_KEY", "ETCD_PASSWORD", "MEMBER_S3_CREDENTIALS"];
 /// The secrets that only jobs on the main branch get.
 const PROTECTED_SECRETS: [&str; 3] = ["AGE_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 
@@ -63,6 +63,9 @@ fn read_gitlab_job(name: &str) -> Job {
     if written["environment"]["name"] == "$CLUSTER-plan" {
         job.secrets = PLAN_SECRETS.to_vec();
     }
+    if written["environment"]["name"] == "$CLUSTER-check" {
+        job.secrets.retain(|secret| *secret != "AGE_KEY");
+    }
     job
 }
 
@@ -85,16 +88,16 @@ fn play_jobs(cluster: &'static str, read_job: fn(&str) -> Job) {
 
     inventory = inventory.replace("\nclients:\n", "\nclients:\n  billing: { read: [/shop/] }\n");
     repository.plan_and_merge(&inventory, "add the user `billing`");
-    let rights = Members::of(&site, 3).etcdctl(1, "user get billing --detail");
+    let rights = log_in(&site, 3).etcdctl(1, "user get billing --detail");
     assert!(rights.contains("(prefix /shop/)") && rights.ends_with("KV Write:"), "{rights}");
 
     inventory += &format_host_line(&site, 4);
     repository.plan_and_merge(&inventory, "node04");
-    Members::of(&site, 4).assert_healthy();
+    log_in(&site, 4).assert_healthy();
 
     inventory = inventory.replace(&format_host_line(&site, 3), "");
     repository.plan_and_merge(&inventory, "node03");
-    let members = Members { hosts: vec![1, 2, 4], ..Members::of(&site, 3) };
+    let members = Members { hosts: vec![1, 2, 4], ..log_in(&site, 3) };
     members.assert_healthy();
     site.lab.read("node03", "test -e /etc/systemd/system/etcd.service.d/etcd-ha-retired.conf");
 
@@ -107,8 +110,14 @@ fn play_jobs(cluster: &'static str, read_job: fn(&str) -> Job) {
         repository.run_job(&backup).exits(0);
     }
     let count_before = count_backups(&site);
-    let check = repository.run_job(&read_job("check")).exits(0);
+    let check = read_job("check");
+    assert!(!check.secrets.contains(&"AGE_KEY"));
+    let check = repository.run_job(&check).exits(0);
     assert!((3..count_before).contains(&count_backups(&site)), "{}", check.report());
+}
+
+fn log_in(site: &Site, hosts: usize) -> Members<'_> {
+    Members { flags: "--user root:Secret-of-root", ..Members::of(site, hosts) }
 }
 
 /// Returns the inventory's line for a lab host.
@@ -184,6 +193,7 @@ impl Repository<'_> {
             "SSH_KEY" => fs::read_to_string(self.site.lab.identity()).unwrap(),
             "AGE_KEY" => fs::read_to_string(self.site.path("age.key")).unwrap(),
             "MEMBER_S3_CREDENTIALS" => fs::read_to_string(self.site.path("s3.env")).unwrap(),
+            "ETCD_PASSWORD" => "Secret-of-root".to_owned(),
             "AWS_ACCESS_KEY_ID" => "lab".to_owned(),
             "AWS_SECRET_ACCESS_KEY" => SECRET.to_owned(),
             _ => panic!("there is no secret {name}"),

@@ -23,6 +23,7 @@ jobs:
     env:
       CLUSTER: ${{ matrix.cluster }}
       SSH_KEY: ${{ secrets.SSH_KEY }}
+      ETCD_PASSWORD: ${{ secrets.ETCD_PASSWORD }}
       MEMBER_S3_CREDENTIALS: ${{ secrets.MEMBER_S3_CREDENTIALS }}
     steps:
       - uses: actions/checkout@v4
@@ -42,6 +43,7 @@ jobs:
     env:
       CLUSTER: ${{ matrix.cluster }}
       SSH_KEY: ${{ secrets.SSH_KEY }}
+      ETCD_PASSWORD: ${{ secrets.ETCD_PASSWORD }}
       MEMBER_S3_CREDENTIALS: ${{ secrets.MEMBER_S3_CREDENTIALS }}
       AGE_KEY: ${{ secrets.AGE_KEY }}
     steps:
@@ -61,6 +63,7 @@ jobs:
     env:
       CLUSTER: ${{ matrix.cluster }}
       SSH_KEY: ${{ secrets.SSH_KEY }}
+      ETCD_PASSWORD: ${{ secrets.ETCD_PASSWORD }}
       MEMBER_S3_CREDENTIALS: ${{ secrets.MEMBER_S3_CREDENTIALS }}
       AWS_ACCESS_KEY_ID: ${{ secrets.AWS_ACCESS_KEY_ID }}
       AWS_SECRET_ACCESS_KEY: ${{ secrets.AWS_SECRET_ACCESS_KEY }}
