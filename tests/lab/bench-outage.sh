@@ -93,10 +93,10 @@ cause_loss() {
 
 # outage_case CASE ROUNDS
 outage_case() {
-  local our_gaps=() our_times=() their_gaps=() their_times=() words=(restore "$SNAPSHOT" --again) by_hand=restore_by_hand round
+  local our_gaps=() our_times=() their_gaps=() their_times=() words=(restore "$SNAPSHOT" --again) by_hand=restore_by_hand
   if [ "$1" = recover ] || [ "$1" = rebooted ]; then words=(recover) by_hand=recover_by_hand; fi
   : >"$WORK/memory"
-  for round in $(seq "$2"); do
+  for _ in $(seq "$2"); do
     if [ -e "$WORK/one-voter" ]; then rebuild_cluster; fi
     cause_loss "$1"
     time_outage our_gaps our_times measured_ha "${words[@]}" --yes-restore bench
