@@ -10,7 +10,6 @@ use crate::remedy::{Fix, SEE_ATTEMPT};
 use model::cluster::HostNode;
 use model::cluster::bootstrap::wal_head;
 use model::cluster::health::{HealthIssue, MemberHealth, quorum};
-use model::cluster::problem::Problem;
 
 /// Whether a repair should write the member's deleted, open files back to its disk. That ends the process, so a member that
 /// serves is rebuilt from the others instead, if enough of those have their files.
@@ -24,10 +23,6 @@ pub(super) fn should_save_open_files(node: &HostNode<'_>) -> bool {
     let Some(members) = &node.cluster.members else { return false };
     if members.voters() == 1 || members.is_data_only_in_processes() {
         return true;
-    }
-    // The gate allows no restart beside another problem, such as a full database. It does allow a rebuild.
-    if members.problems.iter().any(|problem| !matches!(problem, Problem::FilesGone(_))) {
-        return false;
     }
     // Each such process exits within 30 seconds, which is too soon for several rebuilds.
     let with_deleted_files = node.cluster.observed().filter(|(_, facts)| facts.runtime.holds_deleted_files).count();

@@ -150,8 +150,10 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
         return Gate::Wait(problem.to_string());
     }
     // If the database is full, refuse a restart that leaves it full, and allow one that makes room.
+    // Saving deleted files cannot wait for that, since nothing makes room while files are gone.
     if let Some(quota) = scene.quota
         && target_healthy
+        && scene.change != Change::ForceRestart
         && let Some(full) = health.no_room_in(quota)
     {
         return Gate::Refuse { reason: Closed::Full(full), fix: Some(FirstStep::RaiseQuota(full)) };
