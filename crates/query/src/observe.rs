@@ -148,18 +148,15 @@ async fn compare_users(fleet: &Fleet, cluster: &Cluster<'_>) -> UserComparison {
     if let Some((host, _)) = cluster.observed().find(|(_, facts)| facts.login.uid != Some(0)) {
         return UserComparison::Failed(format!("no root on {}", host.name));
     }
-    // The certificate names the user of the backup jobs.
-    if let Some((certificate, _key)) = &cluster.inventory.backup.client
-        && let Err(error) = std::fs::File::open(certificate)
-    {
-        return UserComparison::Failed(format!("cannot read `{}` of `backup.client`: {error}", certificate.display()));
-    }
+    let job_common_name = match read_job_common_name(cluster.inventory) {
+        Ok(name) => name,
+        Err(error) => return UserComparison::Failed(error.to_string()),
+    };
     let table = match read_user_table(fleet).await {
         Ok(table) => table,
         Err(error) => return UserComparison::Failed(line(&error)),
     };
-    let survey =
-        UserSurvey { table, job_common_name: read_job_common_name(cluster.inventory), ..UserSurvey::default() };
+    let survey = UserSurvey { table, job_common_name, ..UserSurvey::default() };
     let all_hosts = [];
     UserComparison::Made(plan_users(cluster, &survey, &all_hosts))
 }

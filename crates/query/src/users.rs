@@ -181,7 +181,11 @@ async fn add_job_users(fleet: &Fleet, plan: &mut UserPlan, warn: &impl Fn(&str))
             "the backup job of a host that does not answer gets no user now; run the same command again when the host is back",
         );
     }
-    plan_job_users(plan, &logins, read_job_common_name(&fleet.inventory).as_deref());
+    let job_common_name = read_job_common_name(&fleet.inventory).unwrap_or_else(|error| {
+        warn(&format!("{error}; each backup job gets a user of its own instead"));
+        None
+    });
+    plan_job_users(plan, &logins, job_common_name.as_deref());
     Ok(())
 }
 

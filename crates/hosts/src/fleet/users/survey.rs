@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 use model::inventory::Inventory;
 use model::users::UserSurvey;
 use std::collections::BTreeMap;
+use std::io;
 use time::OffsetDateTime;
 
 /// How many logins are tried at once. Each one keeps a core of the member busy with bcrypt.
@@ -35,7 +36,9 @@ pub async fn survey_users(fleet: &Fleet) -> Result<Option<UserSurvey>, TaskError
     }
     let inventory = &fleet.inventory;
     let table = read_user_table(fleet).await?;
-    let mut survey = UserSurvey { table, job_common_name: read_job_common_name(inventory), ..UserSurvey::default() };
+    // A job whose certificate is unknown counts as one without a user, and gets its own. A deploy names the missing file.
+    let job_common_name = read_job_common_name(inventory).unwrap_or_default();
+    let mut survey = UserSurvey { table, job_common_name, ..UserSurvey::default() };
     if survey.table.is_auth_enabled {
         survey.password_checks = check_passwords(fleet, &survey.table).await?;
     }
@@ -80,14 +83,18 @@ pub fn read_common_names(inventory: &Inventory) -> BTreeMap<String, String> {
 }
 
 /// Returns the common name of the certificate in `backup.client`, if the backup job can log in with that certificate.
-#[must_use]
-pub fn read_job_common_name(inventory: &Inventory) -> Option<String> {
+///
+/// # Errors
+/// The certificate's file cannot be read.
+pub fn read_job_common_name(inventory: &Inventory) -> io::Result<Option<String>> {
     let job_uses_tls = inventory.hosts.iter().all(|host| !host.tls.serves_http());
     if !job_uses_tls || !model::inventory::certificates_name_users(&inventory.hosts) {
-        return None;
+        return Ok(None);
     }
-    let (certificate_path, _key_path) = inventory.backup.client.as_ref()?;
-    // A job whose certificate is unknown counts as one without a user, and gets its own. A deploy names the missing file.
-    let certificate = common::files::text(certificate_path, 1 << 20).ok()?;
-    Some(pki::Profile::of(&certificate)?.common_name)
+    let Some((certificate_path, _key_path)) = &inventory.backup.client else { return Ok(None) };
+    let certificate = common::files::text(certificate_path, 1 << 20).map_err(|error| {
+        let message = format!("cannot read `{}` of `backup.client`: {error}", certificate_path.display());
+        io::Error::new(error.kind(), message)
+    })?;
+    Ok(pki::Profile::of(&certificate).map(|profile| profile.common_name))
 }
