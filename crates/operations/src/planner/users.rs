@@ -157,7 +157,7 @@ fn describe_connections(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Ve
     let mut lines = Vec::new();
     for (host, _) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
         let Some(connections) = connections_by_host.get(&host.name) else {
-            lines.push(format!("connected to {}: unknown, since `ss` has failed there", host.name));
+            lines.push(format!("connected to {}: unknown, since the host has not listed its connections", host.name));
             continue;
         };
         // Metrics need no user.
