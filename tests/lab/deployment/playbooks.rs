@@ -188,6 +188,21 @@ fn general_tasks_cannot_bypass_the_quorum_gate(site: &Site) {
     assert_ne!(site.pid(1), pid);
 }
 
+pub fn a_command_does_not_make_a_stopped_member_healthy() {
+    let site = Site::deployed();
+    let play = |tasks: &str| {
+        let play = format!("{{ name: Work, mode: rolling, hosts: [node03], tasks: [{tasks}] }}");
+        site.write_file("work.yaml", &format!("name: work\nplays: [{play}]\n"));
+        site.run("playbook run work.yaml")
+    };
+    let run = play("command: { argv: ['true'] }").exits(0);
+    assert!(run.line_with("commands ran").contains("healthy"), "{run:?}");
+
+    let run = play("stop, command: { argv: ['true'] }");
+    assert!(!site.lab.exec("node03", "systemctl is-active etcd").status.success(), "{run:?}");
+    assert!(!run.line_with("stopped, commands ran").contains("healthy"), "{run:?}");
+}
+
 /// Installs a package, and offers a newer version whose installation asks for a reboot.
 const OFFER_UPDATE: &str = r#"
 mkdir -p /srv/repo/package/DEBIAN; cd /srv/repo
