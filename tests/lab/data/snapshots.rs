@@ -159,7 +159,14 @@ pub fn an_upgrade_stops_if_members_hold_different_data() {
     assert!(snapshots(&site).is_empty());
 }
 
-/// Either the member that sends the snapshot or the controller is killed.
+/// What is killed while a snapshot is on its way.
+#[derive(Clone, Copy, PartialEq)]
+enum Killed {
+    PlainSender,
+    CompressingSender,
+    Controller,
+}
+
 pub fn an_incomplete_snapshot_is_not_kept() {
     let (site, mut inventory) = deployed(&version_of("bookworm"));
     let members = Members::of(&site, 3);
@@ -170,8 +177,17 @@ pub fn an_incomplete_snapshot_is_not_kept() {
 
     inventory.version = version_of("trixie");
     site.write(&inventory);
-    for kills_the_controller in [false, true] {
+    for killed in [Killed::PlainSender, Killed::CompressingSender, Killed::Controller] {
         let leader = members.leader();
+        // The snapshot is one of a follower.
+        let on_followers = |script: &str| {
+            for host in (1..=3).filter(|host| *host != leader) {
+                site.lab.read(&node(host), script);
+            }
+        };
+        if killed == Killed::PlainSender {
+            on_followers("mount --bind /usr/bin/false /usr/bin/gzip");
+        }
         let mut before = site.host_states(1..=3);
         let rate = |rate| (1..=3).for_each(|host| site.lab.run(&["rate", &node(host), rate]));
         rate("8mbit");
@@ -181,20 +197,26 @@ pub fn an_incomplete_snapshot_is_not_kept() {
             folder.exists()
                 && files_below(&folder).iter().any(|file| fs::metadata(file).is_ok_and(|file| file.len() > 0))
         });
-        if kills_the_controller {
-            run.kill();
-        } else {
-            // The snapshot is one of a follower.
-            for host in (1..=3).filter(|host| *host != leader) {
-                site.lab.read(&node(host), "systemctl kill --signal KILL etcd");
+        match killed {
+            Killed::PlainSender => {
+                on_followers("systemctl kill --signal KILL etcd");
+                let ran = run.wait().exits(1).never_says(&["stage_release: changed"]);
+                ran.says(&["the connection broke during `snapshot`: ", "`etcd-ha status` shows"]);
+                on_followers("umount /usr/bin/gzip");
             }
-            let ran = run.wait().exits(1).never_says(&["stage_release: changed"]);
-            ran.says(&["the connection broke during `snapshot`: ", "`etcd-ha status` shows"]);
+            Killed::CompressingSender => {
+                // A member that came back would send a whole snapshot in the plain download that follows.
+                on_followers("systemctl kill --signal KILL etcd; systemctl stop etcd");
+                let ran = run.wait().exits(1).never_says(&["stage_release: changed"]);
+                ran.says(&["a compressed snapshot failed", "is truncated"]);
+                on_followers("systemctl start etcd");
+            }
+            Killed::Controller => _ = run.kill(),
         }
         rate("off");
         assert!(snapshots(&site).is_empty());
-        // systemd restarted the members that were killed.
-        before.retain(|state| kills_the_controller || state.host == leader);
+        // The members that were killed have started again.
+        before.retain(|state| killed == Killed::Controller || state.host == leader);
         site.assert_unchanged(&before);
         site.wait_until_healthy();
     }
