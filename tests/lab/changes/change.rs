@@ -39,7 +39,9 @@ pub fn a_host_specific_setting_restarts_only_that_host() {
     // An option that was added on the host is shown and removed. It is in effect because etcd crashed and restarted.
     site.lab.read("node03", "echo ETCD_LOG_LEVEL=debug >>/etc/etcd/active/etcd.conf; systemctl kill -s KILL etcd");
     eventually("systemd has started it again", Duration::from_secs(60), || {
-        site.lab.read("node03", "systemctl is-active etcd || true") == "active"
+        // Right after the signal, systemd still calls the killed process active.
+        site.pid(3) != pids[2]
+            && site.lab.read("node03", "systemctl is-active etcd || true") == "active"
             && members.variable(3, "ETCD_LOG_LEVEL").as_deref() == Some("debug")
     });
     let altered = "restart etcd: the member runs with options that were changed on the host";
