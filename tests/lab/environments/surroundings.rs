@@ -222,7 +222,7 @@ pub fn a_drop_in_that_replaces_etcd_is_found() {
     site.run("deploy").exits(0).is_healthy(3);
 
     site.lab.read("node02", &format!("{set}; systemctl restart --no-block etcd"));
-    let said = site.run("explain").exits(3).says(&["a drop-in has systemd start another program", "etcd-ha repair"]);
+    let said = site.run("explain").exits(3).says(&["a drop-in replaces the command", "etcd-ha repair"]);
     site.run("deploy").exits(1).says(&[&words]);
     site.lab.read("node02", &heal);
     for command in said.stdout.lines().filter_map(|line| line.trim().strip_prefix("etcd-ha ")) {
