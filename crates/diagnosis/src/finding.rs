@@ -99,7 +99,11 @@ impl Finding {
     }
 
     /// Replaces the cause by a more precise one, whose evidence and steps come first. The fixes stay.
-    pub fn refined_by(self, precise: Self) -> Self {
+    pub fn refined_by(mut self, precise: Self) -> Self {
+        // Without a fix, the general step would stand beside the precise ones, and call the cause unknown.
+        if !self.has_active_fix() && !precise.remedies.is_empty() {
+            self.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
+        }
         Self { subject: self.subject, ..precise }.because(self.evidence).next(self.remedies)
     }
 
@@ -127,6 +131,11 @@ impl Finding {
     /// The first remedy that needs no decision.
     pub fn fix(&self) -> Option<Fix> {
         self.remedies.iter().find_map(|remedy| if let Remedy::Repair(fix) = remedy { Some(*fix) } else { None })
+    }
+
+    /// Whether `repair` does more about the finding than wait.
+    pub fn has_active_fix(&self) -> bool {
+        self.fix().is_some_and(|fix| fix != Fix::Wait)
     }
 
     /// The remedies that a user can follow now.
@@ -182,4 +191,22 @@ pub fn after_refusal(findings: &[Finding], file: &str) -> Vec<String> {
         text += &format!("`{repair}` applies every fix that cannot lose data, and lists the choices for the rest");
     }
     text.lines().map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn precise_steps_replace_the_general_one_unless_a_fix_comes_first() {
+        let general = Remedy::IfFixFails("the cause is unknown".to_owned());
+        for (fix, precise_step, keeps_general) in
+            [(Fix::Wait, Some("edit"), false), (Fix::Wait, None, true), (Fix::Start, Some("edit"), true)]
+        {
+            let vague = Finding::fault(Cause::NotReady).run([fix]).next([general.clone()]);
+            let precise = Finding::fault(Cause::ProgramReplaced).next(precise_step.map(Remedy::text));
+            let refined = vague.refined_by(precise);
+            assert_eq!(refined.remedies.contains(&general), keeps_general, "{refined:?}");
+        }
+    }
 }

@@ -3,7 +3,9 @@
 use crate::fixture::releases;
 use crate::members::{Members, node};
 use crate::site::Site;
+use crate::waiting::eventually;
 use std::process::Command;
+use std::time::Duration;
 
 /// Another etcd serves on the same hosts, as on control-plane nodes of kubeadm. A deploy leaves it alone, and its advice for a
 /// second cluster works.
@@ -222,7 +224,16 @@ pub fn a_drop_in_that_replaces_etcd_is_found() {
     site.run("deploy").exits(0).is_healthy(3);
 
     site.lab.read("node02", &format!("{set}; systemctl restart --no-block etcd"));
-    let said = site.run("explain").exits(3).says(&["a drop-in replaces the command", "etcd-ha repair"]);
+    let explain = || {
+        let ran = site.run("explain").exits(3).says(&["a drop-in replaces the command", "etcd-ha repair"]);
+        ran.never_says(&["the cause is unknown", "is refused"])
+    };
+    // The old process may still be stopping.
+    explain();
+    eventually("the start fails", Duration::from_secs(60), || {
+        site.lab.read("node02", "systemctl show etcd -p NRestarts --value") != "0"
+    });
+    let said = explain();
     site.run("deploy").exits(1).says(&[&words]);
     site.lab.read("node02", &heal);
     for command in said.stdout.lines().filter_map(|line| line.trim().strip_prefix("etcd-ha ")) {

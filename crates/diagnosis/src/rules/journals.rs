@@ -8,7 +8,7 @@ use crate::cause::{Cause, ProcessFault};
 use crate::drift::drift;
 use crate::finding::{Finding, Severity};
 use crate::observation::Observation;
-use crate::remedy::{Fix, Remedy};
+use crate::remedy::Remedy;
 use crate::why::{last_said, why};
 use common::text::whole_seconds;
 use etcd::journal::{exit_reason, summary};
@@ -28,12 +28,12 @@ const READS_DATA: [&str; 7] = [
     "restarting local member",
 ];
 
-pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut finding: Finding) -> Finding {
+pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, finding: Finding) -> Finding {
     if finding.cause == Cause::NotManaged {
         let has_unit = node.facts.unit.is_loaded();
         return if has_unit { finding.because(last_message(observation, node)) } else { finding };
     }
-    let has_fix = finding.fix().is_some_and(|fix| fix != Fix::Wait);
+    let has_fix = finding.has_active_fix();
     if let Some(precise) = not_startable(observation, node) {
         return finding.refined_by(precise.next((!has_fix).then_some(Remedy::REPAIR)));
     }
@@ -54,9 +54,6 @@ pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut fin
         return finding.because(quote_last_error(observation, node));
     }
     let Some(precise) = precise else { return finding };
-    if !has_fix && !precise.remedies.is_empty() {
-        finding.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
-    }
     finding.refined_by(precise)
 }
 

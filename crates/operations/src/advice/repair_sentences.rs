@@ -6,6 +6,7 @@ use crate::planner::evidence::Halt;
 use crate::planner::pass::Step;
 use crate::run::outcome::{Outcome, Planned};
 use common::error::line;
+use diagnosis::cause::Cause;
 use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
@@ -28,7 +29,7 @@ enum Treatment {
 
 /// Makes each finding promise only the fix that the preview of `repair` applies to it.
 pub(super) fn align_fixes_with_preview(findings: &mut [Finding], known: Knowledge<'_>) -> Result<(), Halt> {
-    if !findings.iter().any(promises_fix) {
+    if !findings.iter().any(Finding::has_active_fix) {
         return Ok(());
     }
     // If the repair is refused as a whole, the check of each finding's commands says so.
@@ -36,7 +37,7 @@ pub(super) fn align_fixes_with_preview(findings: &mut [Finding], known: Knowledg
     if preview.passes.is_empty() {
         return Ok(());
     }
-    for finding in findings.iter_mut().filter(|finding| promises_fix(finding)) {
+    for finding in findings.iter_mut().filter(|finding| finding.has_active_fix()) {
         let mut treatment = find_treatment(&preview, finding);
         if matches!(treatment, Treatment::Applies(_)) && would_only_start_again(&preview, finding, known) {
             let mut own_facts = known.cluster.observed().filter(|(host, _)| finding.host() == Some(&host.name));
@@ -47,11 +48,6 @@ pub(super) fn align_fixes_with_preview(findings: &mut [Finding], known: Knowledg
         replace_fixes(finding, treatment);
     }
     Ok(())
-}
-
-/// Whether the finding says that `repair` will change something. A mere wait is not printed.
-fn promises_fix(finding: &Finding) -> bool {
-    finding.fix().is_some_and(|fix| fix != Fix::Wait)
 }
 
 /// Whether the member of a finding keeps failing, and the repair changes nothing on its host before the next start.
@@ -126,6 +122,11 @@ fn replace_fixes(finding: &mut Finding, treatment: Treatment) {
             finding.remedies.insert(position, Remedy::run(lead, Command::Repair));
             finding.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
         }
+        // The drop-in is the reason for the refusal, and the finding's steps delete it.
+        Treatment::Fails(_) if finding.cause == Cause::ProgramReplaced => {
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::IfFixFails(_)));
+            finding.remedies.insert(position, Remedy::REPAIR);
+        }
         Treatment::Fails(why) => {
             finding.remedies.insert(position, Remedy::text(format!("`repair` would help, but is refused: {why}")));
         }
@@ -137,7 +138,7 @@ fn replace_fixes(finding: &mut Finding, treatment: Treatment) {
 pub(super) fn withdraw_failing_fixes(findings: &mut [Finding], known: Knowledge<'_>) -> Result<(), Halt> {
     // A preview begins a new repair, which would try again what the present one has tried.
     let has_begun = !known.evidence.done.is_empty();
-    if has_begun || !findings.iter().any(promises_fix) {
+    if has_begun || !findings.iter().any(Finding::has_active_fix) {
         return Ok(());
     }
     let DryRun::Ended(preview) = preview_command(&Command::Repair, known)? else { return Ok(()) };

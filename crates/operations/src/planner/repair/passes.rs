@@ -107,7 +107,7 @@ fn does_every_fix_need_takeover(cluster: &Cluster<'_>, findings: &[Finding]) -> 
     for finding in findings {
         if needs_takeover(cluster, finding) {
             some_fix_needs_takeover = true;
-        } else if finding.fix().is_some_and(|fix| fix != Fix::Wait) {
+        } else if finding.has_active_fix() {
             return false;
         }
     }
