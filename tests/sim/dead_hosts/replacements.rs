@@ -6,6 +6,7 @@ use super::{
 };
 use crate::command::Command;
 use crate::fault::{Fault, LoginFault};
+use crate::previews::find_fresh_host;
 use crate::runner::Runner;
 use crate::sequence::Sequence;
 use common::error::ExitStatus::{Done, Failed, Refused, Unhealthy};
@@ -87,6 +88,22 @@ fn a_member_is_rebuilt_beside_a_host_without_ssh() {
                 require_serving_voters(sequence, size);
             });
         }
+    }
+}
+
+#[test]
+fn a_healthy_member_does_not_leave_first_during_an_election() {
+    for (size, leader_breaks, exit) in [(3, false, Done), (5, false, Done), (3, true, Refused), (5, true, Refused)] {
+        play_in_all_styles(size, LENIENT_ETCD, async |sequence| {
+            let leader = sequence.site.borrow().clusters[0].leader.unwrap();
+            let follower = (leader + 1) % size;
+            let replace = Command::Replace { host: follower, with: find_fresh_host(sequence) };
+            sequence.site.borrow_mut().start_fault(if leader_breaks { Fault::Breaks(leader) } else { Fault::NoLeader });
+            sequence.site.borrow_mut().no_more_faults();
+            run_expecting(sequence, &replace, exit).await;
+            sequence.pause(SETTLING_TIME).await;
+            require_serving_voters(sequence, size - usize::from(leader_breaks));
+        });
     }
 }
 

@@ -10,7 +10,7 @@ use crate::playbook::Playbook;
 use crate::request::NamedHost;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::Found;
-use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::own_writes::Suspicion;
 use model::cluster::replacement::{Order, Refused, Replacement};
 use model::host::{HostFacts, OtherHost};
@@ -228,7 +228,7 @@ fn has_intact_but_disputed_data(
     Ok(possible_own_writes.is_some())
 }
 
-/// Whether the member called `name` serves, as seen from this machine or from the other hosts.
+/// Whether the member called `name` serves, as seen from this machine or from the other hosts, or will serve after an election.
 fn does_member_serve(
     inventory: &Inventory,
     health: &ClusterHealth,
@@ -240,11 +240,18 @@ fn does_member_serve(
         // The inventory's host does not hold this member's data, so the member can only run elsewhere.
         return Ok(serves_outside_inventory(health, name));
     }
-    if health.member(name).is_some_and(MemberHealth::serves) {
+    if health.member(name).is_some_and(MemberHealth::serves) || waits_for_election(health, name) {
         return Ok(true);
     }
     // This machine may be the only one that cannot reach the member, so the other hosts ask it.
     serves_as_seen_from_other_hosts(evidence, host)
+}
+
+/// Whether the member called `name` only lacks a leader, and enough voters answer to elect one. No member serves during an
+/// election, so that is no sign of a broken member.
+fn waits_for_election(health: &ClusterHealth, name: &str) -> bool {
+    let lacks_leader = health.member(name).is_some_and(|member| member.issue == Some(HealthIssue::NoLeader));
+    lacks_leader && !health.has_quorum() && health.can_elect()
 }
 
 /// Whether a member called `name` serves on a host that the inventory does not list.
