@@ -298,7 +298,10 @@ impl World for Sim<'_> {
             ControllerTaskKind::LeaveCluster(_) => {
                 let host = cluster.leaving().expect("the task needs it");
                 if let Some(id) = cluster.node(host).listed().required()? {
-                    self.site.borrow_mut().hand_over_leadership(self.place(&host.address));
+                    if let Some((_, successor)) = cluster.members.as_ref().and_then(|all| all.successor(&host.name)) {
+                        // This does nothing unless the member leads.
+                        self.site.borrow_mut().move_leader(self.place(&host.address), successor);
+                    }
                     self.change_list("controller", ListChange::Remove(id)).await?;
                 }
             }

@@ -107,6 +107,16 @@ fn a_healthy_member_does_not_leave_first_during_an_election() {
     }
 }
 
+#[test]
+fn the_leader_leaves_beside_a_broken_member() {
+    play_in_all_styles(5, LENIENT_ETCD, async |sequence| {
+        let leader = sequence.site.borrow().clusters[0].leader.unwrap();
+        start_lasting_faults(sequence, [Fault::Breaks((leader + 1) % 5)]).await;
+        sequence.run(&Command::Remove { host: leader, forget: false }, true).await;
+        require_serving_voters(sequence, 3);
+    });
+}
+
 /// Plans as if `node03` had not answered, although the engine then reaches it.
 fn plan_without_third_host(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
     let other_hosts = cluster.observed().filter(|(host, _)| host.name != "node03");
