@@ -235,23 +235,27 @@ fn does_member_serve(
     evidence: &Evidence,
     name: &str,
 ) -> Result<bool, Halt> {
+    if waits_for_election(health, name) {
+        return Ok(true);
+    }
     let Some(host) = inventory.host(name) else { return Ok(serves_outside_inventory(health, name)) };
     if health.has_wrong_data(name) {
         // The inventory's host does not hold this member's data, so the member can only run elsewhere.
         return Ok(serves_outside_inventory(health, name));
     }
-    if health.member(name).is_some_and(MemberHealth::serves) || waits_for_election(health, name) {
+    if health.member(name).is_some_and(MemberHealth::serves) {
         return Ok(true);
     }
     // This machine may be the only one that cannot reach the member, so the other hosts ask it.
     serves_as_seen_from_other_hosts(evidence, host)
 }
 
-/// Whether the member called `name` only lacks a leader, and enough voters answer to elect one. No member serves during an
+/// Whether the member on the host `name` only lacks a leader, which the voters are electing. No member serves during an
 /// election, so that is no sign of a broken member.
 fn waits_for_election(health: &ClusterHealth, name: &str) -> bool {
+    let is_electing = health.can_elect() && !health.proves_quorum();
     let lacks_leader = health.member(name).is_some_and(|member| member.issue == Some(HealthIssue::NoLeader));
-    lacks_leader && !health.has_quorum() && health.can_elect()
+    is_electing && lacks_leader
 }
 
 /// Whether a member called `name` serves on a host that the inventory does not list.
