@@ -52,6 +52,10 @@ fn founded_again(old_term_is_higher: bool) -> Site {
     let site = existing(Site::up(3).with_release(), "kubespray", Some(&default_version()));
     if old_term_is_higher {
         raise_term(&site, 12);
+        // A leader with a shorter log than its follower panics, and the others may then elect one of themselves.
+        for _ in 0..6 {
+            put(&site, "node01", "old/", 5);
+        }
     }
     let old_term = raft_term(&site, "node01");
     put(&site, "node01", "old/", 5);
