@@ -185,3 +185,25 @@ fn beside_a_voter_that_never_started_a_member_can_move_only_to_that_voters_host(
         assert_eq!(violation.map(|violation| violation.what), None);
     }
 }
+
+/// Without its files, a host that has lost its data looks like a new one, until the other members tell their list.
+#[test]
+fn a_preview_says_that_it_takes_an_empty_host_for_a_new_one_while_no_member_answers() {
+    let deploy = Command::Deploy { prune: false };
+    for has_lost_data in [false, true] {
+        let (violation, _) = Runner::new().on_cluster(3, 1, false, async |sequence| {
+            if has_lost_data {
+                sequence.site.borrow_mut().lose_disk(2);
+            }
+            sequence.pause(10_000).await;
+            sequence.succeed(&Command::Destroy { data: false }).await;
+            let preview = dry_run(sequence, &deploy).await.expect("the dry run begins");
+            let mut warnings = preview.passes.iter().flat_map(|planned| &planned.pass.warnings);
+            assert_eq!(warnings.any(|warning| warning.contains("`node03` counts as a new host")), has_lost_data);
+            assert_eq!(preview.is_whole(), !has_lost_data);
+            let expected = if has_lost_data { ExitStatus::Refused } else { ExitStatus::Done };
+            assert_eq!(sequence.run(&deploy, true).await, Some(expected));
+        });
+        assert_eq!(violation.map(|violation| violation.what), None);
+    }
+}

@@ -17,8 +17,8 @@ use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request};
 use common::words::ValueProblem;
 use hosts::fleet::TaskError;
-use model::cluster::Cluster;
 use model::cluster::health::UnknownHost;
+use model::cluster::{Cluster, HostNode, MemberState};
 use model::desired::stopovers::stopovers;
 use model::desired::upgrade::{Candidates, Choice, stopover_candidates};
 use model::inventory::Inventory;
@@ -137,9 +137,27 @@ fn plan_upgrade_path(
         let mut pass = plan_pass_to_version(request, &inventory, &evidence.done, options)?;
         pass.warnings = warnings;
         pass.warnings.extend(describe_fallback_release(&release_candidates, &inventory.version));
+        note_assumed_new_hosts(cluster, &mut pass);
         passes.push(pass);
     }
     Ok(passes)
+}
+
+/// Warns of the empty hosts that the pass takes for new ones because no member tells the member list. After a `destroy`, a host
+/// that has lost its data looks the same.
+fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
+    for (host, facts) in cluster.observed() {
+        let node = HostNode { cluster, host, facts, turn: None, probe: None };
+        let is_assumed_new = node.member_state() == MemberState::Unknown && node.is_to_be_added();
+        if is_assumed_new && pass.find_planned_host(host).is_some() {
+            pass.assumes_new_hosts = true;
+            pass.warnings.push(format!(
+                "no member answers, so `{}` counts as a new host; if the cluster still has a member for it, \
+                 the run stops there, and says how to rebuild that member",
+                host.name
+            ));
+        }
+    }
 }
 
 /// Plans the pass that brings the members to the etcd version of `inventory`. That is either the requested version, or a stopover

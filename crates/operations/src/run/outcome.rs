@@ -45,10 +45,12 @@ impl Planned {
 }
 
 impl Outcome {
-    /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data or a repaired member.
+    /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data, a repaired member,
+    /// or a member list that nobody could tell.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        self.copy.is_none() && self.passes.iter().all(Planned::has_known_result)
+        let assumes_new_hosts = self.passes.iter().any(|planned| planned.pass.assumes_new_hosts);
+        !assumes_new_hosts && self.copy.is_none() && self.passes.iter().all(Planned::has_known_result)
     }
 
     /// Whether this preview has failed so that no run follows. A repair does what it can, even if that will not be enough.
