@@ -309,6 +309,19 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
     }
 }
 
+/// Refuses to remove the member on `host` if it serves, and no new member could join in its place. A member that seemed broken
+/// when its replacement was planned may have come up since.
+#[must_use]
+pub fn refuse_removal_without_successor(health: &ClusterHealth, host: &str) -> Option<Gate> {
+    if !health.member(host).is_some_and(MemberHealth::serves) {
+        return None;
+    }
+    let blocking_voter = find_voter_that_blocks_join(health, Some(host))?;
+    let margin = Margin { voters: health.voters(), healthy: health.serving() };
+    let reason = Closed::Down(blocking_voter.probe.host.clone(), Consequence::NoJoin, margin);
+    Some(Gate::Refuse { reason, fix: Some(FirstStep::Explain) })
+}
+
 /// Decides whether a host's data may be put aside. Whatever that data is, the cluster must serve without it.
 fn may_retire(health: &ClusterHealth, host: &str, margin: Margin) -> Gate {
     if health.member(host).is_some_and(|member| member.serves() && health.votes(member)) {

@@ -259,7 +259,12 @@ impl Scene {
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {
             inventory: &self.inventory,
-            pass: Goal { leaving: self.leaving.as_deref(), restore: self.restore.as_ref(), downgrade: self.downgrade },
+            pass: Goal {
+                leaving: self.leaving.as_deref(),
+                has_successor: false,
+                restore: self.restore.as_ref(),
+                downgrade: self.downgrade,
+            },
             facts: self.facts.iter().map(|(host, facts)| (host.as_str(), facts.clone())).collect(),
             desired: self
                 .desired

@@ -11,6 +11,8 @@ pub struct Scope {
     pub inventory: Arc<Inventory>,
     /// The host whose member is to leave the cluster.
     pub leaving: Option<String>,
+    /// Whether a new member is to join after that one has left.
+    pub has_successor: bool,
     /// The restore that the pass carries out, undoes or cancels.
     pub restore: Option<Restore>,
     /// Whether members may go down a minor version by etcd's downgrade procedure.
@@ -21,6 +23,7 @@ pub struct Scope {
 #[derive(Debug, Clone, Copy)]
 pub struct Goal<'a> {
     pub leaving: Option<&'a str>,
+    pub has_successor: bool,
     pub restore: Option<&'a Restore>,
     pub downgrade: bool,
 }
@@ -29,12 +32,17 @@ impl Scope {
     /// Only the inventory: no member leaves, no data is restored, and no version goes down.
     #[must_use]
     pub fn of(inventory: &Arc<Inventory>) -> Self {
-        Self { inventory: inventory.clone(), leaving: None, restore: None, downgrade: false }
+        Self { inventory: inventory.clone(), leaving: None, has_successor: false, restore: None, downgrade: false }
     }
 
     #[must_use]
     pub fn goal(&self) -> Goal<'_> {
-        Goal { leaving: self.leaving.as_deref(), restore: self.restore.as_ref(), downgrade: self.downgrade }
+        Goal {
+            leaving: self.leaving.as_deref(),
+            has_successor: self.has_successor,
+            restore: self.restore.as_ref(),
+            downgrade: self.downgrade,
+        }
     }
 
     /// Its hosts without the one that leaves.

@@ -479,3 +479,14 @@ fn a_leader_pauses_only_if_it_is_alone() {
         assert_eq!(why_not_pause(&cluster(states), &name(place)).is_none(), may, "{states:?}, {place}");
     }
 }
+
+#[test]
+fn a_member_that_serves_leaves_only_if_its_successor_can_join() {
+    for (states, is_refused) in [
+        ([Leads, Follows, Follows, Follows, Follows], false),
+        ([Leads, Down, Follows, Follows, Follows], true),
+        ([Leads, Down, Follows, Follows, Down], false),
+    ] {
+        assert_eq!(refuse_removal_without_successor(&cluster(&states), "node05").is_some(), is_refused, "{states:?}");
+    }
+}

@@ -192,6 +192,7 @@ fn plan_leave_then_join(
     let join = plan_join(&final_inventory, cluster, new_name)?;
     let preparation = plan_preparation_for_join(&join, new_name);
     let mut leave = plan_leave(inventory, &old_host, Playbook::built_in("remove")?.without_health())?;
+    leave.scope.has_successor = true;
     leave.edit = Some(build_edit_after_leave(inventory, &old_host.name, final_text));
     Ok(vec![preparation, leave, join])
 }
