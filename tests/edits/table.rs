@@ -153,6 +153,12 @@ impl Edit {
     pub fn pairs_with(&self, other: &Self, has_auth: bool) -> bool {
         let keys = |one: &Self| &keys_in(&one.base) | &keys_in(&one.edit);
         let can_pair = |one: &Self| one.expected(has_auth) != Outcome::Refused && one.rollback != Rollback::Refused;
+        // The user's own certificates have only the first address, so a move with them has to fail.
+        let all_keys = &keys(self) | &keys(other);
+        let moves = all_keys.contains("hosts.address") || all_keys.contains("hosts.peer_address");
+        if moves && all_keys.iter().any(|key| key.starts_with("hosts.certificates")) {
+            return false;
+        }
         can_pair(self) && can_pair(other) && keys(self).is_disjoint(&keys(other))
     }
 }
