@@ -12,7 +12,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -101,14 +101,14 @@ fn play(kind: &str, chance: &mut StdRng, number: usize) -> bool {
     let (host, seconds, leader) = (chance.random_range(1..=3), chance.random_range(12..=18), members.leader());
     let (name, mut hosts) = (node(host), vec![node(host)]);
     match kind {
-        "expensive-requests" => fill(&members, chance.random_range(30..=60)),
+        "expensive-requests" => fill(&members, chance.random_range(120..=150)),
         "defragmentation" => fill(&members, chance.random_range(150..=200)),
         _ => {}
     }
     let (since, writer) = (now(), members.writer("load"));
     match kind {
         "slow-disk" => slow(&site, &format!("{seconds} disk {name} {}", chance.random_range(3..=8))),
-        "slow-cpu" => slow(&site, &format!("{seconds} cpu {name} {}", chance.random_range(4..=10))),
+        "slow-cpu" => slow(&site, &format!("{seconds} cpu {name} {}", chance.random_range(20..=40))),
         "frozen-host" => slow(&site, &format!("{seconds} frozen {name}")),
         "oom-kill" => slow(&site, &format!("5 memory {name}")),
         "slow-link" => {
@@ -126,7 +126,13 @@ fn play(kind: &str, chance: &mut StdRng, number: usize) -> bool {
             );
             shell(&site.path(""), &format!("seq 18 | env NO_PROXY='*' xargs -P 6 -I @ {get} >/dev/null"));
         }
-        _ => drop(members.etcdctl(host, "--command-timeout 1m defrag")),
+        _ => {
+            // On a fast machine, a single one is too short to do harm.
+            let begun = Instant::now();
+            while begun.elapsed() < Duration::from_secs(3) {
+                members.etcdctl(host, "--command-timeout 1m defrag");
+            }
+        }
     }
     site.wait_until_healthy();
     writer.stop();
