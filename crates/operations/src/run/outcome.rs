@@ -46,7 +46,7 @@ impl Planned {
 
 impl Outcome {
     /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data, a repaired member,
-    /// or a member list that nobody could tell.
+    /// or an unknown member list.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let assumes_new_hosts = self.passes.iter().any(|planned| planned.pass.assumes_new_hosts);

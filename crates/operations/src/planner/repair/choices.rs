@@ -39,7 +39,7 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
     // A member at a limit is not gone, and restored data would meet the same limit.
     let is_at_limit = |finding: &Finding| matches!(finding.cause, Cause::Process(fault) if fault.is_resource_limit());
     let is_stuck = lacks_data || findings.iter().all(|finding| finding.fix().is_none() && !is_at_limit(finding));
-    let has_fix = findings.iter().filter_map(Finding::fix).any(|fix| fix != Fix::Wait);
+    let has_fix = findings.iter().any(Finding::has_active_fix);
     // The manifest and the certificates of a pod stay those of its former address.
     let can_move_members = !cluster.inventory.has_pods();
     if can_move_members && !lacks_data && (has_fix || findings.iter().any(awaits_comparison_by_repair)) {
