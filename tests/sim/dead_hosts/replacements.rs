@@ -108,6 +108,23 @@ fn a_healthy_member_does_not_leave_first_during_an_election() {
 }
 
 #[test]
+fn a_member_that_restarts_during_the_planning_does_not_leave_beside_a_broken_one() {
+    play_in_all_styles(5, LENIENT_ETCD, async |sequence| {
+        let leader = sequence.site.borrow().clusters[0].leader.unwrap();
+        let (broken, restarting) = ((leader + 1) % 5, (leader + 2) % 5);
+        start_lasting_faults(sequence, [Fault::Breaks(broken)]).await;
+        let replace = Command::Replace { host: restarting, with: find_fresh_host(sequence) };
+        sequence.site.borrow_mut().start_fault(Fault::Crash(restarting));
+        sequence.site.borrow_mut().no_more_faults();
+        // systemd starts the member again after 2 s: later than the planning, and in time to serve before its removal.
+        sequence.pause(1900).await;
+        run_expecting(sequence, &replace, Refused).await;
+        sequence.pause(SETTLING_TIME).await;
+        require_serving_voters(sequence, 4);
+    });
+}
+
+#[test]
 fn the_leader_leaves_beside_a_broken_member() {
     play_in_all_styles(5, LENIENT_ETCD, async |sequence| {
         let leader = sequence.site.borrow().clusters[0].leader.unwrap();

@@ -39,6 +39,8 @@ pub struct GateInput<'a> {
     /// The quota of the member's database after its next start, in bytes. `None` if it starts with the files from
     /// before the last change.
     pub quota: Option<u64>,
+    /// Whether a new member is to join after this one has been removed.
+    pub has_successor: bool,
 }
 
 /// The state of a member's process.
@@ -266,7 +268,16 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
         Change::RemoveMember if !margin.has_quorum() => return may_get_quorum(health, margin),
         Change::RemoveMember if is_learner => return Gate::Go(margin),
         Change::RemoveMember if voters == 1 => return Gate::refuse(Closed::LastMember),
-        Change::RemoveMember if healthy - usize::from(target_healthy) >= quorum(voters - 1) => return Gate::Go(margin),
+        Change::RemoveMember if healthy - usize::from(target_healthy) >= quorum(voters - 1) => {
+            // A member that seemed broken when its replacement was planned may serve again. It stays until its successor can join.
+            if scene.has_successor
+                && target_healthy
+                && let Some(blocking_voter) = find_voter_that_blocks_join(health, Some(host))
+            {
+                return close_for_missing_voter(scene, blocking_voter, Consequence::NoJoin, margin);
+            }
+            return Gate::Go(margin);
+        }
         _ => {}
     }
     let so = match scene.change {
@@ -284,6 +295,12 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
             fix: Some(FirstStep::Prune),
         };
     };
+    close_for_missing_voter(scene, down, so, margin)
+}
+
+/// Waits for a voter that does not serve yet, or refuses a change of the member list because that voter is `down`.
+fn close_for_missing_voter(scene: &GateInput<'_>, down: &MemberHealth, so: Consequence, margin: Margin) -> Gate {
+    let health = scene.health;
     let name = &down.probe.host;
     let unit = scene.processes.get(name).map(|process| &process.unit);
     match &down.issue {
@@ -307,19 +324,6 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
             fix: issue.is_wrong_data().then(|| FirstStep::for_data(health)),
         },
     }
-}
-
-/// Refuses to remove the member on `host` if it serves, and no new member could join in its place. A member that seemed broken
-/// when its replacement was planned may have come up since.
-#[must_use]
-pub fn refuse_removal_without_successor(health: &ClusterHealth, host: &str) -> Option<Gate> {
-    if !health.member(host).is_some_and(MemberHealth::serves) {
-        return None;
-    }
-    let blocking_voter = find_voter_that_blocks_join(health, Some(host))?;
-    let margin = Margin { voters: health.voters(), healthy: health.serving() };
-    let reason = Closed::Down(blocking_voter.probe.host.clone(), Consequence::NoJoin, margin);
-    Some(Gate::Refuse { reason, fix: Some(FirstStep::Explain) })
 }
 
 /// Decides whether a host's data may be put aside. Whatever that data is, the cluster must serve without it.

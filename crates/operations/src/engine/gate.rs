@@ -14,7 +14,7 @@ use common::error::ExitStatus;
 use diagnosis::refusal::Refusal;
 use hosts::fleet::{LONGEST, TaskError};
 use model::cluster::bootstrap::find_lost_address;
-use model::cluster::gate::{Gate, GateInput, Margin, Process, RECENT, refuse_removal_without_successor, why_not_pause};
+use model::cluster::gate::{Gate, GateInput, Margin, Process, RECENT, why_not_pause};
 use model::cluster::health::{Verdict, quorum};
 use model::cluster::space::{quota_in_file, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
@@ -118,12 +118,9 @@ impl<W: World> Steps<'_, W> {
                 return Err(Refusal { change: Some(change), ..expired.into() }.into());
             }
             let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));
-            let input = GateInput { change, health: &members, processes: &processes, quota };
-            let mut answer = (self.engine.gate)(&input, &host.name);
-            if change == Change::RemoveMember && cluster.pass.has_successor && matches!(answer, Gate::Go(_)) {
-                answer = refuse_removal_without_successor(&members, &host.name).unwrap_or(answer);
-            }
-            match answer {
+            let has_successor = cluster.pass.has_successor;
+            let input = GateInput { change, health: &members, processes: &processes, quota, has_successor };
+            match (self.engine.gate)(&input, &host.name) {
                 Gate::Go(margin) if may_be_old && !margin.has_quorum() => continue,
                 Gate::Refuse { .. } | Gate::Wait(_) if may_be_old => continue,
                 Gate::Go(margin) => {

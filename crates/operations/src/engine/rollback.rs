@@ -233,7 +233,13 @@ impl<W: World> Steps<'_, W> {
         if turned_away.and_then(|other| members.member(other)).is_some_and(|other| other.id.is_some()) {
             return None;
         }
-        let input = GateInput { change: Change::RollBack, health: &members, processes: &BTreeMap::new(), quota: None };
+        let input = GateInput {
+            change: Change::RollBack,
+            health: &members,
+            processes: &BTreeMap::new(),
+            quota: None,
+            has_successor: false,
+        };
         match (self.engine.gate)(&input, &host.name) {
             Gate::Go(_) => None,
             Gate::Wait(reason) => Some(reason),

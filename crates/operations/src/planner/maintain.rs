@@ -52,7 +52,13 @@ fn require_defragmentation_allowed(
     health: &ClusterHealth,
 ) -> Result<(), Halt> {
     let Some(first_host) = inventory.hosts.first() else { return Ok(()) };
-    let input = GateInput { change: Change::Defragment, health, processes: &processes(cluster), quota: None };
+    let input = GateInput {
+        change: Change::Defragment,
+        health,
+        processes: &processes(cluster),
+        quota: None,
+        has_successor: false,
+    };
     if let Gate::Refuse { reason, fix } = gate(&input, &first_host.name) {
         return Err(Refusal::of_gate(reason, fix).into());
     }

@@ -16,7 +16,10 @@ const QUOTA: Option<u64> = Some(DEFAULT_QUOTA_BYTES);
 
 /// The gate's answer without facts about processes.
 fn ask(health: &ClusterHealth, host: &str) -> Gate {
-    gate(&GateInput { change: Change::Restart, health, processes: &BTreeMap::new(), quota: QUOTA }, host)
+    gate(
+        &GateInput { change: Change::Restart, health, processes: &BTreeMap::new(), quota: QUOTA, has_successor: false },
+        host,
+    )
 }
 
 fn process(active: &str, sub: &str, main_pid: u32) -> Process {
@@ -183,7 +186,13 @@ fn a_full_database_allows_restarts_with_a_higher_quota() {
         ("nothing is full", [Leads, Follows, Follows], too_little, go),
     ] {
         let health = cluster(&states);
-        let scene = GateInput { change: Change::Restart, health: &health, processes: &BTreeMap::new(), quota };
+        let scene = GateInput {
+            change: Change::Restart,
+            health: &health,
+            processes: &BTreeMap::new(),
+            quota,
+            has_successor: false,
+        };
         assert_eq!(words(&gate(&scene, "node02")), want, "{what}");
     }
 }
@@ -204,7 +213,13 @@ fn waits_for_other_units_that_are_not_ready() {
     let health = cluster(&[Leads, Follows, Follows]);
     let starting = process("activating", "start", 7);
     let processes = BTreeMap::from([("node03".to_owned(), starting.clone())]);
-    let scene = GateInput { change: Change::Restart, health: &health, processes: &processes, quota: QUOTA };
+    let scene = GateInput {
+        change: Change::Restart,
+        health: &health,
+        processes: &processes,
+        quota: QUOTA,
+        has_successor: false,
+    };
     let want = "wait: member `node03` answers, but its unit is still activating (start)";
     assert_eq!(words(&gate(&scene, "node02")), want);
     assert_eq!(words(&gate(&scene, "node03")), "go: 3 voters, 3 healthy, 2 needed: 1 to spare");
@@ -225,7 +240,13 @@ fn waits_for_other_units_that_are_not_ready() {
         let processes = BTreeMap::from([("node03".to_owned(), process)]);
         assert_eq!(
             words(&gate(
-                &GateInput { change: Change::Restart, health: &health, processes: &processes, quota: QUOTA },
+                &GateInput {
+                    change: Change::Restart,
+                    health: &health,
+                    processes: &processes,
+                    quota: QUOTA,
+                    has_successor: false
+                },
                 "node02"
             )),
             want
@@ -253,7 +274,13 @@ fn without_a_quorum_a_member_that_is_down_may_be_changed() {
         let health = cluster(states);
         let processes = BTreeMap::from([("node02".to_owned(), process.clone())]);
         let answer = words(&gate(
-            &GateInput { change: Change::Restart, health: &health, processes: &processes, quota: QUOTA },
+            &GateInput {
+                change: Change::Restart,
+                health: &health,
+                processes: &processes,
+                quota: QUOTA,
+                has_successor: false,
+            },
             "node02",
         ));
         if want.is_empty() {
@@ -292,8 +319,12 @@ fn no_member_leaves_if_the_quorum_needs_it() {
     let mut probes = probes(&[Leads, Follows, Down]);
     probes.truncate(2);
     let (health, processes) = (ClusterHealth::assess(probes), BTreeMap::new());
-    let ask =
-        |change| words(&gate(&GateInput { change, health: &health, processes: &processes, quota: None }, "node02"));
+    let ask = |change| {
+        words(&gate(
+            &GateInput { change, health: &health, processes: &processes, quota: None, has_successor: false },
+            "node02",
+        ))
+    };
     let removal = ask(Change::RemoveMember);
     assert!(removal.contains("and the quorum would be lost (3 voters, 2 healthy, 2 needed: 0 to spare)"), "{removal}");
     assert!(ask(Change::AddMember).contains("all voters have to be up to add a member"));
@@ -302,7 +333,16 @@ fn no_member_leaves_if_the_quorum_needs_it() {
 #[test]
 fn data_is_put_aside_only_if_the_cluster_serves_without_it() {
     let retire = |health: &ClusterHealth| {
-        words(&gate(&GateInput { change: Change::Retire, health, processes: &BTreeMap::new(), quota: QUOTA }, "node03"))
+        words(&gate(
+            &GateInput {
+                change: Change::Retire,
+                health,
+                processes: &BTreeMap::new(),
+                quota: QUOTA,
+                has_successor: false,
+            },
+            "node03",
+        ))
     };
     let mut strays = probes(&[Leads, Follows, Down]);
     strays[2].report = Err(etcd::api::CallError::Stray(etcd::identity::ClusterId(7)));
@@ -333,7 +373,8 @@ fn deleting_data_and_downgrading_are_gated() {
             (name(place), if *state == Down { stopped.clone() } else { runs.clone() })
         };
         let (health, processes) = (&cluster(&states), &(1..).zip(&states).map(of).collect());
-        let answer = words(&gate(&GateInput { change, health, processes, quota: QUOTA }, "node03"));
+        let answer =
+            words(&gate(&GateInput { change, health, processes, quota: QUOTA, has_successor: false }, "node03"));
         assert!(answer.starts_with(want), "{change:?} in {states:?}: {answer}");
     }
 }
@@ -394,7 +435,7 @@ fn the_member_list_changes_only_with_all_voters() {
         ),
     ] {
         let health = cluster(states);
-        let input = GateInput { change, health: &health, processes: &BTreeMap::new(), quota: QUOTA };
+        let input = GateInput { change, health: &health, processes: &BTreeMap::new(), quota: QUOTA, has_successor: false };
         assert_eq!(words(&gate(&input, "node04")), want, "{what}");
     }
 }
@@ -402,7 +443,13 @@ fn the_member_list_changes_only_with_all_voters() {
 #[test]
 fn a_learner_may_leave_the_only_voter() {
     let health = cluster(&[Leads, Learner]);
-    let input = GateInput { change: Change::RemoveMember, health: &health, processes: &BTreeMap::new(), quota: QUOTA };
+    let input = GateInput {
+        change: Change::RemoveMember,
+        health: &health,
+        processes: &BTreeMap::new(),
+        quota: QUOTA,
+        has_successor: false,
+    };
     assert_eq!(words(&gate(&input, "node02")), "go: 1 voter, 1 healthy, 1 needed: 0 to spare");
     assert_eq!(words(&gate(&input, "node01")), "refuse: it is the last member");
 }
@@ -460,8 +507,10 @@ fn space_is_freed_only_while_all_members_serve() {
         for (change, place) in
             [(Change::Compact, 1), (Change::Defragment, 1), (Change::Defragment, states.len().min(3))]
         {
-            let said =
-                words(&gate(&GateInput { change, health: &health, processes: &processes, quota: QUOTA }, &name(place)));
+            let said = words(&gate(
+                &GateInput { change, health: &health, processes: &processes, quota: QUOTA, has_successor: false },
+                &name(place),
+            ));
             assert!(said.starts_with(want), "{what}, {change:?} of {place}: {said}");
         }
     }
@@ -482,11 +531,19 @@ fn a_leader_pauses_only_if_it_is_alone() {
 
 #[test]
 fn a_member_that_serves_leaves_only_if_its_successor_can_join() {
-    for (states, is_refused) in [
-        ([Leads, Follows, Follows, Follows, Follows], false),
-        ([Leads, Down, Follows, Follows, Follows], true),
-        ([Leads, Down, Follows, Follows, Down], false),
+    let (stopped, starting) = (process("inactive", "dead", 0), process("activating", "start", 7));
+    for (second, fifth, process_of_second, has_successor, want) in [
+        (Follows, Follows, None, true, "go: "),
+        (Down, Follows, None, true, "refuse: `node02` is down, and all voters have to be up to add a member"),
+        (Down, Follows, Some(stopped), true, "fix: Start(\"node02\")"),
+        (Down, Follows, Some(starting), true, "wait: member `node02` is starting"),
+        (Down, Follows, None, false, "go: "),
+        (Down, Down, None, true, "go: "),
     ] {
-        assert_eq!(refuse_removal_without_successor(&cluster(&states), "node05").is_some(), is_refused, "{states:?}");
+        let health = &cluster(&[Leads, second, Follows, Follows, fifth]);
+        let processes = &process_of_second.into_iter().map(|process| (name(2), process)).collect();
+        let input = GateInput { change: Change::RemoveMember, health, processes, quota: QUOTA, has_successor };
+        let answer = words(&gate(&input, "node05"));
+        assert!(answer.contains(want), "{answer}");
     }
 }
