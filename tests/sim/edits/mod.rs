@@ -46,6 +46,8 @@ struct Case {
     has_auth: bool,
     /// Whether the deploy and the rollback are killed, and run again.
     has_kills: bool,
+    /// The step at which those runs are killed. `None` for a random one.
+    killed_at_step: Option<usize>,
 }
 
 impl Case {
@@ -56,19 +58,45 @@ impl Case {
         let (first, has_auth) = (&EDITS[index / 2], index % 2 == 1);
         let others: Vec<&Edit> = EDITS.iter().filter(|other| kind >= 2 && first.pairs_with(other, has_auth)).collect();
         let second = others.get(random.below(others.len())).copied();
-        Self { edits: [first].into_iter().chain(second).collect(), has_auth, has_kills: kind % 2 == 1 }
+        Self {
+            edits: [first].into_iter().chain(second).collect(),
+            has_auth,
+            has_kills: kind % 2 == 1,
+            killed_at_step: None,
+        }
     }
 }
 
 pub fn run_edits(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
     let mut random = Random::new(seed);
     let case = Case::of(seed, &mut random);
+    run_case(runner, &case, random, with_trace)
+}
+
+fn run_case(runner: &Runner, case: &Case, mut random: Random, with_trace: bool) -> (Option<Violation>, String) {
     let names: Vec<&str> = case.edits.iter().map(|edit| edit.name.as_str()).collect();
     let mut site = runner.before_edits.get_or_init(|| play::deployed(runner)).clone();
     site.trace = with_trace.then(|| format!("edits {names:?}, authentication {}\n", case.has_auth));
     site.clusters[0].leader = Some(random.below(workplace::HOSTS));
     (site.has_users, site.random) = (case.has_auth, random);
     install_dependents(&mut site);
-    let site = play::play(runner, site, &case);
+    let site = play::play(runner, site, case);
     (site.invariants.violation, site.trace.unwrap_or_default())
+}
+
+/// The backup job comes last in a deploy, so the second run may find that nothing else is left.
+#[test]
+fn a_rollback_undoes_a_deploy_with_new_backup_credentials_wherever_that_was_killed() {
+    let runner = Runner::new();
+    let find_edit = |name: &str| EDITS.iter().find(|edit| edit.name == name).expect("an edit of the table");
+    let edits = vec![find_edit("job-certificate"), find_edit("address-to-name")];
+    for step in 1.. {
+        let case = Case { edits: edits.clone(), has_auth: false, has_kills: true, killed_at_step: Some(step) };
+        let (violation, trace) = run_case(&runner, &case, Random::new(0), true);
+        assert_eq!(violation, None, "killed at step {step}:\n{trace}");
+        if !trace.contains("FAULT Killed") {
+            assert!(step > 1, "no run was killed");
+            break;
+        }
+    }
 }

@@ -132,7 +132,7 @@ impl Player<'_> {
         if compares_copies {
             self.plan_with_all_copies(&deploy(cuts_off)).await?;
         }
-        self.apply(&deploy(cuts_off), &plan, case.has_kills).await?;
+        self.apply(&deploy(cuts_off), &plan, case).await?;
         if compares_copies {
             let left = self.plan_with_all_copies(&deploy(cuts_off)).await?;
             require(left.is_empty(), SAME_PLAN, format!("after the deploy, copies of the PKI folder plan {left:?}"))?;
@@ -143,7 +143,7 @@ impl Player<'_> {
             self.require_refusal(&rollback, ExitStatus::Refused).await?;
         } else {
             let users = self.site.borrow().users.clone();
-            self.apply(&rollback, &self.plan(&rollback).await?, case.has_kills).await?;
+            self.apply(&rollback, &self.plan(&rollback).await?, case).await?;
             require(self.site.borrow().users == users, 8, "the rollback has changed etcd's users")?;
             self.require_state_of(&before, &old, case)?;
             let pids = self.pids();
@@ -189,14 +189,14 @@ impl Player<'_> {
     }
 
     /// Runs the request of a plan to its end. Clients notice only what that plan has announced, and nothing is left to do.
-    async fn apply(&self, request: &Request, plan: &Ended, is_killed: bool) -> Checked {
+    async fn apply(&self, request: &Request, plan: &Ended, case: &Case) -> Checked {
         let (calls, effects) = (working_calls(&self.site.borrow()), effects_in(plan));
-        if is_killed {
-            self.kill(request, plan).await;
+        if case.has_kills {
+            self.kill(request, plan, case.killed_at_step).await;
         }
         let ended = self.run(request).await?;
         self.require_success(&ended)?;
-        if let Some(what) = difference(plan, &ended).filter(|_| !is_killed) {
+        if let Some(what) = difference(plan, &ended).filter(|_| !case.has_kills) {
             return Err(Violation { invariant: 15, what });
         }
         if let Some(what) = find_unannounced_effect(&self.site.borrow(), &calls, &effects, &request.inventory) {
@@ -213,12 +213,13 @@ impl Player<'_> {
         )
     }
 
-    /// Kills a run at any step. The pause afterwards may outlast the hosts' rollback timers.
-    async fn kill(&self, request: &Request, plan: &Ended) {
+    /// Kills a run at this step, or at any. The pause afterwards may outlast the hosts' rollback timers.
+    async fn kill(&self, request: &Request, plan: &Ended, at_step: Option<usize>) {
         let mut random = Random::new(self.site.borrow_mut().random.next());
         let changes = changes_in(plan).len();
         let (step, call) = (Trigger::Step(1 + random.below(3 * changes)), Trigger::Call(random.below(6 * changes)));
-        self.site.borrow_mut().faults = vec![(random.pick(&[step, step, call]), Fault::Killed)];
+        let trigger = at_step.map_or_else(|| random.pick(&[step, step, call]), Trigger::Step);
+        self.site.borrow_mut().faults = vec![(trigger, Fault::Killed)];
         if matches!(request.intent, Intent::Deploy { .. }) {
             self.site.borrow_mut().failed_deploy =
                 Some(model::cluster::last_deploy::unix_millis(self.shared.clock.date()));

@@ -65,6 +65,7 @@ mod tests {
             undo: Undo::Nothing,
             is_changed_since: false,
             run_begun: None,
+            planned_job: None,
         };
         let mut facts = HostFacts::default();
         facts.neighbours.specs.push(SpecRecord { format: 1, states: vec![state] });

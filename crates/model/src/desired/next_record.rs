@@ -76,6 +76,7 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
         undo: Undo::Nothing,
         is_changed_since: true,
         run_begun: None,
+        planned_job: None,
     })
 }
 
@@ -139,7 +140,14 @@ fn next_state(occasion: &Occasion, facts: &HostFacts, present: Option<&SpecState
         Some(present) => SpecState { deployed, is_changed_since: false, ..present.clone() },
         None => {
             let undo = if facts.has_wal() { Undo::Files } else { Undo::Nothing };
-            SpecState { deployed, deploy: Deploy::default(), undo, is_changed_since: false, run_begun: None }
+            SpecState {
+                deployed,
+                deploy: Deploy::default(),
+                undo,
+                is_changed_since: false,
+                run_begun: None,
+                planned_job: None,
+            }
         }
     };
     match (occasion, present) {

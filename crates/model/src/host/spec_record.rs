@@ -31,6 +31,9 @@ pub struct SpecState {
     /// When the run of that deploy began that has changed this host, in milliseconds since the epoch. Earlier releases stored none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_begun: Option<i64>,
+    /// The digest of the backup job that the deploy installs after the member's files. Earlier releases stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned_job: Option<String>,
 }
 
 /// A spec on a host.

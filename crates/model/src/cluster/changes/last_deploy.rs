@@ -1,6 +1,8 @@
 //! The last deploy of a cluster, as its hosts have recorded it, and what undoes it on each host.
 
+use crate::cluster::Fact;
 use crate::cluster::state::{Cluster, HostNode};
+use crate::desired::BackupJob;
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
 use crate::host::{Deploy, Deployed, FOUND, Generation, HostFacts, SpecRecord, SpecState, Undo};
 use crate::inventory::{Host, MemberSpec};
@@ -223,8 +225,16 @@ impl HostNode<'_> {
             && let Some(newest) = record.states.first_mut()
         {
             newest.run_begun = Some(unix_millis(self.cluster.local.begun));
+            newest.planned_job = self.digest_of_planned_job();
         }
         record
+    }
+
+    /// The digest of the backup job that the inventory gives this host. `None` without a schedule, or if the job was not loaded.
+    #[must_use]
+    pub fn digest_of_planned_job(&self) -> Option<String> {
+        let Fact::Known(Some(job)) = &self.cluster.local.backup_job else { return None };
+        Some(BackupJob::digest(&job.files(self.cluster.inventory, self.host)))
     }
 }
 

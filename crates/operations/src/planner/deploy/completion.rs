@@ -5,7 +5,7 @@ use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::client_effects::check_client_effects_of_deploy;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
-use crate::playbook::Tasks;
+use crate::playbook::{Playbook, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::{ControllerTaskKind, HostTaskKind};
 use model::cluster::Cluster;
@@ -67,11 +67,23 @@ fn attach_deploy_and_key_changes(cluster: &Cluster<'_>, passes: &mut [Pass]) {
     let this_deploy = Occasion::Deploy(cluster.next_deploy());
     for pass in &mut applying_passes {
         pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&this_deploy));
+        record_backup_job_with_activation(&mut pass.playbook);
     }
     for (host, facts) in cluster.observed() {
         let is_existing_member = facts.has_wal();
         if is_existing_member {
             attach_key_changes_of_host(cluster.inventory, host, facts, &this_deploy, &mut applying_passes);
+        }
+    }
+}
+
+/// Has each host record the backup job that the playbook will install. If the run is interrupted before that, the next one then
+/// knows the job as the rest of this deploy. It would otherwise record a deploy of its own, and a rollback would undo only that one.
+fn record_backup_job_with_activation(playbook: &mut Playbook) {
+    let installs_job = playbook.has_task(|task| matches!(task, HostTaskKind::ScheduleBackups(task) if !task.remove));
+    for task in playbook.host_tasks_mut() {
+        if let HostTaskKind::Activate(activation) = task {
+            activation.records_backup_job = installs_job;
         }
     }
 }

@@ -14,7 +14,7 @@ use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, Reason};
 use model::desired::next_record::{Occasion, next_record};
 use model::desired::{BackupJob, JobFiles};
-use model::host::{BackupTimer, FailureKind, JobFailure, SpecRecord, Undo, run_own};
+use model::host::{BackupTimer, FailureKind, JobFailure, SpecRecord, SpecState, Undo, run_own};
 use model::inventory::MemberSpec;
 use model::users::gives_job_its_password;
 use serde::Deserialize;
@@ -121,12 +121,9 @@ impl ScheduleBackups {
         let (Occasion::Deploy(deploy), Some(state)) = (&self.occasion, node.facts.spec_state()) else { return None };
         let (timer, inventory, deployed) =
             (node.facts.backups.timer.as_ref()?, node.cluster.inventory, &state.deployed);
-        // An interrupted deploy has stored the spec, and has left the job to this run.
-        let is_left_over = matches!(&state.undo, Undo::To { previous, job, .. }
-            if job.as_ref() == Some(&timer.digest) && changes_job(&previous.spec, &deployed.spec));
         let is_stopped = timer.digest.is_empty();
         if state.deploy == *deploy
-            || is_left_over
+            || is_job_left_over(node, state, timer)
             || is_stopped
             || deployed.spec != MemberSpec::of(inventory, node.host)
         {
@@ -158,11 +155,21 @@ impl ScheduleBackups {
     }
 }
 
-/// Whether the two specs differ in a key that the job's files have.
-fn changes_job(from: &MemberSpec, to: &MemberSpec) -> bool {
-    const OF_MEMBER: [&str; 4] = ["name", "client_port", "local_plaintext", "tls.clients"];
-    let changes = from.changes_to(to);
-    from.shared.backup.job != to.shared.backup.job || changes.iter().any(|change| OF_MEMBER.contains(&&*change.key))
+/// Whether the deploy in `state` has stored the host's spec, and has left its backup job to this run.
+fn is_job_left_over(node: &HostNode<'_>, state: &SpecState, timer: &BackupTimer) -> bool {
+    let Undo::To { previous, job: job_before_deploy, .. } = &state.undo else { return false };
+    if job_before_deploy.as_ref() != Some(&timer.digest) {
+        return false;
+    }
+    // Only the digest shows new credentials, since no spec has them.
+    let was_job_planned = state.planned_job.is_some() && state.planned_job == node.digest_of_planned_job();
+    was_job_planned || do_jobs_differ(node, &previous.spec, &state.deployed.spec)
+}
+
+/// Whether the two specs give the host different backup jobs, apart from the credentials.
+fn do_jobs_differ(node: &HostNode<'_>, first: &MemberSpec, second: &MemberSpec) -> bool {
+    let files_of = |spec: &MemberSpec| BackupJob::default().files(node.cluster.inventory, &spec.applied_to(node.host));
+    first.shared.backup != second.shared.backup || files_of(first) != files_of(second)
 }
 
 /// Whether the probe found that etcd's authentication keeps the job out.

@@ -33,6 +33,9 @@ pub struct Activate {
     /// Whether the host records the deploy even if its spec stays the same.
     #[serde(skip)]
     pub always_records_deploy: bool,
+    /// Whether the host also records the backup job that a later task of the deploy installs.
+    #[serde(skip)]
+    pub records_backup_job: bool,
 }
 
 impl Activate {
@@ -171,7 +174,7 @@ fn require_usable_options(node: &HostNode<'_>, occasion: &Occasion) -> Result<()
 
 impl HostTask for Activate {
     fn needs(&self) -> Needs {
-        Needs { desired: true, ..Needs::default() }
+        Needs { desired: true, backup_job: self.records_backup_job, backup_job_is_optional: true, ..Needs::default() }
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
