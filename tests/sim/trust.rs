@@ -176,3 +176,24 @@ async fn rotate(sequence: &Sequence<'_>, random: &mut Random) {
         }
     }
 }
+
+/// The switch to the new CA needs no restart, so it reaches all hosts at once.
+#[test]
+fn an_interrupted_switch_changes_no_member_while_one_has_lost_its_data() {
+    let finish = Command::Certificates(CertificateAction::Finish);
+    let (violation, trace) = Runner::new().on_cluster(3, 1, true, async |sequence| {
+        sequence.succeed(&Command::Certificates(CertificateAction::Rotate)).await;
+        sequence.site.borrow_mut().faults = vec![(crate::fault::Trigger::Step(2), crate::fault::Fault::Killed)];
+        sequence.run(&finish, true).await;
+        assert_eq!(sequence.site.borrow().folder, Folder::Rotating(Stage::Switch));
+        sequence.site.borrow_mut().lose_disk(2);
+        sequence.pause(10_000).await;
+
+        assert_eq!(sequence.run(&finish, true).await, Some(ExitStatus::Refused));
+        assert_eq!(sequence.site.borrow().controller.steps, 0);
+        assert!(sequence.site.borrow().controller.advice.contains("replace node03"));
+        sequence.succeed(&Command::Replace { host: 2, with: None }).await;
+        sequence.succeed(&finish).await;
+    });
+    assert_eq!(violation, None, "{trace}");
+}

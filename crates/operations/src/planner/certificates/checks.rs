@@ -6,10 +6,12 @@ use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::request::CertificateAction;
 use crate::tasks::same_trust;
 use diagnosis::cause::Obstacle;
+use diagnosis::fitness::data_problems;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::expired_certificates_hide_quorum;
 use hosts::fleet::TaskError;
-use model::cluster::{Cluster, Fact, LocalPki};
+use model::cluster::bootstrap::DataProblem;
+use model::cluster::{Cluster, Fact, HostNode, LocalPki};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
 use semver::Version;
@@ -136,6 +138,7 @@ fn refuse_mixed_versions(cluster: &Cluster<'_>) -> Result<(), Halt> {
 
 /// Refuses a change of the trusted CAs or of the revocation list if a member could end up with the old ones:
 /// - A host is silent, so it would miss the change.
+/// - A member has lost its data, so the change would stop at its host.
 /// - A member is not in the inventory, so it would miss the change, too.
 /// - Undoing the last restore would bring back another tool's systemd unit, with its old certificate files.
 pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), Halt> {
@@ -144,6 +147,7 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
         let can_remove = !needs_new_ca_to_remove_members(cluster);
         return Err(Obstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
     }
+    require_data_on_all_hosts(cluster, hosts)?;
     let mut members_outside_inventory = cluster.members.iter().flat_map(|health| health.unknown_members());
     if let Some(member) = members_outside_inventory.next() {
         return Err(Obstacle::OutsiderWouldMissChange { name: member.name.clone() }.into());
@@ -152,6 +156,18 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
         return Err(Obstacle::UndoWouldTrustOld.into());
     }
     Ok(())
+}
+
+/// Refuses if the member of one of these hosts has lost its data, and the other members can send that data again.
+fn require_data_on_all_hosts(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), TaskError> {
+    let mut losses = Vec::new();
+    for (host, facts) in cluster.observed() {
+        if hosts.iter().any(|selected| selected.name == host.name) {
+            losses.extend(data_problems(&HostNode { cluster, host, facts, turn: None, probe: None }));
+        }
+    }
+    losses.retain(|error| matches!(error.problem, DataProblem::Lost { quorum: true, .. }));
+    if losses.is_empty() { Ok(()) } else { Err(losses.into()) }
 }
 
 /// Whether the undo of the host's last restore would return to an etcd that is too old for etcd-ha to install, and thus to the unit
