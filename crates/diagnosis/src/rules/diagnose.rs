@@ -157,6 +157,8 @@ fn of_member(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding>
     if findings.is_empty() {
         findings.extend(pods::diagnose_parked_api_server(observation, node));
     }
+    // A mere notice must not take the fix from a fault.
+    findings.sort_by_key(|finding| finding.severity == Severity::Notice);
     findings.iter_mut().skip(1).for_each(Finding::postpone);
     findings
 }

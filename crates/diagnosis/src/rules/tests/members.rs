@@ -84,6 +84,15 @@ fn a_closed_port_is_not_the_cause_of_a_crash() {
 }
 
 #[test]
+fn a_fault_keeps_its_fix_beside_a_notice_of_the_same_host() {
+    let disabled = runs().with(|facts| facts.unit.enabled = "disabled".to_owned());
+    let revoking = || Ok(runs().with(|facts| _ = facts.tls.revoked.insert("1f".to_owned())));
+    let explanation = explain(&view(&[Leads, Follows, Follows], vec![revoking(), revoking(), Ok(disabled)]));
+    assert_eq!(kinds(&explanation), ["half-revoked", "not-enabled"].map(|kind| ("node03", kind)));
+    assert_eq!(explanation.findings[0].fix(), Some(crate::remedy::Fix::Revoke));
+}
+
+#[test]
 fn a_host_has_all_its_findings() {
     let host = runs().with(|facts| {
         facts.service.unit_owner = UnitOwner::Rewritten;
