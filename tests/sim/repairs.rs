@@ -4,6 +4,7 @@ use crate::act::REBOOT_TIME;
 use crate::breakage::{BREAKAGES, Breakage, all_faults};
 use crate::command::Command;
 use crate::copies::get_files_by_hand;
+use crate::enumeration::take_manual_step;
 use crate::fault::Fault;
 use crate::host_files::name;
 use crate::invariants::Violation;
@@ -12,6 +13,7 @@ use crate::runner::Runner;
 use crate::sequence::{Sequence, take_backup};
 use crate::site::Site;
 use common::error::ExitStatus;
+use diagnosis::manual_step::ManualStep;
 
 const SIZES: [usize; 3] = [1, 3, 5];
 /// The seeds up to this one are all ordered pairs, on one host and on two. Later seeds have three faults.
@@ -87,6 +89,7 @@ impl Sequence<'_> {
             let advice = self.site.borrow().controller.advice.clone();
             let choice = advice.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
             let by_hand = do_by_hand(&mut self.site.borrow_mut(), &advice, &mut outside)
+                || end_hanging_starts(&mut self.site.borrow_mut(), &advice)
                 || (choice.is_none() && get_files_by_hand(&mut self.site.borrow_mut(), &advice));
             command = choice.filter(|_| !by_hand && !is_choice).map_or(Command::Repair, Command::read);
             // A run that only names a fault which a person then ends does not count.
@@ -99,6 +102,33 @@ impl Sequence<'_> {
         }
         self.site.borrow_mut().invariants.report(13, "the advice does not lead to a healthy cluster".to_owned());
     }
+}
+
+/// Kills each process that hangs in its start, if the finding of its host has that step. Returns whether there were any.
+pub fn end_hanging_starts(site: &mut Site, advice: &str) -> bool {
+    let mut has_acted = false;
+    for place in 0..site.machines.len() {
+        let headline = format!("{}: ", name(place));
+        let after_headline = advice.lines().skip_while(|line| !line.starts_with(&headline)).skip(1);
+        let mut steps = after_headline.take_while(|line| line.starts_with(' '));
+        if steps.any(|step| step.contains("its start hangs: kill its process")) {
+            has_acted |= take_manual_step(site, ManualStep::RemoveObstacle, place);
+        }
+    }
+    has_acted
+}
+
+#[test]
+fn a_start_that_hangs_after_a_crash_has_a_way_out() {
+    let find_fault = |wanted: &str| all_faults().iter().position(|(what, _)| *what == wanted).expect("a fault");
+    // The second fault only lets the time pass until systemd starts the member again.
+    let faults = ["crashed", "disabled", "frozen"].map(|what| (find_fault(what), 1));
+    let (violation, trace) = Runner::new().on_cluster(3, 1, true, async |sequence| {
+        let outside = sequence.break_cluster(&faults).await;
+        sequence.follow_advice(outside).await;
+    });
+    assert_eq!(violation, None, "{trace}");
+    assert!(trace.contains("BY HAND"), "{trace}");
 }
 
 /// Ends the faults on the hosts that the advice names. Returns whether there were any.

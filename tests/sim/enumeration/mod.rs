@@ -11,5 +11,6 @@ mod survey;
 mod table;
 mod truth;
 
+pub use by_hand::take_manual_step;
 pub use rescue::play_state;
 pub use survey::check_states;

@@ -4,6 +4,7 @@ use super::host::{not_startable, unit_state};
 use super::limits::{describe_unit_limits, diagnose_crash_at_limit};
 use super::logged::{self, Logged};
 use super::ports;
+use super::process::add_step_for_hanging_start;
 use crate::cause::{Cause, ProcessFault};
 use crate::drift::drift;
 use crate::finding::{Finding, Severity};
@@ -98,10 +99,12 @@ fn of_unknown_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Findi
         return Finding::of(node.host, Cause::Process(ProcessFault::Killed));
     }
     let steps = [observation.line("logs", &node.host.name), observation.line("plan", "")];
-    Finding::of(node.host, Cause::Crashing)
+    let finding = Finding::of(node.host, Cause::Crashing)
         .because(last_message(observation, node))
         .because(describe_unit_limits(node.facts))
-        .next(steps)
+        .next(steps);
+    // After one crash, systemd's count of restarts looks the same whether the next start fails or never ends.
+    if node.facts.unit.runs() { add_step_for_hanging_start(node, finding) } else { finding }
 }
 
 fn of_running_member(observation: &Observation<'_>, node: &HostNode<'_>, has_fix: bool) -> Option<Finding> {

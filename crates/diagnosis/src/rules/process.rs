@@ -99,14 +99,23 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
             if facts.unit.crashed() && facts.installation().is_foreign() {
                 finding = finding.run([Fix::Start]);
             }
-            // A process that hangs in its start looks like one that waits for the others.
-            if matches!(finding.cause, Cause::NotServing(HealthIssue::Unreachable(CallError::Timeout { .. }))) {
-                let step = "only if its journal gets no new lines for minutes, its start hangs: kill its process";
-                finding = finding.by_hand(ManualStep::RemoveObstacle, step);
+            if matches!(finding.cause, Cause::NotServing(_)) {
+                finding = add_step_for_hanging_start(node, finding);
             }
             finding.run([Fix::Wait]).if_fix_fails(CAUSE_UNKNOWN)
         }
     })
+}
+
+/// Adds a manual step if the member's process does not answer in time. A process that hangs in its start looks like one that
+/// waits for the other members, so only the user can decide to end it.
+pub(super) fn add_step_for_hanging_start(node: &HostNode<'_>, finding: Finding) -> Finding {
+    let issue = node.member().and_then(|member| member.issue.as_ref());
+    if !matches!(issue, Some(HealthIssue::Unreachable(CallError::Timeout { .. }))) {
+        return finding;
+    }
+    let step = "only if its journal gets no new lines for minutes, its start hangs: kill its process";
+    finding.by_hand(ManualStep::RemoveObstacle, step)
 }
 
 fn see_logs(node: &HostNode<'_>) -> String {
