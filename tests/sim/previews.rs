@@ -207,3 +207,19 @@ fn a_preview_says_that_it_takes_an_empty_host_for_a_new_one_while_no_member_answ
         assert_eq!(violation.map(|violation| violation.what), None);
     }
 }
+
+#[test]
+fn a_preview_says_that_it_cannot_show_what_a_prune_removes_while_no_member_answers() {
+    for is_stopped in [false, true] {
+        let (violation, _) = Runner::new().on_cluster(3, 1, false, async |sequence| {
+            if is_stopped {
+                sequence.succeed(&Command::Stop(None)).await;
+            }
+            let preview = dry_run(sequence, &Command::Deploy { prune: true }).await.expect("the dry run begins");
+            let mut warnings = preview.passes.iter().flat_map(|planned| &planned.pass.warnings);
+            assert_eq!(warnings.any(|warning| warning.contains("the plan shows no removal")), is_stopped);
+            assert_eq!(preview.is_whole(), !is_stopped);
+        });
+        assert_eq!(violation.map(|violation| violation.what), None);
+    }
+}

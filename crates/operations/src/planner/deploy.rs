@@ -138,6 +138,9 @@ fn plan_upgrade_path(
         pass.warnings = warnings;
         pass.warnings.extend(describe_fallback_release(&release_candidates, &inventory.version));
         note_assumed_new_hosts(cluster, &mut pass);
+        if options.prune && pass.step == Step::Deploy {
+            note_unknown_surplus_members(cluster, &mut pass);
+        }
         passes.push(pass);
     }
     Ok(passes)
@@ -150,7 +153,7 @@ fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
         let node = HostNode { cluster, host, facts, turn: None, probe: None };
         let is_assumed_new = node.member_state() == MemberState::Unknown && node.is_to_be_added();
         if is_assumed_new && pass.find_planned_host(host).is_some() {
-            pass.assumes_new_hosts = true;
+            pass.lacks_member_list = true;
             pass.warnings.push(format!(
                 "no member answers, so `{}` counts as a new host; if the cluster still has a member for it, \
                  the run stops there, and says how to rebuild that member",
@@ -158,6 +161,19 @@ fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
             ));
         }
     }
+}
+
+/// Warns that `--prune` may remove members which the plan does not show, if no member tells the member list.
+fn note_unknown_surplus_members(cluster: &Cluster<'_>, pass: &mut Pass) {
+    let does_any_member_answer = cluster.members.as_ref().is_some_and(|health| health.reports().next().is_some());
+    if !cluster.stands() || does_any_member_answer {
+        return;
+    }
+    pass.lacks_member_list = true;
+    pass.warnings.push(
+        "no member answers, so the plan shows no removal; once the members serve, `--prune` removes those that the inventory lacks"
+            .to_owned(),
+    );
 }
 
 /// Plans the pass that brings the members to the etcd version of `inventory`. That is either the requested version, or a stopover

@@ -26,8 +26,8 @@ pub struct Pass {
     pub restriction: Option<Restriction>,
     /// Whether the passes after it depend on its result, so that they are decided again.
     pub decides_again: bool,
-    /// Whether it takes hosts for new ones without having seen the member list. The run may then find their lost members.
-    pub assumes_new_hosts: bool,
+    /// Whether it was planned without a member list that it depends on. The run may then find lost or surplus members.
+    pub lacks_member_list: bool,
     /// The change of the inventory's file afterwards.
     pub edit: Option<Edit>,
     /// What the user has to agree to, if the plan does not say it.
@@ -123,7 +123,7 @@ impl Pass {
             outage: false,
             restriction: None,
             decides_again: false,
-            assumes_new_hosts: false,
+            lacks_member_list: false,
             edit: None,
             loss: None,
             warnings,

@@ -49,8 +49,8 @@ impl Outcome {
     /// or an unknown member list.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        let assumes_new_hosts = self.passes.iter().any(|planned| planned.pass.assumes_new_hosts);
-        !assumes_new_hosts && self.copy.is_none() && self.passes.iter().all(Planned::has_known_result)
+        let lacks_member_list = self.passes.iter().any(|planned| planned.pass.lacks_member_list);
+        !lacks_member_list && self.copy.is_none() && self.passes.iter().all(Planned::has_known_result)
     }
 
     /// Whether this preview has failed so that no run follows. A repair does what it can, even if that will not be enough.
