@@ -202,7 +202,9 @@ impl Sim<'_> {
 
     fn local(&self, needs: Needs) -> Local<'_> {
         let fetched = self.site.borrow().fetched.contains(&self.scope.inventory.version.to_string());
-        let (folder, is_other) = (self.site.borrow().folder, self.site.borrow().copy.current.is_some());
+        let folder = self.site.borrow().folder;
+        // The real controller also reads its folder unasked if that differs from the hosts, and during a rotation.
+        let is_other = self.site.borrow().copy.current.is_some() || folder.stage().is_some();
         let pki = match self.workplace() {
             _ if !needs.pki && !is_other => LocalPki::default(),
             Some(workplace) => self.pki_in(&workplace),
