@@ -67,9 +67,10 @@ impl Runner {
                 after.cluster_of(host).is_none_or(|cluster| after.clusters[cluster].no_space_alarm.is_none())
             }),
             Command::Rollback | Command::RollbackLastApplied => {
-                // A host that only the inventory has does not join.
+                // A host that only the inventory has does not join. Without SSH, nobody sees whether such a host has data.
+                let shows_data = |host: usize| is(host).disk.data.is_some() && after.is_reached(host);
                 let mut hosts = change.hosts.clone();
-                hosts.retain(|host| change.members().contains(host) || is(*host).disk.data.is_some());
+                hosts.retain(|host| change.members().contains(host) || shows_data(*host));
                 change.all("is not healthy", |host| !hosts.contains(&host) || after.is_healthy(host))?;
                 let only_cleans_up = before.ledger.failed_early && matches!(command, Command::Rollback);
                 has_undone_last_deploy(after, before, &hosts, only_cleans_up)
@@ -181,8 +182,9 @@ impl Change<'_> {
         require(origin.is_none_or(|origin| origin == restored), "the cluster has the data of another backup")?;
         // Without `--from`, a recovery keeps every write that a survivor has.
         let is_new = matches!(data, Data::Survivor { from: None }) && !is_restoring(before, &self.hosts);
-        let lost =
-            self.contents(before).find(|own| is_new && own.cluster == restored.cluster && own.log > restored.log);
+        let all_data = self.hosts.iter().filter_map(|host| before.machines[*host].disk.data.as_ref());
+        let mut survivors = all_data.filter(|data| !data.damaged).filter_map(|data| before.content_of(data));
+        let lost = survivors.find(|own| is_new && own.cluster == restored.cluster && own.log > restored.log);
         lost.map_or(Ok(()), |lost| Err(format!("the cluster has the data {restored}, but a survivor had {lost}")))
     }
 
