@@ -41,6 +41,10 @@ pub fn run_refusal(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Viol
     })
 }
 
+fn is_refusal(exit: ExitStatus) -> bool {
+    matches!(exit, ExitStatus::Refused | ExitStatus::Usage)
+}
+
 impl Sequence<'_> {
     async fn check_refusals_of(&self, command: &Command) {
         let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
@@ -63,7 +67,8 @@ impl Sequence<'_> {
                 };
                 let errors = self.errors_of(request).await;
                 if let Some(next) = errors.last()
-                    && matches!(next.exit(), ExitStatus::Refused | ExitStatus::Usage)
+                    && is_refusal(next.exit())
+                    && (*advised != Printed::Repair || self.is_repair_refused().await)
                 {
                     let what =
                         format!("{command:?} ends with `{error}`, and advises `{advised}`, which is refused: {next}");
@@ -71,6 +76,11 @@ impl Sequence<'_> {
                 }
             }
         }
+    }
+
+    /// Runs a repair on a copy. Its preview ends at a refused fix, but the run goes on with the next one.
+    async fn is_repair_refused(&self) -> bool {
+        self.twin().run(&Command::Repair, true).await.is_none_or(is_refusal)
     }
 
     async fn errors_of(&self, request: Request) -> Vec<TaskError> {
