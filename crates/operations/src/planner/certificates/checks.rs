@@ -147,7 +147,7 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
         let can_remove = !needs_new_ca_to_remove_members(cluster);
         return Err(Obstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
     }
-    require_data_on_all_hosts(cluster, hosts)?;
+    refuse_member_to_rebuild(cluster, hosts)?;
     let mut members_outside_inventory = cluster.members.iter().flat_map(|health| health.unknown_members());
     if let Some(member) = members_outside_inventory.next() {
         return Err(Obstacle::OutsiderWouldMissChange { name: member.name.clone() }.into());
@@ -158,8 +158,9 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
     Ok(())
 }
 
-/// Refuses if the member of one of these hosts has lost its data, and the other members can send that data again.
-fn require_data_on_all_hosts(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), TaskError> {
+/// Refuses if the member of one of these hosts has lost its data, so that the user rebuilds that member first. Without a quorum
+/// no rebuild is possible, so such a loss is left to the checks on the hosts.
+fn refuse_member_to_rebuild(cluster: &Cluster<'_>, hosts: &[Host]) -> Result<(), TaskError> {
     let mut losses = Vec::new();
     for (host, facts) in cluster.observed() {
         if hosts.iter().any(|selected| selected.name == host.name) {

@@ -77,8 +77,10 @@ fn attach_deploy_and_key_changes(cluster: &Cluster<'_>, passes: &mut [Pass]) {
     }
 }
 
-/// Has each host record the backup job that the playbook will install. If the run is interrupted before that, the next one then
-/// knows the job as the rest of this deploy. It would otherwise record a deploy of its own, and a rollback would undo only that one.
+/// Has each host record which backup job this deploy is going to install.
+///
+/// The job comes last, so an interrupted deploy may leave only the job to a second run. Without this record, that run would count
+/// as a new deploy, and a rollback would no longer undo the first.
 fn record_backup_job_with_activation(playbook: &mut Playbook) {
     let installs_job = playbook.has_task(|task| matches!(task, HostTaskKind::ScheduleBackups(task) if !task.remove));
     for task in playbook.host_tasks_mut() {

@@ -155,13 +155,13 @@ impl ScheduleBackups {
     }
 }
 
-/// Whether the deploy in `state` has stored the host's spec, and has left its backup job to this run.
+/// Whether the host's last deploy, which `state` records, ended before it installed the backup job that is wanted now.
 fn is_job_left_over(node: &HostNode<'_>, state: &SpecState, timer: &BackupTimer) -> bool {
     let Undo::To { previous, job: job_before_deploy, .. } = &state.undo else { return false };
     if job_before_deploy.as_ref() != Some(&timer.digest) {
         return false;
     }
-    // Only the digest shows new credentials, since no spec has them.
+    // The job may differ only in its credentials. No spec has those, but the digest of the planned job covers them.
     let was_job_planned = state.planned_job.is_some() && state.planned_job == node.digest_of_planned_job();
     was_job_planned || do_jobs_differ(node, &previous.spec, &state.deployed.spec)
 }
