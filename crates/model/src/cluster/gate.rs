@@ -167,6 +167,8 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             None => {}
             // A member with a full database votes, and can wait.
             Some(issue) if issue.is_full() => {}
+            // A member that is down takes nothing away, and the one with the alarm cannot be replaced without it.
+            Some(HealthIssue::Alarm(_)) if down && margin.has_quorum() => {}
             // Neither that host nor the one to be repaired is a part of the quorum.
             Some(HealthIssue::Stray(_) | HealthIssue::Misplaced(_)) if !target_healthy && margin.has_quorum() => {}
             Some(
@@ -298,22 +300,28 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
     close_for_missing_voter(scene, down, so, margin)
 }
 
-/// Waits for a voter that does not serve yet, or refuses a change of the member list because that voter is `down`.
-fn close_for_missing_voter(scene: &GateInput<'_>, down: &MemberHealth, so: Consequence, margin: Margin) -> Gate {
+/// The answer to a change of the member list that needs `voter`, which does not serve. It waits if that voter is about to serve,
+/// and otherwise refuses.
+fn close_for_missing_voter(
+    scene: &GateInput<'_>,
+    voter: &MemberHealth,
+    consequence: Consequence,
+    margin: Margin,
+) -> Gate {
     let health = scene.health;
-    let name = &down.probe.host;
+    let name = &voter.probe.host;
     let unit = scene.processes.get(name).map(|process| &process.unit);
-    match &down.issue {
+    match &voter.issue {
         Some(issue @ (HealthIssue::NoLeader | HealthIssue::Call(_))) => Gate::Wait(format!("member `{name}`: {issue}")),
         Some(issue) if unit.is_some_and(|unit| unit.runs() && !unit.ready()) => {
             Gate::Wait(format!("member `{name}` is starting: {issue}"))
         }
         Some(HealthIssue::Unreachable(CallError::Ssh(_))) => Gate::Refuse {
-            reason: Closed::MayBeDown(name.clone(), so, margin),
+            reason: Closed::MayBeDown(name.clone(), consequence, margin),
             fix: FirstStep::for_unreachable_host(health, name),
         },
         Some(HealthIssue::Unreachable(_)) | None => Gate::Refuse {
-            reason: Closed::Down(name.clone(), so, margin),
+            reason: Closed::Down(name.clone(), consequence, margin),
             fix: Some(match unit {
                 Some(unit) if unit.stopped() => FirstStep::Start(name.clone()),
                 _ => FirstStep::RepairOrReplace(name.clone()),
