@@ -2,8 +2,9 @@
 //! runs, their real runs and the simulated hosts show.
 
 use crate::breakage::{BREAKAGES, SPARE, index_of_fault};
-use crate::command::Command;
+use crate::command::{Command, is_restoring};
 use crate::controller::Sim;
+use crate::fault::{Fault, Trigger};
 use crate::host_files::{MAX_HOSTS, Variant, name};
 use crate::invariants::Violation;
 use crate::random::Random;
@@ -16,6 +17,7 @@ use diagnosis::cause::Cause;
 use diagnosis::command::{Command as Printed, Source};
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
+use model::cluster::restore::Action;
 use operations::{Evidence, Request, verify};
 
 /// Consecutive seeds go through all faults.
@@ -221,5 +223,34 @@ fn a_preview_says_that_it_cannot_show_what_a_prune_removes_while_no_member_answe
             assert_eq!(preview.is_whole(), !is_stopped);
         });
         assert_eq!(violation.map(|violation| violation.what), None);
+    }
+}
+
+#[test]
+fn the_undo_of_a_staged_restore_names_an_earlier_one_that_is_unfinished() {
+    for is_earlier_killed in [false, true] {
+        let (violation, trace) = Runner::new().on_cluster(3, 1, true, async |sequence| {
+            let hosts = sequence.hosts();
+            let mut restores = Vec::new();
+            for _ in 0..2 {
+                sequence.pause(10_000).await;
+                let mut site = sequence.site.borrow_mut();
+                take_backup(&mut site, &hosts);
+                let name = &site.backups.last().expect("a backup").name;
+                restores.push(Command::read(&format!("restore -i prod.yaml {name} --again")));
+            }
+            sequence.site.borrow_mut().faults.extend(is_earlier_killed.then_some((Trigger::Step(30), Fault::Killed)));
+            sequence.run(&restores[0], true).await;
+            assert_eq!(is_restoring(&sequence.site.borrow(), &hosts), is_earlier_killed);
+            sequence.site.borrow_mut().faults.push((Trigger::Step(12), Fault::Killed));
+            assert_eq!(sequence.run(&restores[1], true).await, None);
+
+            let undo = Command::read("restore -i prod.yaml --undo");
+            let preview = dry_run(sequence, &undo).await.expect("the dry run begins");
+            let pass = &preview.passes[0].pass;
+            assert_eq!(pass.scope.restore.as_ref().map(|restore| restore.action), Some(Action::Cancel));
+            assert_eq!(pass.closing_notes.iter().any(|note| note.contains("is not finished")), is_earlier_killed);
+        });
+        assert_eq!(violation, None, "{trace}");
     }
 }

@@ -12,7 +12,7 @@ use crate::tasks::{ControllerTaskKind, DiscardOldData};
 use diagnosis::undo::{Undo, former_inventory, undo};
 use model::cluster::Cluster;
 use model::cluster::gate::why_keep_old_data;
-use model::cluster::restore::{Action, Restore};
+use model::cluster::restore::{Action, LastRestore, Restore};
 use model::host::{HostFacts, RestoreRecord};
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeMap;
@@ -69,7 +69,10 @@ fn plan_pass_for_undo(
         // The restore has not stopped any member yet.
         Undo::Cancel(record) => {
             let loss = "This deletes only the staged files.";
-            build_restore_pass(Restore::of(Action::Cancel, record), &request.inventory, loss)
+            let note = describe_unfinished_earlier_restore(request, cluster, &record);
+            let mut pass = build_restore_pass(Restore::of(Action::Cancel, record), &request.inventory, loss)?;
+            pass.closing_notes.extend(note);
+            Ok(pass)
         }
         // An earlier undo was interrupted.
         Undo::Resume(record) => {
@@ -95,6 +98,23 @@ fn plan_pass_for_undo(
             plan_restore_of_replaced_data(request, cluster, evidence, old_data, gone_hosts, remarks)
         }
     }
+}
+
+/// Returns a note if the `cancelled` restore was to take the place of an unfinished one, whose members may still be stopped.
+fn describe_unfinished_earlier_restore(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    cancelled: &RestoreRecord,
+) -> Option<String> {
+    let mut facts_afterwards: Vec<HostFacts> = cluster.observed().map(|(_, facts)| facts.clone()).collect();
+    for facts in &mut facts_afterwards {
+        if facts.restores.last.as_ref().is_none_or(|last| last.record == *cancelled) {
+            facts.restores.last = facts.restores.previous.take();
+        }
+    }
+    let unfinished = LastRestore::on(facts_afterwards.iter())?.unfinished()?;
+    let file = request.inventory.shell_path();
+    Some(format!("{unfinished}, so the cluster may be down; `etcd-ha explain -i {file}` says how to go on"))
 }
 
 /// The data that a restore has put aside on the hosts.
