@@ -301,7 +301,9 @@ impl Sim<'_> {
             if !self.reached(place) {
                 reach.warnings.push(format!("host `{}` could not be observed", host.name));
             } else if machine.unit.phase == Phase::Dead || machine.stage() == Some(Stage::Ready) {
-                let cut = |(from, _): &(usize, _)| *from != place && self.reached(*from) && !site.reaches(*from, place);
+                let cut = |(from, _): &(usize, _)| {
+                    *from != place && self.reached(*from) && !site.reaches_peer_port(*from, place)
+                };
                 for (_, from) in self.places().filter(cut) {
                     reach.failures.push(format!("host `{}` does not reach `{}`", from.name, host.name));
                 }

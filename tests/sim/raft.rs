@@ -42,14 +42,18 @@ impl Site {
 
     /// Whether `from` can reach `to`.
     pub fn reaches(&self, from: usize, to: usize) -> bool {
+        from == to || (self.reaches_peer_port(from, to) && has_peer_connection(self, from, to))
+    }
+
+    /// The same for a test of the ports, which does not use the URLs in the member list.
+    pub fn reaches_peer_port(&self, from: usize, to: usize) -> bool {
         let is_linked = || self.peers[from][to] && self.machines[from].up && self.machines[to].up;
         let is_open = || {
             let of_peers = self.machines[to].disk.open_ports.iter().filter(|rule| rule.port == 2380);
             let mut sources = of_peers.filter_map(|rule| rule.source.as_deref());
             !self.machines[to].has_firewall || sources.any(|source| crate::host_files::place(source) == from)
         };
-        from == to
-            || (is_linked() && is_open() && self.trust_each_other(from, to) && has_peer_connection(self, from, to))
+        from == to || (is_linked() && is_open() && self.trust_each_other(from, to))
     }
 
     /// The number of voters that can reach this member, including itself.

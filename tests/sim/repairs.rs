@@ -145,7 +145,9 @@ pub fn do_by_hand(site: &mut Site, advice: &str, outside: &mut Vec<(usize, Fault
     let is_named = |(host, _): &mut (usize, Fault)| {
         let host = name(*host);
         let blocks_a_fix = advice.contains(&format!("`{host}` cannot be reached over SSH"));
+        let means_all_hosts = advice.contains("hosts can be reached over SSH");
         blocks_a_fix
+            || means_all_hosts
             || advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))
     };
     let named: Vec<_> = outside.extract_if(.., is_named).collect();
