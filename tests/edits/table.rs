@@ -159,6 +159,10 @@ impl Edit {
         if moves && all_keys.iter().any(|key| key.starts_with("hosts.certificates")) {
             return false;
         }
+        // The member would not listen on its new address, and the test of the ports stops such a deploy.
+        if all_keys.contains("hosts.address") && [self, other].iter().any(|edit| edit.name == "listen-narrower") {
+            return false;
+        }
         can_pair(self) && can_pair(other) && keys(self).is_disjoint(&keys(other))
     }
 }
