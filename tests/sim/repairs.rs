@@ -119,16 +119,6 @@ pub fn end_hanging_starts(site: &mut Site, advice: &str) -> bool {
 }
 
 #[test]
-fn one_repair_starts_a_member_and_rebuilds_another_that_has_an_alarm() {
-    let faults = [(index_of_fault("corrupt-alarm"), 4), (index_of_fault("release-deleted"), 3)];
-    let (violation, trace) = Runner::new().on_cluster(5, 1, true, async |sequence| {
-        sequence.break_cluster(&faults).await;
-        sequence.succeed(&Command::Repair).await;
-    });
-    assert_eq!(violation, None, "{trace}");
-}
-
-#[test]
 fn a_start_that_hangs_after_a_crash_has_a_way_out() {
     // The second fault only lets the time pass until systemd starts the member again.
     let faults = ["crashed", "disabled", "frozen"].map(|what| (index_of_fault(what), 1));

@@ -167,8 +167,6 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             None => {}
             // A member with a full database votes, and can wait.
             Some(issue) if issue.is_full() => {}
-            // A member that is down takes nothing away, and the one with the alarm cannot be replaced without it.
-            Some(HealthIssue::Alarm(_)) if down && margin.has_quorum() => {}
             // Neither that host nor the one to be repaired is a part of the quorum.
             Some(HealthIssue::Stray(_) | HealthIssue::Misplaced(_)) if !target_healthy && margin.has_quorum() => {}
             Some(
