@@ -147,7 +147,10 @@ pub(super) fn require_trust_change_reaches_all(cluster: &Cluster<'_>, hosts: &[H
         let can_remove = !needs_new_ca_to_remove_members(cluster);
         return Err(Obstacle::HostWouldMissChange { host: silent_host.name.clone(), can_remove }.into());
     }
-    refuse_member_to_rebuild(cluster, hosts)?;
+    // A machine that needs a new CA first can rebuild no member.
+    if !needs_new_ca_to_remove_members(cluster) {
+        refuse_member_to_rebuild(cluster, hosts)?;
+    }
     let mut members_outside_inventory = cluster.members.iter().flat_map(|health| health.unknown_members());
     if let Some(member) = members_outside_inventory.next() {
         return Err(Obstacle::OutsiderWouldMissChange { name: member.name.clone() }.into());
