@@ -165,13 +165,13 @@ fn note_assumed_new_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
 
 /// Warns that `--prune` may remove members which the plan does not show, if no member tells the member list.
 fn note_unknown_surplus_members(cluster: &Cluster<'_>, pass: &mut Pass) {
-    let does_any_member_answer = cluster.members.as_ref().is_some_and(|health| health.reports().next().is_some());
-    if !cluster.stands() || does_any_member_answer {
+    let is_list_known = cluster.members.as_ref().is_some_and(|health| !health.list().is_empty());
+    if !cluster.stands() || is_list_known {
         return;
     }
     pass.lacks_member_list = true;
     pass.warnings.push(
-        "no member answers, so the plan shows no removal; once the members serve, `--prune` removes those that the inventory lacks"
+        "the member list is unknown, so the plan shows no removal; later in the run, `--prune` removes the members that the inventory lacks"
             .to_owned(),
     );
 }
