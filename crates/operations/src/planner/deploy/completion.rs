@@ -83,9 +83,11 @@ fn attach_deploy_and_key_changes(cluster: &Cluster<'_>, passes: &mut [Pass]) {
 /// as a new deploy, and a rollback would no longer undo the first.
 fn record_backup_job_with_activation(playbook: &mut Playbook) {
     let installs_job = playbook.has_task(|task| matches!(task, HostTaskKind::ScheduleBackups(task) if !task.remove));
+    // That check has read the credentials. Without it, each activation could run a command of theirs that fails.
+    let has_read_credentials = playbook.has_task(|task| matches!(task, HostTaskKind::CheckBackupJob(_)));
     for task in playbook.host_tasks_mut() {
         if let HostTaskKind::Activate(activation) = task {
-            activation.records_backup_job = installs_job;
+            activation.records_backup_job = installs_job && has_read_credentials;
         }
     }
 }
