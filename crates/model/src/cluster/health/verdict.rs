@@ -114,7 +114,8 @@ impl ClusterHealth {
                 Problem::FilesGone(host) => findings.files_gone.push(host.clone()),
                 Problem::Rival(host, cluster) => findings.rivals.push((host.clone(), *cluster)),
                 Problem::Data(_) => {
-                    let is_suspect = |member: &&MemberHealth| self.undecided().is_some() || !member.serves();
+                    let is_suspect =
+                        |member: &&MemberHealth| self.undecided().is_some() || self.has_wrong_data(&member.probe.host);
                     let suspects = self.members.iter().filter(is_suspect).filter_map(|member| member.id);
                     findings.contradiction = Some((problem.clone(), suspects.collect()));
                 }
@@ -240,6 +241,18 @@ mod tests {
             assert_eq!((health.verdict, health.has_quorum()), (Verdict::Unhealthy, true), "{what}");
         }
         assert_eq!(compared(&three, &[&[hash(7), hash(7), hash(7)]]).verdict, Verdict::Healthy);
+    }
+
+    #[test]
+    fn a_contradiction_leaves_with_the_wrong_member_although_another_is_down() {
+        let before = compared(&[Leads, Follows, Follows, Follows, Down], &[&[hash(7), hash(7), hash(7), hash(8)]]);
+        assert!(before.has_wrong_data("node04"));
+        let mut probes = probes(&[Leads, Follows, Follows, Down, Down]);
+        for report in probes.iter_mut().flat_map(|probe| &mut probe.report) {
+            report.members.iter_mut().for_each(|list| list.retain(|member| member.name != "node04"));
+        }
+        let after = ClusterHealth::assess(probes).with_findings(&before.findings());
+        assert_eq!(after.undecided(), None);
     }
 
     #[test]
