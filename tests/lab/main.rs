@@ -181,6 +181,7 @@ fn main() -> ExitCode {
         transfers::a_slow_link_with_a_short_round_trip_carries_compressed_data,
         transfers::a_stored_gzip_file_travels_as_it_is,
         wrong_data::members_with_other_data_are_named_and_replaced,
+        wrong_data::one_repair_mends_a_member_that_is_down_beside_one_with_other_data,
         wrong_data::members_without_a_database_or_a_log_count_as_lost,
         two_clusters::the_user_chooses_the_side_if_the_signs_disagree,
         dead_hosts::two_dead_hosts_of_five_are_replaced_in_a_full_cluster,

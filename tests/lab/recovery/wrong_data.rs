@@ -69,6 +69,27 @@ pub fn members_with_other_data_are_named_and_replaced() {
     eventually("the others serve again", LIMIT, || site.run("status").contains("2 of 3 voters"));
 }
 
+pub fn one_repair_mends_a_member_that_is_down_beside_one_with_other_data() {
+    // Three agreeing members have to outvote the wrong one.
+    let site = Site::up(5).with_release();
+    site.write(&site.inventory(1..=5));
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 5);
+    members.etcdctl(1, "put key the-truth");
+    assert_eq!(members.etcdctl(5, "get key --print-value-only"), "the-truth");
+
+    tamper(&site, 5, "LC_ALL=C sed -i s/the-truth/a-mistake/g member/snap/db");
+    eventually("explain names the cause", LIMIT, || site.run("explain").contains("node05: its data differs"));
+    site.lab.read("node04", "systemctl stop etcd; rm /etc/systemd/system/etcd.service; systemctl daemon-reload");
+
+    site.run("repair --dry-run").never_says(&["no majority agrees", "refused", "etcd-ha recover"]);
+    site.run("repair").exits(0).is_healthy(5);
+    for host in [4, 5] {
+        assert_eq!(members.etcdctl(host, "get key --print-value-only"), "the-truth");
+    }
+    members.assert_healthy();
+}
+
 pub fn members_without_a_database_or_a_log_count_as_lost() {
     let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);

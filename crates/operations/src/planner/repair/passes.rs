@@ -23,6 +23,7 @@ use diagnosis::cause::Cause;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
 use model::cluster::Cluster;
+use model::cluster::health::HealthIssue;
 use model::inventory::Inventory;
 use std::sync::Arc;
 
@@ -42,8 +43,7 @@ pub(crate) fn plan_repair(
 ) -> Result<Pass, Halt> {
     let RepairDiagnosis { findings, is_stuck_without_takeover } =
         diagnose_with_allowed_remedies(request, cluster, evidence)?;
-    // Fixes that others depend on sort first.
-    let most_urgent_fix = findings.iter().filter_map(Finding::fix).min();
+    let most_urgent_fix = choose_most_urgent_fix(cluster, &findings);
     if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
         // The missing takeover is the headline only if it has kept the repair from doing anything.
         let lacks_takeover = is_stuck_without_takeover && evidence.done.is_empty();
@@ -54,6 +54,25 @@ pub(crate) fn plan_repair(
     let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, &findings, fix))?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
     Ok(pass)
+}
+
+/// Chooses which of the findings' fixes runs next. `None` if no finding has a fix.
+fn choose_most_urgent_fix(cluster: &Cluster<'_>, findings: &[Finding]) -> Option<Fix> {
+    // Fixes that others depend on sort first.
+    let first_in_order = findings.iter().filter_map(Finding::fix).min()?;
+    // Each restart is refused while a member with other data than the majority's votes, so that member has to leave first.
+    let restarts_member = matches!(first_in_order, Fix::RollBack | Fix::RestoreFiles | Fix::Restart);
+    if restarts_member && findings.iter().any(|finding| removes_diverged_member(cluster, finding)) {
+        return Some(Fix::Remove);
+    }
+    Some(first_in_order)
+}
+
+/// Whether the finding's fix removes a member whose data differs from the majority's.
+fn removes_diverged_member(cluster: &Cluster<'_>, finding: &Finding) -> bool {
+    let (Some(health), Some(host_name)) = (&cluster.members, finding.host()) else { return false };
+    let has_diverged = health.member(host_name).is_some_and(|member| member.issue == Some(HealthIssue::Diverged));
+    has_diverged && finding.fix() == Some(Fix::Remove)
 }
 
 /// What a repair has found, and may do about it.
