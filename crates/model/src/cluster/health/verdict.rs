@@ -114,8 +114,9 @@ impl ClusterHealth {
                 Problem::FilesGone(host) => findings.files_gone.push(host.clone()),
                 Problem::Rival(host, cluster) => findings.rivals.push((host.clone(), *cluster)),
                 Problem::Data(_) => {
+                    let is_undecided = self.undecided().is_some();
                     let is_suspect =
-                        |member: &&MemberHealth| self.undecided().is_some() || self.has_wrong_data(&member.probe.host);
+                        |member: &&MemberHealth| is_undecided || member.issue == Some(HealthIssue::Diverged);
                     let suspects = self.members.iter().filter(is_suspect).filter_map(|member| member.id);
                     findings.contradiction = Some((problem.clone(), suspects.collect()));
                 }
