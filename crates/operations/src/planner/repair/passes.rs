@@ -60,9 +60,9 @@ pub(crate) fn plan_repair(
 fn choose_most_urgent_fix(cluster: &Cluster<'_>, findings: &[Finding]) -> Option<Fix> {
     // Fixes that others depend on sort first.
     let first_in_order = findings.iter().filter_map(Finding::fix).min()?;
-    // Each restart is refused while a member with other data than the majority's votes, so that member has to leave first.
-    let restarts_member = matches!(first_in_order, Fix::RollBack | Fix::RestoreFiles | Fix::Restart);
-    if restarts_member && findings.iter().any(|finding| removes_diverged_member(cluster, finding)) {
+    // No member may start with changed files while a voter's data differs from the majority's. All removals come first then.
+    let changes_files = matches!(first_in_order, Fix::RollBack | Fix::RestoreFiles);
+    if changes_files && findings.iter().any(|finding| removes_diverged_member(cluster, finding)) {
         return Some(Fix::Remove);
     }
     Some(first_in_order)
