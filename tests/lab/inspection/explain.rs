@@ -188,9 +188,10 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
     remove_and_add_member(&site);
 
     // This comes last, since it loses what the member writes to that disk. With holes in its database, the member would not start.
+    // The database gets spare room, since the member ends as soon as that file has to grow.
     let full = "systemctl stop etcd; mv /var/lib/etcd/member /root/member; size=$(du -sk /root/member | cut -f 1); \
          mount -t tmpfs -o size=$((size + 150000))k tmpfs /var/lib/etcd; \
-         cp -a --sparse=never /root/member /var/lib/etcd/; \
+         cp -a --sparse=never /root/member /var/lib/etcd/; fallocate -l 8M /var/lib/etcd/member/snap/db; \
          chown -R etcd:etcd /var/lib/etcd; cat /dev/zero >/var/lib/etcd/fill 2>/dev/null; systemctl start --no-block etcd";
     let _ = site.lab.exec("node03", full);
     wait_for_cause(&site, "node03: the disk with its data is full", "du -xh --max-depth=1 /var/lib/etcd");
