@@ -261,3 +261,38 @@ pub fn a_command_is_stopped_after_its_timeout() {
     // Without `timeout`, a host's script ends after 120 s.
     run("argv: [sleep, '125'], timeout: 5m").exits(0).says(&["node01: running `sleep 125` ("]);
 }
+
+const CHECK_AFTER_A_PAUSE: &str = r#"
+name: late-check
+plays:
+  - name: Wait for the test
+    hosts: [node01]
+    tasks:
+      - command: { argv: [sh, -c, "touch /root/waits; until [ -e /root/go ]; do sleep 0.1; done; rm /root/waits /root/go"] }
+  - name: Check the network
+    hosts: controller
+    tasks: [check_peers]
+"#;
+
+pub fn a_member_that_ends_during_a_run_is_no_fault_of_the_network() {
+    let site = Site::up(3).with_release();
+    site.write(&site.inventory(1..=3));
+    site.run("deploy").exits(0);
+    site.write_file("late-check.yaml", CHECK_AFTER_A_PAUSE);
+    let run_with_pause_for = |script: &str| {
+        let running = site.start("playbook run late-check.yaml");
+        site.lab.read("node01", "timeout 60 sh -c 'until [ -e /root/waits ]; do sleep 0.1; done'");
+        site.lab.read("node03", script);
+        site.lab.read("node01", "touch /root/go");
+        running.wait()
+    };
+    run_with_pause_for("systemctl stop etcd").exits(0).never_says(&["does not reach"]);
+
+    // A real fault of the network is still found.
+    site.lab.read("node03", "systemctl start etcd");
+    let cut = format!("systemctl stop etcd; ip route add blackhole {}", site.lab.address(2));
+    run_with_pause_for(&cut)
+        .exits(1)
+        .says(&["host `node02` does not reach `node03`"])
+        .never_says(&["host `node01` does not reach"]);
+}

@@ -56,7 +56,9 @@ pub async fn find_link_faults(fleet: &Fleet) -> LinkFaults {
     // A host that cannot be observed has a finding of its own, with the reason.
     let runs = async |host| fleet.facts(host).await.is_ok_and(|facts| facts.unit.runs()).then_some(host);
     let hosts: Vec<&Host> = join_all(fleet.inventory.hosts.iter().map(runs)).await.into_iter().flatten().collect();
-    let probes = probe_ports(fleet, &hosts, &[Port::Peer]).await;
+    let (mut probes, _) = probe_with_cached_facts(fleet, &hosts, &[Port::Peer], false).await;
+    let ended_members = find_members_that_ended(fleet, &hosts, &probes).await;
+    probes.retain(|probe| !ended_members.contains(&probe.to));
     let mut faults = LinkFaults::default();
     for probe in probes.into_iter().filter(|probe| probe.from != probe.to) {
         let from = hosts[probe.from].name.clone();
@@ -77,6 +79,40 @@ pub async fn probe_ports(fleet: &Fleet, hosts: &[&Host], ports: &[Port]) -> Vec<
 
 /// Like [`probe_ports`]. With `measure`, also returns the round trip times between the peer ports.
 pub async fn probe_and_measure(
+    fleet: &Fleet,
+    hosts: &[&Host],
+    ports: &[Port],
+    measure: bool,
+) -> (Vec<PortProbe>, Vec<Latency>) {
+    let (probes, latencies) = Box::pin(probe_with_cached_facts(fleet, hosts, ports, measure)).await;
+    if find_members_that_ended(fleet, hosts, &probes).await.is_empty() {
+        return (probes, latencies);
+    }
+    // The port of a member that has ended says nothing about the network. With the new facts, a listener takes its place.
+    Box::pin(probe_with_cached_facts(fleet, hosts, ports, measure)).await
+}
+
+/// Returns the indexes of the hosts whose peer port is closed, and whose etcd process has ended since the host was last observed.
+/// To find that out, it observes each host with a closed peer port again.
+async fn find_members_that_ended(fleet: &Fleet, hosts: &[&Host], probes: &[PortProbe]) -> Vec<usize> {
+    let mut ended_members = Vec::new();
+    for (index, host) in hosts.iter().enumerate() {
+        let mut peer_probes = probes.iter().filter(|probe| probe.to == index && probe.port == Port::Peer);
+        if !peer_probes.any(|probe| matches!(probe.state, PortState::Closed(_))) {
+            continue;
+        }
+        let Some(before) = fleet.last_facts(host).await.filter(|facts| facts.unit.runs()) else { continue };
+        fleet.observe_again(host).await;
+        // If the host cannot be observed, the closed port is reported.
+        if fleet.facts(host).await.is_ok_and(|now| now.unit.main_pid != before.unit.main_pid) {
+            ended_members.push(index);
+        }
+    }
+    ended_members
+}
+
+/// Probes the ports once. The hosts' cached facts decide where a member listens, and where a listener of ours has to.
+async fn probe_with_cached_facts(
     fleet: &Fleet,
     hosts: &[&Host],
     ports: &[Port],
