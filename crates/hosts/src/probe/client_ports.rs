@@ -1,7 +1,7 @@
 //! Probes whether the members' hosts reach the client ports of the members that serve. The controller's own calls go through SSH,
 //! so they pass every firewall.
 
-use super::ports::{PAUSE, answers_large_request, connect};
+use super::attempts::{PAUSE, answers_large_request, connect};
 use crate::fleet::Fleet;
 use diagnosis::probes::{BrokenLink, Port, PortState};
 use futures::future::join_all;

@@ -2,7 +2,7 @@
 //!
 //! Only successes are kept. For everything else, the usual probe follows, and finds the reason.
 
-use super::ports::answers_large_request;
+use super::attempts::answers_large_request;
 use crate::fleet::Fleet;
 use diagnosis::probes::Port;
 use futures::future::join_all;

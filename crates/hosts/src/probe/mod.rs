@@ -1,5 +1,6 @@
 //! Measurements on a fleet: open ports, round trips, and a client that writes.
 
+mod attempts;
 mod client_ports;
 mod early;
 mod latency;

@@ -3,45 +3,25 @@
 //! If no etcd listens yet, systemd's `systemd-socket-activate` listens for a few seconds. The hosts' SSH servers open the
 //! connections (`direct-tcpip`), so nothing is installed.
 
+use super::attempts::{PAUSE, answers, answers_large_request, connect, open_or_narrow, state_of_listener};
 use super::early::{NetworkPath, take_open_paths};
 use super::latency;
 use crate::fleet::Fleet;
 use crate::host::scripts::ListenScript;
-use crate::host::{Connection, Held, HostError, Script};
+use crate::host::{Connection, Held, HostError};
 use common::error::line;
 use diagnosis::probes::{BrokenLink, Latency, Port, PortProbe, PortState};
-use etcd::api::{CallError, MemberUrl};
+use etcd::api::MemberUrl;
 use futures::future::join_all;
 use model::desired::config::listening_for_peers;
 use model::desired::served::{present_options, urls};
 use model::host::HostFacts;
 use model::inventory::Host;
-use rpc::Access;
-use rpc::handshake::probe;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-
-/// The time limit of one connection attempt.
-const LIMIT: Duration = Duration::from_secs(3);
+use std::time::Duration;
 
 /// How long a running member may refuse connections, since it may be in the middle of a restart.
 const RESTART: Duration = Duration::from_secs(5);
-
-/// The time limit for the answer to a large request. After 5 s, etcd itself closes the connection.
-const LARGE_LIMIT: Duration = Duration::from_secs(3);
-
-/// The time in which a listener of ours starts its program for a connection, even on a slow host.
-const ECHO_START: Duration = Duration::from_secs(20);
-
-/// The number of bytes in a large request. Ethernet has packets of 1500 bytes, and 9000 at most.
-const AMOUNT: usize = 16 << 10;
-
-/// The time in which a host has to show that its SSH connection works, after an attempt got no answer.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
-
-/// The pause between two attempts.
-pub(super) const PAUSE: Duration = Duration::from_millis(200);
 
 /// What is wrong with the network between the members.
 #[derive(Debug, Default)]
@@ -53,12 +33,12 @@ pub struct LinkFaults {
 
 /// Connects from each host with a running member to the peer ports of the others, and returns what fails.
 pub async fn find_link_faults(fleet: &Fleet) -> LinkFaults {
-    // A host that cannot be observed has a finding of its own, with the reason.
-    let runs = async |host| fleet.facts(host).await.is_ok_and(|facts| facts.unit.runs()).then_some(host);
-    let hosts: Vec<&Host> = join_all(fleet.inventory.hosts.iter().map(runs)).await.into_iter().flatten().collect();
-    let (mut probes, _) = probe_with_cached_facts(fleet, &hosts, &[Port::Peer], false).await;
-    let ended_members = find_members_that_ended(fleet, &hosts, &probes).await;
-    probes.retain(|probe| !ended_members.contains(&probe.to));
+    let hosts = find_hosts_with_running_member(fleet).await;
+    let measures_latency = false;
+    let (mut probes, _) = probe_with_cached_facts(fleet, &hosts, &[Port::Peer], measures_latency).await;
+    // The closed port of a member that has just stopped or restarted is no fault of the network.
+    let outdated_host_indexes = refresh_facts_behind_closed_ports(fleet, &hosts, &probes).await;
+    probes.retain(|probe| !outdated_host_indexes.contains(&probe.to));
     let mut faults = LinkFaults::default();
     for probe in probes.into_iter().filter(|probe| probe.from != probe.to) {
         let from = hosts[probe.from].name.clone();
@@ -70,6 +50,19 @@ pub async fn find_link_faults(fleet: &Fleet) -> LinkFaults {
         }
     }
     faults
+}
+
+/// Leaves out the hosts that cannot be observed. Each of those has a finding of its own, with the reason.
+async fn find_hosts_with_running_member(fleet: &Fleet) -> Vec<&Host> {
+    let all_hosts = &fleet.inventory.hosts;
+    let all_facts = join_all(all_hosts.iter().map(|host| fleet.facts(host))).await;
+    let mut running_hosts = Vec::new();
+    for (host, facts) in all_hosts.iter().zip(all_facts) {
+        if facts.is_ok_and(|facts| facts.unit.runs()) {
+            running_hosts.push(host);
+        }
+    }
+    running_hosts
 }
 
 /// Probes whether members can listen on their ports, then whether every host reaches those of the others.
@@ -85,17 +78,20 @@ pub async fn probe_and_measure(
     measure: bool,
 ) -> (Vec<PortProbe>, Vec<Latency>) {
     let (probes, latencies) = Box::pin(probe_with_cached_facts(fleet, hosts, ports, measure)).await;
-    if find_members_that_ended(fleet, hosts, &probes).await.is_empty() {
+    let outdated_host_indexes = refresh_facts_behind_closed_ports(fleet, hosts, &probes).await;
+    if outdated_host_indexes.is_empty() {
         return (probes, latencies);
     }
-    // The port of a member that has ended says nothing about the network. With the new facts, a listener takes its place.
+    // The first round has tried the port of a member that was gone, which says nothing about the network.
+    // The second round knows which members have stopped, and opens their ports with temporary listeners.
     Box::pin(probe_with_cached_facts(fleet, hosts, ports, measure)).await
 }
 
-/// Returns the indexes of the hosts whose peer port is closed, and whose etcd process has ended since the host was last observed.
-/// To find that out, it observes each host with a closed peer port again.
-async fn find_members_that_ended(fleet: &Fleet, hosts: &[&Host], probes: &[PortProbe]) -> Vec<usize> {
-    let mut ended_members = Vec::new();
+/// Refreshes the cached facts of each host whose peer port is closed although those facts show a running member.
+///
+/// Returns the indexes of the hosts whose facts were outdated: etcd has stopped or restarted there.
+async fn refresh_facts_behind_closed_ports(fleet: &Fleet, hosts: &[&Host], probes: &[PortProbe]) -> Vec<usize> {
+    let mut outdated_host_indexes = Vec::new();
     for (index, host) in hosts.iter().enumerate() {
         let mut peer_probes = probes.iter().filter(|probe| probe.to == index && probe.port == Port::Peer);
         if !peer_probes.any(|probe| matches!(probe.state, PortState::Closed(_))) {
@@ -103,12 +99,14 @@ async fn find_members_that_ended(fleet: &Fleet, hosts: &[&Host], probes: &[PortP
         }
         let Some(before) = fleet.last_facts(host).await.filter(|facts| facts.unit.runs()) else { continue };
         fleet.observe_again(host).await;
-        // If the host cannot be observed, the closed port is reported.
-        if fleet.facts(host).await.is_ok_and(|now| now.unit.main_pid != before.unit.main_pid) {
-            ended_members.push(index);
+        // Without new facts, the cached ones count as current.
+        let Ok(now) = fleet.facts(host).await else { continue };
+        let has_stopped_or_restarted = now.unit.main_pid != before.unit.main_pid;
+        if has_stopped_or_restarted {
+            outdated_host_indexes.push(index);
         }
     }
-    ended_members
+    outdated_host_indexes
 }
 
 /// Probes the ports once. The hosts' cached facts decide where a member listens, and where a listener of ours has to.
@@ -249,157 +247,4 @@ async fn start_listener(
     let address = socket(address, port);
     let text = ListenScript { address: &address, port: &port }.text();
     connection.hold(&format!("listen on port {port} for a moment"), &text).await
-}
-
-/// Connects from one host to a port of another. Repeats failed attempts until `patience` is over.
-pub(super) async fn connect(
-    fleet: &Fleet,
-    from: &Host,
-    to: &Host,
-    port: Port,
-    patience: Duration,
-) -> Result<impl AsyncRead + AsyncWrite + Unpin, PortState> {
-    let connection = fleet.connection(from).await.map_err(|error| PortState::Unknown(line(&error)))?;
-    let session = connection.session();
-    let address = port.address_on(to);
-    let started = Instant::now();
-    loop {
-        let has_ssh = || async { connection.run(Script::read_only("test the connection", ":\n")).await.is_ok() };
-        let attempt = match outcome(session.tunnel(address, port.of(to)), has_ssh()).await {
-            // The time that a relay takes to start does not count against the port.
-            Attempt::Failed(error) if error.is_tunnel_prohibited() => {
-                match session.relay(address, port.of(to), error).await {
-                    Ok(relay) => outcome(relay.connect(), has_ssh()).await,
-                    Err(error) => Attempt::Failed(error),
-                }
-            }
-            attempt => attempt,
-        };
-        let failure = match attempt {
-            Attempt::Opened(stream) => return Ok(stream),
-            Attempt::Failed(error) if error.is_tunnel_prohibited() => {
-                let why = format!(
-                    "host `{}` forbids TCP forwarding and has no bash: one of them is needed to probe its peers",
-                    from.name
-                );
-                return Err(PortState::Unknown(why));
-            }
-            Attempt::Failed(error) if error.is_tunnel_refused() => error.to_string(),
-            Attempt::Failed(error) => return Err(PortState::Unknown(error.to_string())),
-            Attempt::SshSilent => {
-                return Err(PortState::Unknown(format!("host `{}` stopped answering over SSH", from.name)));
-            }
-            Attempt::PortSilent => format!("no answer within {} s", LIMIT.as_secs()),
-        };
-        if started.elapsed() >= patience {
-            return Err(PortState::Closed(failure));
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// How an attempt to connect through a host's SSH server has ended.
-#[derive(Debug, PartialEq, Eq)]
-enum Attempt<S, E> {
-    Opened(S),
-    Failed(E),
-    PortSilent,
-    SshSilent,
-}
-
-/// Silence says something about the port only if the SSH server answers a later request, `has_ssh`, before this one.
-async fn outcome<S, E>(
-    attempt: impl Future<Output = Result<S, E>>,
-    has_ssh: impl Future<Output = bool>,
-) -> Attempt<S, E> {
-    let mut attempt = std::pin::pin!(attempt);
-    if let Ok(result) = tokio::time::timeout(LIMIT, &mut attempt).await {
-        return result.map_or_else(Attempt::Failed, Attempt::Opened);
-    }
-    if tokio::time::timeout(SIGN_OF_LIFE, has_ssh).await != Ok(true) {
-        return Attempt::SshSilent;
-    }
-    match tokio::time::timeout(PAUSE, attempt).await {
-        Ok(Ok(stream)) => Attempt::Opened(stream),
-        Ok(Err(_)) | Err(_) => Attempt::PortSilent,
-    }
-}
-
-fn open_or_narrow(open: bool) -> PortState {
-    if open { PortState::Open } else { PortState::Narrow }
-}
-
-/// Whether a running member answers a request that does not fit into a packet.
-pub(super) async fn answers_large_request(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    to: &Host,
-    access: Option<&Access>,
-) -> bool {
-    let answer = probe(stream, &to.address, access, AMOUNT, LARGE_LIMIT).await;
-    !matches!(answer, Err(CallError::Timeout { .. }))
-}
-
-/// The same, through a new connection from a host.
-async fn answers(fleet: &Fleet, from: &Host, to: &Host, port: Port, access: Option<&Access>) -> bool {
-    match connect(fleet, from, to, port, PAUSE).await {
-        Ok(stream) => answers_large_request(stream, to, access).await,
-        Err(_) => false,
-    }
-}
-
-/// Whether a listener of ours returns more data than fits into a packet. A tunnel in the network (VPN, VXLAN) may pass small
-/// packets only.
-async fn state_of_listener(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> PortState {
-    if !returns_data(&mut stream, 1, ECHO_START).await {
-        return PortState::Closed("connections open, but no data comes back".to_owned());
-    }
-    open_or_narrow(returns_data(&mut stream, AMOUNT, LARGE_LIMIT).await)
-}
-
-async fn returns_data(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), amount: usize, limit: Duration) -> bool {
-    let exchange = async {
-        let mut data = vec![b'.'; amount];
-        stream.write_all(&data).await?;
-        stream.flush().await?;
-        stream.read_exact(&mut data).await
-    };
-    matches!(tokio::time::timeout(limit, exchange).await, Ok(Ok(_)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt as _;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_or_silent_listener_is_no_narrow_path() {
-        let silent = PortState::Closed("connections open, but no data comes back".to_owned());
-        for (delay, returned, expected) in
-            [(8, u64::MAX, PortState::Open), (8, 1400, PortState::Narrow), (0, 0, silent)]
-        {
-            let (near, far) = tokio::io::duplex(2 * AMOUNT);
-            let (reader, mut writer) = tokio::io::split(far);
-            let listener = async {
-                tokio::time::sleep(Duration::from_secs(delay)).await;
-                tokio::io::copy(&mut reader.take(returned), &mut writer).await
-            };
-            assert_eq!(tokio::join!(state_of_listener(near), listener).0, expected);
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn slow_ssh_closes_no_port() {
-        for (what, (port_after, port), (ssh_after, has_ssh), expected) in [
-            ("open", (0, Ok(())), (99, false), Attempt::Opened(())),
-            ("refused", (0, Err(())), (99, false), Attempt::Failed(())),
-            ("a firewall drops it", (99, Err(())), (0, true), Attempt::PortSilent),
-            ("sshd pauses", (7, Ok(())), (7, true), Attempt::Opened(())),
-            ("sshd hangs", (99, Ok(())), (99, true), Attempt::SshSilent),
-            ("the connection breaks", (5, Err(())), (5, false), Attempt::SshSilent),
-        ] {
-            let after = |seconds| tokio::time::sleep(Duration::from_secs(seconds));
-            let found = outcome(after(port_after).map(|()| port), after(ssh_after).map(|()| has_ssh)).await;
-            assert_eq!(found, expected, "{what}");
-        }
-    }
 }
