@@ -85,7 +85,8 @@ enum Attempt<S, E> {
     SshSilent,
 }
 
-/// Silence says something about the port only if the SSH server answers a later request, `has_ssh`, before this one.
+/// Waits for a connection attempt. If the attempt gets no answer in time, `has_ssh` sends the SSH server another request.
+/// The port counts as silent only if the server answers that request.
 async fn outcome<S, E>(
     attempt: impl Future<Output = Result<S, E>>,
     has_ssh: impl Future<Output = bool>,
@@ -103,7 +104,7 @@ async fn outcome<S, E>(
     }
 }
 
-pub(super) fn open_or_narrow(open: bool) -> PortState {
+fn open_or_narrow(open: bool) -> PortState {
     if open { PortState::Open } else { PortState::Narrow }
 }
 
@@ -117,8 +118,30 @@ pub(super) async fn answers_large_request(
     !matches!(answer, Err(CallError::Timeout { .. }))
 }
 
-/// The same, through a new connection from a host.
-pub(super) async fn answers(fleet: &Fleet, from: &Host, to: &Host, port: Port, access: Option<&Access>) -> bool {
+/// Tells whether large packets pass from a host to a running member. `stream` is an open connection between the two.
+pub(super) async fn state_of_path_to_member(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    fleet: &Fleet,
+    from: &Host,
+    to: &Host,
+    port: Port,
+    access: Option<&Access>,
+) -> PortState {
+    if answers_large_request(stream, to, access).await {
+        return PortState::Open;
+    }
+    // A member that hangs does not answer its own host either. Its silence is no fault of the network.
+    let answers_own_host = answers_on_new_connection(fleet, to, to, port, access).await;
+    if !answers_own_host {
+        return PortState::Open;
+    }
+    // The member may have been busy during the first request only.
+    let answers_second_request = answers_on_new_connection(fleet, from, to, port, access).await;
+    open_or_narrow(answers_second_request)
+}
+
+/// Whether a running member answers a large request on a new connection from a host. A failed connection counts as no answer.
+async fn answers_on_new_connection(fleet: &Fleet, from: &Host, to: &Host, port: Port, access: Option<&Access>) -> bool {
     match connect(fleet, from, to, port, PAUSE).await {
         Ok(stream) => answers_large_request(stream, to, access).await,
         Err(_) => false,

@@ -3,7 +3,7 @@
 //! If no etcd listens yet, systemd's `systemd-socket-activate` listens for a few seconds. The hosts' SSH servers open the
 //! connections (`direct-tcpip`), so nothing is installed.
 
-use super::attempts::{PAUSE, answers, answers_large_request, connect, open_or_narrow, state_of_listener};
+use super::attempts::{PAUSE, connect, state_of_listener, state_of_path_to_member};
 use super::early::{NetworkPath, take_open_paths};
 use super::latency;
 use crate::fleet::Fleet;
@@ -139,13 +139,7 @@ async fn probe_with_cached_facts(
                     Ok(stream) if echoes => state_of_listener(stream).await,
                     // A member answers no client until it is ready, so a request would only run into its time limit.
                     Ok(_) if port == Port::Client && is_starting(fleet, hosts[to]).await => PortState::Open,
-                    Ok(stream) => {
-                        // A member that hangs does not answer its own host either.
-                        let open = answers_large_request(stream, hosts[to], access).await
-                            || !answers(fleet, hosts[to], hosts[to], port, access).await
-                            || answers(fleet, hosts[from], hosts[to], port, access).await;
-                        open_or_narrow(open)
-                    }
+                    Ok(stream) => state_of_path_to_member(stream, fleet, hosts[from], hosts[to], port, access).await,
                     Err(state) => state,
                 };
                 PortProbe { from, to, port, state }
