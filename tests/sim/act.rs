@@ -12,7 +12,7 @@ use model::cluster::HostNode;
 use model::cluster::bootstrap::has_member;
 use model::cluster::left_out::host_of;
 use model::desired::next_record::Occasion;
-use model::host::{FOUND, OtherHost, SpecRecord, digest_of};
+use model::host::{ClosingStep, FOUND, OtherHost, SpecRecord, digest_of};
 use operations::tasks::{GRACE, HostTaskKind};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -89,6 +89,7 @@ pub enum Step {
     SaveOpenFiles,
     /// Replaces the routes to former addresses.
     SetRoutes(BTreeMap<IpAddr, Option<IpAddr>>),
+    Connections(crate::users::ConnectionStep),
     Restore(RestoreStep),
     Extra(Extra),
     Pod(crate::pods::PodStep),
@@ -119,7 +120,11 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
         }
         HostTaskKind::Start(_) => start(node),
         HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => start(node),
-        HostTaskKind::Restart(_) => {
+        HostTaskKind::MarkConnections(task) => crate::users::list_marking_steps(task.has_unmarked_host),
+        HostTaskKind::CloseConnections(task) if ClosingStep::of(node.facts) != Some(ClosingStep::Restart) => {
+            crate::users::list_closing_steps(node.facts, task.are_all_hosts_marked)
+        }
+        HostTaskKind::Restart(_) | HostTaskKind::CloseConnections(_) => {
             let queue = (!node.facts.unit.dependents.is_empty()).then_some(Step::QueueDependents);
             renew(node).into_iter().chain([Step::Reload, Step::Restart]).chain(queue).collect()
         }
@@ -346,6 +351,7 @@ impl Site {
                 machine.interface.as_mut().ok_or("ip: not found")?.former_routes.clone_from(routes)
             }
             Step::Pod(step) => crate::pods::run_pod_step(self, place, *step)?,
+            Step::Connections(step) => crate::users::run_connection_step(machine, step),
             Step::Extra(change) => disk.extras.change(change),
             Step::Restore(step) => self.run_restore_step(place, step)?,
             Step::RollBack => {

@@ -111,6 +111,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     if machine.has_port_taken {
         facts.network.listening.insert(host.peer_port);
     }
+    facts.service.connection_marks = disk.connection_marks.clone();
     files(&mut facts, disk, host);
     machine.dependent.add_to(&mut facts);
     disk.restores.add_to(&mut facts);

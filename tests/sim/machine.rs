@@ -49,6 +49,8 @@ pub struct Machine {
     pub last_pid: u32,
     /// Whether only the ports on its disk are open.
     pub has_firewall: bool,
+    /// Whether `ss -K` closes nothing there.
+    pub cannot_close_connections: bool,
     /// Only in a state of the table, in which addresses can change.
     pub interface: Option<Interface>,
     /// Whether another program listens on etcd's peer port.
@@ -91,6 +93,7 @@ pub struct Disk {
     pub open_ports: std::collections::BTreeSet<model::host::OpenPort>,
     pub pki_record: pki::Record,
     pub extras: Extras,
+    pub connection_marks: model::host::ConnectionMarks,
 }
 
 #[derive(Debug, Clone)]
@@ -179,6 +182,8 @@ pub struct Process {
     pub coming: bool,
     /// The time from ready to the crash, if it crashes.
     pub dies_after: Option<Time>,
+    /// Whether a client has a watch there that began with rights which were taken away since.
+    pub has_outdated_watch: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -346,6 +346,7 @@ impl Site {
             fenced: machine.disk.restores.fenced,
             hangs: bad == Some(Bad::Hangs),
             coming: false,
+            has_outdated_watch: false,
             dies_after: match bad {
                 Some(Bad::Later(after)) => Some(after),
                 Some(Bad::Flaps) => Some(self.random.between(100, 8000)),

@@ -5,6 +5,7 @@
 pub mod adopt;
 mod backups;
 pub mod check;
+mod connections;
 mod etcdctl;
 mod exec;
 mod findings;

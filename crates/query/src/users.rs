@@ -1,6 +1,7 @@
 //! The users of clients in etcd, for the time when authentication is enabled.
 
 use crate::Hosts;
+use crate::connections::{close_connections, mark_connections};
 use common::error::{Error, ExitStatus};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::rights::RoleChange;
@@ -156,7 +157,12 @@ async fn create_by(
         passwords.insert(user.name.clone(), login.password.clone().into());
     }
     fleet.recorder.begin_standalone_change().await?.as_deref().into_iter().for_each(warn);
+    let takes_access = table.is_auth_enabled && !change.losses.is_empty();
+    let closing = mark_connections(fleet, takes_access).await?;
     apply_user_plan(fleet, &plan, passwords).await?;
+    if let Some(closing) = &closing {
+        close_connections(fleet, closing).await?;
+    }
     Ok(plan.table.users.into_keys().collect())
 }
 

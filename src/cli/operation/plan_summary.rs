@@ -127,7 +127,9 @@ fn name_disruption(step: &Pending) -> Option<&str> {
         Change::Compact => Some("drop old revisions"),
         Change::WriteKeys => Some("write keys"),
         Change::Users => Some("change etcd's users, their rights or authentication"),
+        Change::CloseConnections => Some("close the clients' connections"),
         Change::Fetch
+        | Change::MarkConnections
         | Change::Harmless
         | Change::Stage
         | Change::Activate

@@ -28,6 +28,9 @@ pub(crate) struct Run {
     /// Go on although no member would keep what a connected or recorded client uses.
     #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
+    /// Let `auth.enabled: false` turn authentication off, if the playbook activates the inventory's files.
+    #[arg(long, hide_short_help = true)]
+    disable_auth: bool,
 }
 
 impl Run {
@@ -35,6 +38,7 @@ impl Run {
         let options = RunOptions {
             rolling: self.rolling,
             cuts_off_clients: self.cut_off_clients,
+            may_disable_auth: self.disable_auth,
             provisioning: Some(self.provisioning),
             ..RunOptions::new("run", Playbook::load(&self.playbook)?)
         };

@@ -48,6 +48,8 @@ struct Case {
     has_kills: bool,
     /// The step at which those runs are killed. `None` for a random one.
     killed_at_step: Option<usize>,
+    /// The host on which `ss -K` closes nothing.
+    host_that_cannot_close: Option<usize>,
 }
 
 impl Case {
@@ -63,6 +65,7 @@ impl Case {
             has_auth,
             has_kills: kind % 2 == 1,
             killed_at_step: None,
+            host_that_cannot_close: (kind == 3).then_some(index % workplace::HOSTS),
         }
     }
 }
@@ -79,6 +82,9 @@ fn run_case(runner: &Runner, case: &Case, mut random: Random, with_trace: bool) 
     site.trace = with_trace.then(|| format!("edits {names:?}, authentication {}\n", case.has_auth));
     site.clusters[0].leader = Some(random.below(workplace::HOSTS));
     (site.has_users, site.random) = (case.has_auth, random);
+    if let Some(place) = case.host_that_cannot_close {
+        site.machines[place].cannot_close_connections = true;
+    }
     install_dependents(&mut site);
     let site = play::play(runner, site, case);
     (site.invariants.violation, site.trace.unwrap_or_default())
@@ -91,12 +97,38 @@ fn a_rollback_undoes_a_deploy_with_new_backup_credentials_wherever_that_was_kill
     let find_edit = |name: &str| EDITS.iter().find(|edit| edit.name == name).expect("an edit of the table");
     let edits = vec![find_edit("job-certificate"), find_edit("address-to-name")];
     for step in 1.. {
-        let case = Case { edits: edits.clone(), has_auth: false, has_kills: true, killed_at_step: Some(step) };
+        let case = Case {
+            edits: edits.clone(),
+            has_auth: false,
+            has_kills: true,
+            killed_at_step: Some(step),
+            host_that_cannot_close: None,
+        };
         let (violation, trace) = run_case(&runner, &case, Random::new(0), true);
         assert_eq!(violation, None, "killed at step {step}:\n{trace}");
         if !trace.contains("FAULT Killed") {
             assert!(step > 1, "no run was killed");
             break;
+        }
+    }
+}
+
+#[test]
+fn no_watch_outlasts_its_right_wherever_the_deploy_was_killed() {
+    let runner = Runner::new();
+    let edit = EDITS.iter().find(|edit| edit.name == "fewer-rights").expect("an edit of the table");
+    for host_that_cannot_close in [None, Some(0), Some(2)] {
+        for step in 1.. {
+            let killed_at_step = Some(step);
+            let case =
+                Case { edits: vec![edit], has_auth: true, has_kills: true, killed_at_step, host_that_cannot_close };
+            let (violation, trace) = run_case(&runner, &case, Random::new(0), true);
+            assert_eq!(violation, None, "killed at step {step}:\n{trace}");
+            assert!(trace.contains("Connections(Mark)"), "{trace}");
+            if !trace.contains("FAULT Killed") {
+                assert!(step > 6, "no run was killed while it closed connections");
+                break;
+            }
         }
     }
 }

@@ -148,10 +148,10 @@ impl Player<'_> {
             self.require_state_of(&before, &old, case)?;
             let pids = self.pids();
             self.succeed(&DEPLOY.request(old, 0)).await?;
-            require(self.pids() == pids, 8, "after the rollback, the old inventory restarts a member")?;
+            require(self.keeps_processes(&pids, case), 8, "after the rollback, the old inventory restarts a member")?;
         }
         let may_restart = case.edits.iter().any(|edit| edit.restarts != Some(false));
-        require(may_restart || self.pids() == pids, 24, "a member was restarted")?;
+        require(may_restart || self.keeps_processes(&pids, case), 24, "a member was restarted")?;
         Ok(match (cuts_off, effects.is_empty()) {
             (true, _) => Outcome::CutOff,
             (false, false) => Outcome::Announced,
@@ -202,6 +202,7 @@ impl Player<'_> {
         if let Some(what) = find_unannounced_effect(&self.site.borrow(), &calls, &effects, &request.inventory) {
             return Err(Violation { invariant: 23, what: format!("{what}, and the plan had {effects:?}") });
         }
+        require(!crate::users::has_outdated_watch(&self.site.borrow()), 5, "a watch has outlasted its right")?;
         let is_connected = (0..HOSTS).any(|place| !connections_to(&self.site.borrow(), place).is_empty());
         require(is_connected || request.cuts_off_clients, 23, "the client is cut off without the user's consent")?;
         let again = self.plan(request).await?;
@@ -303,6 +304,11 @@ impl Player<'_> {
         self.site.borrow_mut().advance(self.shared.clock.now());
         self.site.borrow_mut().record(|| format!("RUN {command}, dry run {}", request.dry_run));
         self.runner.execute(&self.site, request, Variant::Base, &Agrees, &self.shared).await
+    }
+
+    /// Whether the members still have these processes. Only a host that cannot close connections may have restarted its member.
+    fn keeps_processes(&self, pids: &[u32], case: &Case) -> bool {
+        (0..HOSTS).all(|place| self.pids()[place] == pids[place] || case.host_that_cannot_close == Some(place))
     }
 
     fn pids(&self) -> Vec<u32> {

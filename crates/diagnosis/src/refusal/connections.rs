@@ -3,6 +3,7 @@
 use super::steps::Joint::Also;
 use super::steps::Refusal;
 use crate::cause::Cause;
+use common::error::ExitStatus;
 use semver::Version;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -70,6 +71,14 @@ pub enum ConnectionObstacle {
         .members.join(", ")
     )]
     PasswordOnMixedVersions { members: Vec<String> },
+    #[error(
+        "etcd's users have changed since this run began, and it would now take a right away without ending its watches"
+    )]
+    UsersChangedDuringRun,
+    #[error("only a restart ends the open watches on `{host}`, which is outside of `--limit`")]
+    RestartOutsideLimit { host: String },
+    #[error("the right is taken, but open watches on {} may still have it", .hosts.join(", "))]
+    WatchesStayOpen { hosts: Vec<String>, file: String },
 }
 
 impl From<ConnectionObstacle> for Refusal {
@@ -156,6 +165,17 @@ impl From<ConnectionObstacle> for Refusal {
             ConnectionObstacle::AuthLocksOut => refusal.text(Also, "add `password: { file: FILE }` to `auth`"),
             ConnectionObstacle::UserTakesNoPassword { name } => refusal.text(Also, delete_user(&common::shell::quote(&name))),
             ConnectionObstacle::ClientsUnchecked => refusal.text(Also, "run the same command again"),
+            ConnectionObstacle::UsersChangedDuringRun => refusal.text(Also, "run the same command again"),
+            ConnectionObstacle::RestartOutsideLimit { host } => {
+                refusal.text(Also, format!("run the same command again with `{host}` in `--limit`"))
+            }
+            ConnectionObstacle::WatchesStayOpen { file, .. } => refusal.with_exit(ExitStatus::Unhealthy).text(
+                Also,
+                format!(
+                    "once those hosts and their members answer, `etcd-ha deploy -i {file}` ends the watches; if another tool \
+                     manages the members, restart them with that tool"
+                ),
+            ),
             ConnectionObstacle::UserIsRoot { name } => refusal.text(Also, delete_user(&name)),
             ConnectionObstacle::PasswordUnknown { name, .. } => refusal.text(Also, delete_user(&name)),
         }

@@ -1,6 +1,6 @@
 //! The scripts that the fleet runs on its hosts, with their inputs.
 
-use crate::host::{AS_USER, ORIGIN, SUDO_LOG, UNTRUSTED};
+use crate::host::{AS_USER, MARK_CONNECTIONS, ORIGIN, SUDO_LOG, UNTRUSTED};
 use model::host::{ENTER, RECEIVE};
 
 common::scripts! {
@@ -11,6 +11,13 @@ common::scripts! {
     ReceiveFromMemberScript { folder, replace } = ["# provided: NAME SHA256\nset -eu\nread -r NAME SHA256\n", RECEIVE];
     /// Stores the login of the backup job's own user.
     StoreJobLoginScript { job } = [ENTER, include_str!("users/job_login.sh")];
+    /// Notes that the member's client connections have to be closed.
+    MarkConnectionsScript { connection_mark, has_unmarked_host } = [MARK_CONNECTIONS, include_str!("users/mark.sh")];
+    /// Closes the member's client connections, and removes their mark if they are gone.
+    CloseConnectionsScript { connection_mark, filter, process, are_all_hosts_marked } =
+        [include_str!("users/close_connections.sh"), include_str!("users/unmark.sh")];
+    /// Removes that mark.
+    UnmarkConnectionsScript { connection_mark, are_all_hosts_marked } = [include_str!("users/unmark.sh")];
     /// Prints the controller's address, and the connections that the filter selects.
     ListClientsScript { filter } = [ORIGIN, "echo \"$from\"\nss -Htnp state established \"( $FILTER )\"\n"];
     /// Prints a compressed snapshot. [`ReadCredentialsScript`] may precede it.

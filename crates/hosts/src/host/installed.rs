@@ -17,6 +17,7 @@ pub fn installed_files_script(layout: &HostLayout) -> String {
         wal: &wal.as_ref().map_or("", |_| &layout.wal),
         bin: &bin,
         unit_file: &layout.unit_file(),
+        connection_mark: &layout.connection_mark(),
         spec_file: &layout.spec_record(),
         mark: &MARK,
         layout1_mark: &LAYOUT1_MARK,

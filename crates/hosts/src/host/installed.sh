@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2164
-# inputs: BIN CONFIG DATA INSTALL LAYOUT1_MARK MARK OLD_DATA RESTORE_DATA SPEC_FILE TRASH UNIT_FILE WAL
+# inputs: BIN CONFIG CONNECTION_MARK DATA INSTALL LAYOUT1_MARK MARK OLD_DATA RESTORE_DATA SPEC_FILE TRASH UNIT_FILE WAL
 # Prints a member's files, one per line: kind, kilobytes, path. `other` is a foreign file in one of our folders.
 t() {
   case $2 in *[[:cntrl:]]*) set -- other "${2%/*}/?";; esac
@@ -25,6 +25,7 @@ data() {
 if ours "$UNIT_FILE"; then t unit "$UNIT_FILE"; fi
 if there "$UNIT_FILE.new"; then t unit "$UNIT_FILE.new"; fi
 for f in "$SPEC_FILE" "$SPEC_FILE.new" "$SWAP_BLOCK" "$STOP_BLOCK"; do if there "$f"; then t config "$f"; fi; done
+for f in "$CONNECTION_MARK" "$CONNECTION_MARK.elsewhere"; do if there "$f"; then t config "$f"; fi; done
 if there "$RETIRED"; then t record "$RETIRED"; fi
 for f in etcd etcdctl etcdutl; do
   f=$BIN/$f

@@ -125,6 +125,7 @@ impl Observer<'_> {
             marks_unit: &layout.marks_unit(),
             firewall: &layout.firewall_record(),
             spec_file: &layout.spec_record(),
+            connection_mark: &layout.connection_mark(),
             ports: &ports.join(" "),
             port_filter: &filter.join(" or "),
             routes: &routes.join("\n"),

@@ -65,6 +65,7 @@ report_wal
 report_raft_snapshot
 
 report_listeners
+report_connection_marks
 report_routes
 require_process_after_watch
 # Last, since sudo may have taken long before the first line.

@@ -26,6 +26,8 @@ pub const RETIRE: &str = include_str!("retire.sh");
 pub const START_BLOCK: &str = include_str!("start_block.sh");
 /// `file_contexts` and `path_in_policy`: where and under which path the SELinux policy has the rule for a folder.
 pub const SELINUX: &str = include_str!("selinux.sh");
+/// `mark_connections FILE`: sets the mark at [`HostLayout::connection_mark`], which the task `close_connections` acts on.
+pub const MARK_CONNECTIONS: &str = include_str!("mark_connections.sh");
 /// `input_logged`, `output_logged` and `refuse_logged_output`.
 pub const SUDO_LOG: &str = include_str!("sudo_log.sh");
 /// `wal_head LENGTH FILE`, and the functions of [`SUDO_LOG`].

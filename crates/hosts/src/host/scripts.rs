@@ -43,7 +43,7 @@ common::scripts! {
     ObserveScript {
         delimiter, again, checked, adopted, is_pod, sources, logs, setting_files, mark, layout1_mark, unit, unit_file, account,
         installers, install, config, data, wal, bin, trash, old_data, restore_data, backup_job, backup_unit, marks_unit,
-        firewall, spec_file, ports, port_filter, routes, former_routes, properties, watch_seconds,
+        firewall, spec_file, connection_mark, ports, port_filter, routes, former_routes, properties, watch_seconds,
     } = [
         WORK,
         RETIRE,
@@ -90,6 +90,7 @@ common::scripts! {
     /// Prints a member's files.
     InstalledFilesScript {
         install, config, data, wal, bin, unit_file, spec_file, mark, layout1_mark, trash, old_data, restore_data,
+        connection_mark,
     } = [OF_DISK, LAYOUT1, RETIRE, START_BLOCK, include_str!("installed.sh")];
 
     /// Prints the host's memory, limits and mounts.

@@ -206,6 +206,12 @@ impl HostLayout {
         format!("/etc/etcd-ha.d/{}.spec", self.unit)
     }
 
+    /// The mark that the member's client connections have to be closed. A member that another tool manages can have one, too.
+    #[must_use]
+    pub fn connection_mark(&self) -> String {
+        format!("/etc/etcd-ha.d/{}.connections", self.unit)
+    }
+
     /// The unit that notes when the member applies entries.
     #[must_use]
     pub fn marks_unit(&self) -> String {

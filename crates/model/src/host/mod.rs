@@ -5,6 +5,7 @@ mod access;
 mod backup_timer;
 mod close_up;
 mod configured;
+mod connection_marks;
 mod drop_ins;
 pub mod facts;
 mod firewall;
@@ -31,6 +32,7 @@ pub use access::{BECOME_ROOT, HostAccess, HostFailure};
 pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine};
 pub use configured::list_unit_variables;
+pub use connection_marks::{ClosingStep, ConnectionMarks, find_ports_for_clients, identify_process};
 pub use drop_ins::{DropIns, OverriddenOption};
 pub use facts::{
     DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,

@@ -1,5 +1,6 @@
 //! Decides how etcd's users and roles have to change. `deploy` and `connect` make their plans of the same parts.
 
+mod closing;
 mod declared;
 mod findings;
 mod job;
@@ -8,6 +9,7 @@ mod plan;
 #[cfg(test)]
 mod tests;
 
+pub use closing::{ClosingPlan, find_sign_of_outdated_rights};
 pub use declared::{plan_declared_users, plan_users};
 pub use findings::{list_clients_without_user, list_undeclared_access, list_unfit_certificates};
 pub use job::{

@@ -42,6 +42,12 @@ impl UserPlan {
         self.actions.contains(&UserAction::Send(request))
     }
 
+    /// Whether an open watch could outlast a right or a password that the plan takes away.
+    #[must_use]
+    pub fn needs_connections_closed(&self) -> bool {
+        self.table.is_auth_enabled && (self.takes_right_to_read || !self.list_users_with_new_password().is_empty())
+    }
+
     /// Whether it gives a user a password. Each new user gets one.
     #[must_use]
     pub fn sets_passwords(&self) -> bool {

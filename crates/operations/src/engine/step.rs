@@ -1,5 +1,6 @@
 //! Runs one task on one host: observe, check, apply, verify.
 
+use super::apply::did_not_take;
 use super::engine::Engine;
 use super::failure::{Failure, RaisedBy};
 use super::handshakes::ConnectionChecks;
@@ -12,7 +13,7 @@ use diagnosis::fitness::warnings::dependents_warning;
 use futures::future::join_all;
 use hosts::fleet::TaskError;
 use model::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
-use model::host::HostFacts;
+use model::host::{ClosingStep, HostFacts};
 use model::inventory::Host;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -201,7 +202,7 @@ impl<'a, W: World> Steps<'a, W> {
             self.verify_staged(host).await?;
         }
         let begun = self.record.started(&host.name, task.name());
-        let result = self.until_accepted(&host.name, task.name(), async || self.work(host, task).await).await;
+        let result = self.until_accepted(&host.name, task.name(), async || self.work_to_end(host, task).await).await;
         self.record.finished(&host.name, task.name(), begun, result.as_deref());
         if task.comes_up_later() && !self.rolling.get() && result.is_ok() {
             self.started.borrow_mut().push((host.name.clone(), task.clone()));
@@ -239,6 +240,22 @@ impl<'a, W: World> Steps<'a, W> {
         join_all(waits).await.into_iter().flatten().collect()
     }
 
+    /// Runs a task. Closing connections can take three changes: an attempt that fails, a restart, and the removal of the mark.
+    async fn work_to_end(&self, host: &Host, task: &HostTaskKind) -> Result<Vec<Summary>, TaskError> {
+        if !matches!(task, HostTaskKind::CloseConnections(_)) {
+            return self.work(host, task).await;
+        }
+        let mut parts = Vec::new();
+        for _ in 0..3 {
+            parts.extend(self.work(host, task).await?);
+            if ClosingStep::of(&*self.engine.world.facts(host).await?).is_none() {
+                return Ok(parts);
+            }
+        }
+        Err(did_not_take(&parts))
+    }
+
+    #[boxed(?Send)]
     async fn work(&self, host: &Host, task: &HostTaskKind) -> Result<Vec<Summary>, TaskError> {
         let mut observed = self.observe(host, task, None).await?;
         self.record.warn(&host.name, task.warnings(&observed.node(host)));
@@ -266,6 +283,10 @@ impl<'a, W: World> Steps<'a, W> {
             if !self.take_down(task, change, &node).await? {
                 return Ok(Vec::new());
             }
+        } else if change == Change::CloseConnections {
+            // The clients move to the other members meanwhile. No vote is at risk, so this also works beside a dead host.
+            let _alone = self.disrupting.lock().await;
+            self.apply(task, change, &node).await?;
         } else if change.pauses() {
             let _alone = self.disrupting.lock().await;
             self.pass_gate_as_follower(host, change).await?;

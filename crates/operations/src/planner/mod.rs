@@ -9,6 +9,7 @@
 mod absent_hosts;
 mod as_running;
 mod certificates;
+mod closing;
 pub(crate) mod copies;
 mod deploy;
 pub(crate) mod evidence;

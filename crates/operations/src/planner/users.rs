@@ -1,24 +1,28 @@
 //! The last pass of a deploy: etcd's users, their rights, and authentication.
 
+use super::absent_hosts::plan_report_of_prevented_work;
 use super::certificates::recorded_clients::list_clients_missing_in_folder;
+use super::closing::close_connections_after;
 use super::evidence::{Evidence, Halt, Need, or_ask, refused};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
 use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind};
-use diagnosis::command::Command;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::users::{AuthRequest, PasswordCheck, UserTable};
 use hosts::fleet::users::find_obstacle_to_passwords;
 use model::cluster::Cluster;
 use model::users::{
-    PlannedVersions, UserPlan, UserSurvey, list_clients_without_user, list_undeclared_access, list_unfit_certificates,
+    ClosingPlan, PlannedVersions, UserPlan, UserSurvey, list_clients_without_user, list_undeclared_access,
+    list_unfit_certificates,
 };
 use std::collections::BTreeSet;
 
-/// Adds a last pass to a deploy if etcd's users differ from the inventory's, or cannot be read yet. What that pass would refuse is
-/// refused now, before the other passes change anything. A restore only gets a note.
+const APPLY_USERS: &str = "Apply users and rights";
+
+/// Adds a last pass to a deploy if etcd's users differ from the inventory's or cannot be read yet, or if the connections of clients
+/// have to be closed. What that pass would refuse is refused now, before the other passes change anything. A restore only gets a note.
 pub(super) fn add_pass_for_users(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -26,67 +30,123 @@ pub(super) fn add_pass_for_users(
     passes: &mut Vec<Pass>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    if !request.inventory.users.is_declared() {
-        return Ok(());
-    }
     note_users_of_restored_data(request, passes);
-    if !matches!(request.intent, Intent::Deploy { .. }) {
+    if !is_deploy(request, passes) {
         return Ok(());
     }
-    let task = prepare_task(request, cluster, evidence)?;
-    let mut effects = Vec::new();
-    if let Some(survey) = &task.survey {
-        let plan = task.plan(cluster, survey)?;
-        warn_of_what_stays(request, &plan.table, remarks);
-        if plan.actions.is_empty() {
-            return Ok(());
-        }
-        if plan.sets_passwords()
-            && let Some(refusal) = find_obstacle_to_passwords(cluster, &collect_planned_versions(passes))
-        {
-            return Err(refusal.into());
-        }
-        if !is_new_cluster(cluster) {
-            protect_clients(request, cluster, evidence, survey, &plan, remarks)?;
-            effects = describe_effects_on_clients(request, &plan);
-            if is_deploy_of_its_own(cluster, evidence, survey)? {
-                record_deploy_on_hosts(passes);
-            }
+    let mut pass = Pass::new(Step::Users, Playbook::new(APPLY_USERS, Vec::new()), &request.inventory);
+    let mut takes_access = false;
+    let mut blocking_hosts = Vec::new();
+    if request.inventory.users.is_declared() {
+        let mut task = prepare_task(request, cluster, evidence)?;
+        blocking_hosts = skip_passes_that_unreached_hosts_block(cluster, &mut task, passes)?;
+        if review_changes(request, cluster, evidence, &mut task, passes, &mut pass, remarks)? {
+            takes_access = task.closes_connections;
+            pass.playbook = Playbook::of_task(APPLY_USERS, ControllerTaskKind::ApplyUsers(task));
         }
     }
-    let mut playbook = Playbook::of_task("Apply users and rights", ControllerTaskKind::ApplyUsers(task));
+    if let Some(closing) = ClosingPlan::of(cluster, takes_access) {
+        close_connections_after(&mut pass, &closing, &request.limit);
+    }
+    if pass.playbook.plays.is_empty() {
+        return Ok(());
+    }
     // With `--limit`, move the deploy's final health check behind the users. A dead host outside of the limit fails that check,
     // and no right could be revoked otherwise.
     if !request.limit.is_empty()
         && let Some(deploy) = passes.last_mut()
     {
-        playbook.plays.extend(deploy.playbook.plays.pop_if(|play| play.checks_health()));
-    }
-    let mut pass = Pass::new(Step::Users, playbook, &request.inventory);
-    // The user has to know before the question, and the end of a long run must not hide it.
-    remarks.extend(effects.iter().cloned().map(Remark::Warning));
-    if !request.dry_run {
-        pass.closing_notes = effects;
+        pass.playbook.plays.extend(deploy.playbook.plays.pop_if(|play| play.checks_health()));
     }
     passes.push(pass);
+    if !blocking_hosts.is_empty() {
+        let hosts = blocking_hosts.join(", ");
+        let prevented_work = format!("{hosts} cannot be reached, so this run applies only users and rights");
+        passes.push(plan_report_of_prevented_work(&request.inventory, cluster, prevented_work));
+    }
     Ok(())
 }
 
-/// Says which passwords the plan replaces, and that open watches outlast a lost right.
-fn describe_effects_on_clients(request: &Request, plan: &UserPlan) -> Vec<String> {
-    let mut effects = Vec::new();
+/// Whether the request applies the inventory. The user's own copy of the playbook `deploy` does that, too.
+fn is_deploy(request: &Request, passes: &[Pass]) -> bool {
+    match request.intent {
+        Intent::Deploy { .. } => true,
+        Intent::Playbook(_) => passes.iter().any(Pass::applies_inventory),
+        _ => false,
+    }
+}
+
+/// A deploy fails at a host that it cannot reach, but a right must not wait for that host. So if enforced rights have to change, this
+/// drops all other passes, and returns the hosts that would fail them.
+fn skip_passes_that_unreached_hosts_block(
+    cluster: &Cluster<'_>,
+    task: &mut ApplyUsers,
+    passes: &mut Vec<Pass>,
+) -> Result<Vec<String>, Halt> {
+    let Some(survey) = &task.survey else { return Ok(Vec::new()) };
+    let unreached_hosts = passes.iter().flat_map(|pass| &pass.unreached_hosts);
+    let host_names: BTreeSet<String> = unreached_hosts.map(|host| host.name.clone()).collect();
+    if host_names.is_empty() {
+        return Ok(Vec::new());
+    }
+    // No host gets its backup job in such a run. A limit to the unreached hosts leaves the users of all jobs alone.
+    let task_without_jobs = ApplyUsers { limit: Vec::from_iter(host_names), ..task.clone() };
+    let plan = task_without_jobs.plan(cluster, survey)?;
+    if plan.actions.is_empty() || !plan.table.is_auth_enabled {
+        return Ok(Vec::new());
+    }
+    passes.clear();
+    *task = task_without_jobs;
+    Ok(task.limit.clone())
+}
+
+/// Checks what the task would change after the `earlier_passes`, and tells the user about it. Returns whether the task has to run.
+fn review_changes(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    task: &mut ApplyUsers,
+    earlier_passes: &mut [Pass],
+    own_pass: &mut Pass,
+    remarks: &mut Vec<Remark>,
+) -> Result<bool, Halt> {
+    let Some(survey) = &task.survey else {
+        // The users cannot be read yet, so the task may take a right away.
+        task.closes_connections = true;
+        return Ok(true);
+    };
+    let plan = task.plan(cluster, survey)?;
+    warn_of_what_stays(request, &plan.table, remarks);
+    if plan.actions.is_empty() {
+        return Ok(false);
+    }
+    if plan.sets_passwords()
+        && let Some(refusal) = find_obstacle_to_passwords(cluster, &collect_planned_versions(earlier_passes))
+    {
+        return Err(refusal.into());
+    }
+    if !is_new_cluster(cluster) {
+        protect_clients(request, cluster, evidence, survey, &plan, remarks)?;
+        announce_new_passwords(request, &plan, own_pass, remarks);
+        if is_deploy_of_its_own(cluster, evidence, survey)? {
+            record_deploy_on_hosts(earlier_passes);
+        }
+    }
+    task.closes_connections = plan.needs_connections_closed();
+    Ok(true)
+}
+
+/// Says which passwords the plan replaces. The user has to know before the question, and the end of a long run must not hide it.
+fn announce_new_passwords(request: &Request, plan: &UserPlan, pass: &mut Pass, remarks: &mut Vec<Remark>) {
     let users: Vec<String> = plan.list_users_with_new_password().into_iter().map(common::words::quoted).collect();
-    if !users.is_empty() {
-        effects
-            .push(format!("this deploy sets the password of {}; no other password works afterwards", users.join(", ")));
+    if users.is_empty() {
+        return;
     }
-    if plan.takes_right_to_read && plan.table.is_auth_enabled {
-        let restart = Command::Restart(Vec::new()).line(&request.inventory.shell_path());
-        effects.push(format!(
-            "a watch that is open keeps receiving values without the right to read them; after this deploy, `{restart}` ends such watches"
-        ));
+    let effect = format!("this deploy sets the password of {}; no other password works afterwards", users.join(", "));
+    remarks.push(Remark::Warning(effect.clone()));
+    if !request.dry_run {
+        pass.closing_notes.push(effect);
     }
-    effects
 }
 
 /// Returns the task that applies the users, with what is known of them now, and with what the user's flags allow.
@@ -103,6 +163,7 @@ fn prepare_task(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -
         limit: request.limit.clone(),
         may_enable_auth: planner_checks_clients || request.cuts_off_clients,
         may_disable_auth: request.may_disable_auth,
+        closes_connections: false,
     })
 }
 
@@ -237,6 +298,9 @@ fn record_deploy_on_hosts(passes: &mut [Pass]) {
 
 /// Tells the user after a restore that users and rights are part of the data.
 fn note_users_of_restored_data(request: &Request, passes: &mut [Pass]) {
+    if !request.inventory.users.is_declared() {
+        return;
+    }
     let file = request.inventory.shell_path();
     for pass in passes.iter_mut().filter(|pass| matches!(pass.step, Step::Restore { .. })) {
         pass.closing_notes.push(format!(

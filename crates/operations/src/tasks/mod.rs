@@ -25,6 +25,7 @@ pub(crate) mod tests;
 mod upgrade;
 
 pub use access::apply_users::ApplyUsers;
+pub(crate) use access::{close_connections::CloseConnections, mark_connections::MarkConnections};
 pub use backup::check_backup_job::CheckBackupJob;
 pub use backup::write_keys::WriteKeys;
 pub(crate) use check::check_peers::CheckPeers;
@@ -93,6 +94,8 @@ tasks! {
         service::start::Start,
         /// Restart the member if it is down or its process does not match the active files, with `always` in any case.
         service::restart::Restart,
+        /// Close the clients' connections if they may have access that was taken away, one member at a time. Restart the member where `ss -K` fails.
+        access::close_connections::CloseConnections,
         /// Give a member a vote once it has all data.
         membership::promote_member::PromoteMember,
         /// Reboot the host. Without `all`, not within an hour after its last boot; with `if_required`, only if its updates need it.
@@ -149,6 +152,8 @@ tasks! {
         install::confirm::Confirm,
         /// Move leadership to another member if a restart is due.
         service::hand_over_leadership::HandOverLeadership,
+        /// Note that the clients' connections have to be closed.
+        access::mark_connections::MarkConnections,
         /// Stop the units that systemd would stop with the member.
         service::stop_dependents::StopDependents,
         /// Start the units that systemd has stopped with the member.

@@ -1,5 +1,6 @@
 //! The decisions of all tasks, as tables of scenes with the exact messages.
 
+mod access;
 pub(crate) mod adopted;
 mod attacker;
 mod controller;
@@ -90,6 +91,7 @@ fn said(decision: Result<Decision, TaskError>) -> Want {
 
 fn all() -> Vec<Case> {
     [
+        access::cases(),
         adopted::cases(),
         preflight::cases(),
         occupied::cases(),

@@ -148,6 +148,9 @@ fn connections() {
         ConnectionObstacle::UserTakesNoPassword { name: "app".into() },
         ConnectionObstacle::ClientsUnchecked,
         ConnectionObstacle::PasswordOnMixedVersions { members: vec!["node02".into(), "node03".into()] },
+        ConnectionObstacle::UsersChangedDuringRun,
+        ConnectionObstacle::RestartOutsideLimit { host: "node02".into() },
+        ConnectionObstacle::WatchesStayOpen { hosts: vec!["node02".into()], file: "prod.yaml".into() },
         ConnectionObstacle::CutsOffClients { lines: "LINES".into(), has_one_member: false },
         ConnectionObstacle::CutsOffClients { lines: "LINES".into(), has_one_member: true },
         ConnectionObstacle::NoEndpointLeft {

@@ -5,9 +5,8 @@ use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
 use common::error::line;
 use futures::future::join_all;
-use model::cluster::offer::{ClientConnection, listeners};
-use model::desired::served::present_options;
-use model::host::HostFacts;
+use model::cluster::offer::ClientConnection;
+use model::host::find_ports_for_clients;
 use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -47,19 +46,6 @@ async fn list_clients_of_host(fleet: &Fleet, host: &Host) -> Result<Option<BTree
     // With `--direct`, one connection from this machine is etcd-ha's own, and is no client.
     let etcd_ha_address = if fleet.options.direct { controller_address.parse().ok() } else { None };
     Ok(Some(parse_client_connections(socket_lines, &ports, etcd_ha_address)))
-}
-
-/// Returns the ports on which the member serves clients and metrics. If its options do not tell, the inventory's client port.
-fn find_ports_for_clients(host: &Host, facts: &HostFacts) -> BTreeSet<u16> {
-    let etcd_options = present_options(facts).unwrap_or_default();
-    let mut ports = BTreeSet::new();
-    for option_name in ["listen-client-urls", "listen-metrics-urls"] {
-        ports.extend(listeners(&etcd_options, option_name).iter().map(|listener| listener.socket.port()));
-    }
-    if ports.is_empty() {
-        ports.insert(host.client_port);
-    }
-    ports
 }
 
 /// A line of `ss -p`, such as `0 0 10.0.0.1:2379 10.0.0.9:40000 users:(("etcd",pid=7,fd=9))`.

@@ -1,9 +1,11 @@
 //! Reads and changes etcd's users.
 
 mod apply;
+mod connections;
 mod survey;
 
 pub use apply::{apply_user_plan, create_job_user, generate_password};
+pub use connections::{build_closing_script, build_marking_script};
 pub use survey::{read_common_names, read_job_common_name, read_user_table, survey_users};
 
 use crate::fleet::{Fleet, TaskError};

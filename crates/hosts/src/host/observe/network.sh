@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC3013
-# inputs: FIREWALL FORMER_ROUTES PORT_FILTER ROUTES
+# inputs: CONNECTION_MARK FIREWALL FORMER_ROUTES PORT_FILTER ROUTES
 # Facts about the firewall, the member's ports, and the routes to the other members.
 
 # Reports whether firewalld or ufw is active. Their files tell that without a process.
@@ -79,4 +79,10 @@ address show
 $ROUTES
 ${peer_address:+route get $peer_address}
 END
+}
+
+# Reports the marks that client connections have to be closed: on this host, and on another one that could not be reached.
+report_connection_marks() {
+  if [ -r "$CONNECTION_MARK" ]; then report_first_line connection-mark "$CONNECTION_MARK"; fi
+  if [ -e "$CONNECTION_MARK.elsewhere" ]; then v unmarked-host yes; fi
 }

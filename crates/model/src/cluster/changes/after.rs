@@ -33,6 +33,8 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
             (facts.config.fallback, facts.config.newer, facts.config.rolled_back) = (None, None, None)
         }
         (Change::StartDependents, _) => facts.service.stopped_dependents.clear(),
+        (Change::MarkConnections, _) => facts.service.connection_marks.own = Some(String::new()),
+        (Change::CloseConnections, _) => facts.service.connection_marks.own = None,
         (Change::Start, _) => start(&mut facts, &node.layout()),
         (Change::Resume, _) => {
             facts.runtime.suspension = None;

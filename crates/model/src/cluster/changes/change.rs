@@ -23,6 +23,10 @@ pub enum Change {
     WriteKeys,
     /// Changes etcd's users or roles, or turns authentication on or off.
     Users,
+    /// Notes on a host that its member's client connections have to be closed.
+    MarkConnections,
+    /// Closes the connections of a member's clients, who connect again.
+    CloseConnections,
     MoveLeadership,
     /// Removes a member that cannot serve any more.
     RemoveMember,
@@ -107,6 +111,7 @@ impl Change {
             }
             Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade | Self::WriteKeys => return None,
             Self::Users | Self::DisarmCorrupt | Self::StartDependents => return None,
+            Self::MarkConnections | Self::CloseConnections => return None,
         })
     }
 
@@ -118,6 +123,7 @@ impl Change {
             }
             Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
             Self::Users | Self::DisarmCorrupt | Self::StartDependents | Self::Resume => Risk::None,
+            Self::MarkConnections | Self::CloseConnections => Risk::None,
             Self::Restart | Self::ForceRestart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
             Self::Retire => Risk::RemovedData,

@@ -94,6 +94,9 @@ impl Foreseen {
         if matches!(change, Change::Fetch | Change::Harmless | Change::WriteKeys | Change::Users) {
             return;
         }
+        if matches!(change, Change::MarkConnections | Change::CloseConnections) {
+            return;
+        }
         self.wait(cluster);
         let id = host.and_then(|host| cluster.node(host).listed().required().ok().flatten());
         let list = self.list.get_or_insert_default();

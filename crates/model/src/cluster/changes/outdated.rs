@@ -25,7 +25,7 @@ impl Outdated {
             Change::MoveLeadership | Change::AddMember => Self { facts: false, answers: true, connection: false },
             Change::MoveMember | Change::Defragment => Self { connection: false, ..Self::ALL },
             // A running member notices nothing of these.
-            Change::Stage | Change::Activate | Change::Confirm if is_same => {
+            Change::Stage | Change::Activate | Change::Confirm | Change::MarkConnections if is_same => {
                 Self { facts: true, answers: false, connection: false }
             }
             Change::Harmless | Change::RollBack | Change::Promote | Change::DiscardOld if is_same => {

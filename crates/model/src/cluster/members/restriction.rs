@@ -32,6 +32,7 @@ impl Restriction {
             Change::Fetch | Change::Compact | Change::Defragment | Change::MoveLeadership | Change::AllowWrites => true,
             _ if *self == Self::ReadOnly => false,
             Change::Confirm | Change::WriteKeys | Change::Users | Change::StartDependents => true,
+            Change::MarkConnections | Change::CloseConnections => true,
             _ if matches!(self, Self::Rewritten { .. }) => false,
             Change::Start | Change::RollBack => true,
             // It completes a rollback.

@@ -86,6 +86,8 @@ impl HostFacts {
                 "left-out" => facts.restores.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.retirement.successors.extend(OtherHost::read(value)),
                 "dependents" => facts.service.stopped_dependents.extend(units_in(value)),
+                "connection-mark" => facts.service.connection_marks.own = Some(value.to_owned()),
+                "unmarked-host" => facts.service.connection_marks.has_unmarked_host = true,
                 "stays-frozen" => facts.service.stays_frozen = true,
                 "start-block" => facts.service.start_blocks.extend(StartBlock::from_word(value)),
                 "destroyed" => facts.retirement.destroyed = true,

@@ -1,6 +1,6 @@
 //! The facts about the processes and units of etcd on a host.
 
-use crate::host::{DropIns, SpecRecord, StartBlock, Started};
+use crate::host::{ConnectionMarks, DropIns, SpecRecord, StartBlock, Started};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the member is started, and how its start goes.
@@ -21,6 +21,7 @@ pub struct Service {
     pub next_start: Option<Started>,
     /// The units that ran until a command stopped the member, and that were not seen active since.
     pub stopped_dependents: BTreeSet<String>,
+    pub connection_marks: ConnectionMarks,
     /// What keeps systemd from starting the member.
     pub start_blocks: BTreeSet<StartBlock>,
     /// Whether the unit's process has ended while systemd kept the unit frozen. Only a reboot lets that unit start again.

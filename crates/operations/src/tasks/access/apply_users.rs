@@ -17,6 +17,8 @@ pub struct ApplyUsers {
     pub limit: Vec<String>,
     pub may_enable_auth: bool,
     pub may_disable_auth: bool,
+    /// Whether the hosts get their marks before this task, and close the clients' connections after it.
+    pub closes_connections: bool,
 }
 
 impl ApplyUsers {
@@ -94,8 +96,11 @@ impl ControllerTask for ApplyUsers {
         let Some(survey) = &self.survey else {
             return Ok(Decision::one(Change::Users, "compare and apply the users, once the members answer"));
         };
-        let lines = self.plan(cluster, survey)?.lines;
-        Ok(Decision::all(Change::Users, lines.into_iter().map(Summary::new).collect()))
+        let plan = self.plan(cluster, survey)?;
+        if plan.needs_connections_closed() && !self.closes_connections {
+            return Err(TaskError::refused(ConnectionObstacle::UsersChangedDuringRun));
+        }
+        Ok(Decision::all(Change::Users, plan.lines.into_iter().map(Summary::new).collect()))
     }
 
     /// `apply` has read the users again.
