@@ -5,21 +5,26 @@ plays:
     hosts: controller
     tasks: [fetch_release, certificates]
 
-  # A member that only gets new certificates of its own needs no restart.
+  # A member that only gets new certificates of its own, or a longer revocation list, needs no restart.
   - name: Copy files to the hosts
     mode: parallel
     tasks: [preflight, prepare_host, stage_release, stage_config, activate_certificates]
 
-  # Only with `backup.client`: the job gets its new certificate before the members refuse the old one.
+  # Only with `backup.client`: the job gets its new certificate.
   - name: Update the backup job
     mode: parallel
     tasks:
       - schedule_backups: { optional: true }
 
-  # etcd reads its CAs only when it starts. A restart also closes the connections of a revoked client.
+  # etcd reads its CAs, and the path of its revocation list, only when it starts.
   - name: Apply changes, one member at a time
     mode: rolling
     tasks: [activate, restart]
+
+  # Only after a revocation. etcd checks a certificate when a connection begins, and never again.
+  - name: Close the clients' connections
+    mode: parallel
+    tasks: [close_connections]
 
   - name: Check health
     hosts: controller

@@ -61,6 +61,11 @@ plays:
     mode: parallel
     tasks: [former_addresses]
 
+  # Only after a revocation. etcd checks a certificate when a connection begins, and never again.
+  - name: Close the clients' connections
+    mode: parallel
+    tasks: [close_connections]
+
   # Only after a full database got a higher quota. A backup job that fails must not hold this up.
   - name: Allow writes again
     hosts: controller

@@ -46,7 +46,7 @@ pub(super) struct Deploy {
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
     take_over: bool,
-    /// Allow an outage, which the takeover of two members needs, and that of etcd 3.1 or 3.2. Includes `--take-over`.
+    /// Allow an outage: to close the peer port of one or two members, and to take over two members or etcd 3.1 or 3.2. Includes `--take-over`.
     #[arg(long, conflicts_with_all = ["limit", "hosts"], help_heading = "Version changes", hide_short_help = true)]
     allow_outage: bool,
 }

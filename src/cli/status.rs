@@ -9,6 +9,7 @@ use common::error::{Error, ExitStatus};
 use common::text::one_line;
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::ClusterStatus;
+use etcd_ha::diagnosis::cause::Cause;
 use etcd_ha::diagnosis::status::{data, table};
 use etcd_ha::report::yaml;
 use std::time::Duration;
@@ -20,7 +21,8 @@ use std::time::Duration;
 /// host differs from the inventory; `etcd-ha plan` shows the differences. `-o wide` adds, among others, LAG, the number of
 /// raft entries that the member has not applied yet, and RTT, the duration of the slowest call to it.
 ///
-/// Exit code 0 if the cluster is healthy, 3 if it is not, or if it refuses a credential of this machine.
+/// Exit code 0 if the cluster is healthy, 3 if it is not, if it refuses a credential of this machine, or if a member lacks a
+/// revocation.
 #[derive(Debug, Args)]
 pub(super) struct Status {
     #[command(flatten)]
@@ -68,7 +70,8 @@ impl Status {
             }
         })??;
         if status.verdict == Some(Verdict::Healthy) {
-            let fails = !status.refused.is_empty() || (self.strict && table::has_warnings(&status));
+            let accepts_revoked = status.findings.iter().any(|finding| finding.cause == Cause::HalfRevoked);
+            let fails = accepts_revoked || !status.refused.is_empty() || (self.strict && table::has_warnings(&status));
             return Ok(if fails { ExitStatus::Unhealthy } else { ExitStatus::Done });
         }
         if self.watch.is_none()

@@ -175,6 +175,12 @@
       outcome: announced
       says: [lose access without a client certificate]
 
+- keys: [tls.accept_open_peer_port]
+  treatment: applied
+  does: With `hosts.certificates`, members that require a name of their peers restart, and accept any name afterwards.
+  edits:
+    - { name: open-peer-port, edit: { tls: { accept_open_peer_port: true } }, restarts: false }
+
 - keys: [unit, hardening]
   treatment: applied
   does: The members restart. A line that filters addresses can cut off clients.

@@ -18,6 +18,7 @@ use etcd::identity::ClusterId;
 use etcd::signature::Signature;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::{BootstrapError, DataProblem};
+use model::cluster::certificate_checks::MissingChecks;
 use model::cluster::gate::Closed;
 use model::cluster::health::{AccessDenial, HealthIssue};
 use model::cluster::problem::Problem;
@@ -241,6 +242,10 @@ pub enum Cause {
     CaExpired(ExpiredCa),
     #[error("the member still accepts a certificate that other members refuse as revoked")]
     HalfRevoked,
+    #[error("{0}")]
+    ChecksMissing(MissingChecks),
+    #[error("`{member}` has left the cluster, but its keys still work")]
+    KeysOfFormerMember { member: String },
     #[error("the certificate of its {ports} is not the one in the PKI folder")]
     ServesOtherCertificate { ports: String },
     #[error("the certificate of its {ports} is wrong, so new connections fail")]
@@ -457,6 +462,8 @@ impl Cause {
             Self::AdoptedCertificatesExpired { .. } | Self::ExternalCertificateExpired { .. } => "certificates-expired",
             Self::CaExpired(_) => "ca-expired",
             Self::HalfRevoked => "half-revoked",
+            Self::ChecksMissing(_) => "certificate-checks",
+            Self::KeysOfFormerMember { .. } => "former-member-keys",
             Self::ServesOtherCertificate { .. } | Self::ServesWrongCertificate { .. } | Self::AcceptsAnyone { .. } => {
                 "certificate"
             }

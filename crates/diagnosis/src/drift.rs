@@ -1,7 +1,6 @@
 //! The differences between a host and the inventory, as far as they can be told without the release.
 
 use crate::fitness::overrides;
-use etcd::identity::ClusterId;
 use model::desired::{CertificateFile, config, unit};
 use model::host::{HostFacts, HostLayout, Installation, is_ours};
 use model::inventory::{Host, Inventory};
@@ -34,7 +33,13 @@ impl Drift {
 /// then.
 #[must_use]
 pub fn starts_as_desired(inventory: &Inventory, host: &Host, facts: &HostFacts) -> bool {
-    !facts.unit.ready() && !drift(inventory, host, None, facts).iter().any(Drift::affects_start)
+    !facts.unit.ready() && !differs_in_start(inventory, host, facts)
+}
+
+/// Whether the inventory gives the member another version, other options or another unit. A deploy then restarts it.
+#[must_use]
+pub fn differs_in_start(inventory: &Inventory, host: &Host, facts: &HostFacts) -> bool {
+    drift(inventory, host, None, facts).iter().any(Drift::affects_start)
 }
 
 /// Whether the host's files and process could be read, which takes root.
@@ -77,10 +82,7 @@ pub fn drift(
     let active = facts.config.environment.as_deref().unwrap_or_default();
     let is_foreign = !active.is_empty() && !is_ours(active);
     add_if(is_foreign, "foreign_environment", "an environment file that etcd-ha did not write");
-    // The cluster ID in the file is not an option of etcd, so its value does not matter.
-    let environment = config::environment(host, facts, desired, &inventory.cluster, ClusterId(0));
-    let is_revoked = !pki_at.map_or(&facts.tls.revoked, |(pki, _)| &pki.revocations().serials).is_empty();
-    let environment = config::with_revocations(environment, host, is_revoked);
+    let environment = config::comparable_environment(host, facts, desired);
     let is_old = facts.installation() == Installation::Layout1;
     add_if(is_old, "layout", "the files of an older etcd-ha (host layout 1)");
     // The other paths and the other unit belong to that layout.

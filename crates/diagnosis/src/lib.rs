@@ -38,7 +38,7 @@ pub mod why;
 mod tests;
 
 pub use backups::{BackupStatus, Schedule};
-pub use drift::{Drift, drift};
+pub use drift::{Drift, differs_in_start, drift};
 pub use observation::{Details, Observation};
 pub use rules::diagnose;
 pub use status::{ClusterStatus, MemberState, MemberStatus};

@@ -11,6 +11,8 @@ use super::kind::Kind;
 use super::leaf::{Desired, Reason};
 use super::names;
 use super::passphrase::{Passphrase, PassphraseRequest};
+use super::peer_name::{PEER_NAME, PeerName};
+use super::profile::Profile;
 use super::replaced::note_replaced;
 use super::revocation::Revocations;
 use super::rotation::Rotation;
@@ -42,6 +44,8 @@ pub enum Change {
     Issue { kind: Kind, file: PathBuf, reason: Reason },
     /// Adds this many revocations, which were made with another copy of the folder.
     Merge(usize),
+    /// Signs a list without revocations, for members that get no new certificates.
+    StartList,
     /// Restricts a key or the folder to its owner.
     Restrict { path: PathBuf, mode: u32 },
 }
@@ -60,6 +64,7 @@ impl fmt::Display for Change {
             Self::Issue { kind, reason, .. } => write!(f, "issue {kind}: {reason}"),
             Self::Merge(1) => f.write_str("add 1 revocation from another copy of the PKI folder"),
             Self::Merge(count) => write!(f, "add {count} revocations from another copy of the PKI folder"),
+            Self::StartList => f.write_str("sign an empty revocation list"),
             Self::Restrict { path, mode } => {
                 write!(f, "restrict `{}` to its owner: its mode is {mode:04o}", path.display())
             }
@@ -88,8 +93,20 @@ pub struct Pki {
     /// Whether files for the members have yet to be signed.
     members_await_signature: bool,
     revocations: Revocations,
+    list_origin: ListOrigin,
+    peer_name: PeerName,
     rotation: Option<Rotation>,
     members_keep_theirs: bool,
+}
+
+/// Where the revocation list comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum ListOrigin {
+    Nowhere,
+    /// The folder, a host or a backup has one.
+    Found,
+    /// This run starts an empty one. Like a new certificate, it has no content until it is signed.
+    New(Revocations),
 }
 
 impl Pki {
@@ -124,7 +141,8 @@ impl Pki {
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
         let forces_renewal = false;
-        Self::load(settings, cluster, desired(members, forces_renewal)?, situation, passphrase, in_seconds(now))
+        let desired = desired(members, &situation.peer_name, forces_renewal)?;
+        Self::load(settings, cluster, desired, situation, passphrase, in_seconds(now))
     }
 
     /// Reads the folder, and issues new certificates for all members in memory.
@@ -135,11 +153,13 @@ impl Pki {
         settings: &Settings,
         cluster: &str,
         members: &[Member],
+        peer_name: &PeerName,
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
         settings.fetch_ca_key()?;
-        Self::load(settings, cluster, desired(members, true)?, &Situation::default(), passphrase, in_seconds(now))
+        let situation = Situation { peer_name: peer_name.clone(), ..Situation::default() };
+        Self::load(settings, cluster, desired(members, peer_name, true)?, &situation, passphrase, in_seconds(now))
     }
 
     fn load(
@@ -153,6 +173,7 @@ impl Pki {
         let folder = Folder::open(&settings.dir)?;
         let rotation = Rotation::read(settings)?;
         let lists = &situation.lists;
+        let peer_name = situation.peer_name.clone();
         // A rotation belongs to one folder, which then decides alone.
         let only_folder = Situation::default();
         let situation = if rotation.is_some() { &only_folder } else { situation };
@@ -169,7 +190,9 @@ impl Pki {
         folder.files()?;
         let own = Revocations::read(&folder)?;
         let serials = lists.iter().fold(own.serials.clone(), |all, list| &all | &list.serials);
-        let empty = Self { revocations: Revocations { serials, der: Vec::new() }, ..Self::empty(folder.clone()) };
+        let list_origin = if own.der.is_empty() && lists.is_empty() { ListOrigin::Nowhere } else { ListOrigin::Found };
+        let revocations = Revocations { serials, der: Vec::new() };
+        let empty = Self { revocations, list_origin, peer_name, ..Self::empty(folder.clone()) };
         let mut pki = match issuer {
             Some(issuer) => empty.with_ca_key(&issuer, cluster, &desired, situation, passphrase, now)?,
             None => empty.without_ca_key(now)?,
@@ -187,6 +210,9 @@ impl Pki {
             pki.usable_admin = usable(&folder);
         }
         pki.merge(own, lists, settings, passphrase, now)?;
+        if let ListOrigin::New(list) = &pki.list_origin {
+            pki.revocations = list.clone();
+        }
         Ok(Self { rotation, members_keep_theirs, ..pki })
     }
 
@@ -201,8 +227,14 @@ impl Pki {
     ) -> Result<(), PkiError> {
         let all = std::mem::replace(&mut self.revocations, own).serials;
         let count = all.len() - self.revocations.serials.len();
+        if count == 0 {
+            // Nothing is revoked, but the hosts may have an empty list.
+            if self.revocations.der.is_empty() {
+                self.revocations = lists.first().cloned().unwrap_or_default();
+            }
+            return Ok(());
+        }
         let merged = match lists.iter().find(|list| list.serials == all) {
-            _ if count == 0 => return Ok(()),
             Some(list) => Ok(list.clone()),
             None => Revocations::signed(all.clone(), &settings.issuing()?, passphrase, now),
         };
@@ -242,6 +274,8 @@ impl Pki {
             admin_in_memory: None,
             members_await_signature: false,
             revocations: Revocations::default(),
+            list_origin: ListOrigin::Nowhere,
+            peer_name: PeerName::default(),
             rotation: None,
             members_keep_theirs: false,
         }
@@ -363,6 +397,11 @@ impl Pki {
         if issues_admin && !self.creates_ca() && self.folder.read("admin.pem")?.is_some_and(is_other) {
             note_replaced(&self.folder, &self.folder, "admin")?;
         }
+        if let ListOrigin::New(list) = &self.list_origin {
+            // Before the certificates: after a kill, a run that issues none would start no list.
+            self.folder.write(&self.new_ca, &[])?;
+            list.write(&self.folder)?;
+        }
         self.folder.write(&self.new_ca, &self.new_leaves)?;
         if self.merges() { self.revocations.write(&self.folder) } else { Ok(()) }
     }
@@ -435,6 +474,40 @@ impl Pki {
         &self.revocations
     }
 
+    /// Whether there is a revocation list for the members, or will be once the changes are made.
+    #[must_use]
+    pub fn has_list(&self) -> bool {
+        self.list_origin != ListOrigin::Nowhere
+    }
+
+    /// Whether the revocation list has existed before this value was loaded.
+    #[must_use]
+    pub fn has_found_list(&self) -> bool {
+        self.list_origin == ListOrigin::Found
+    }
+
+    /// The common name by which the peer certificates were chosen.
+    #[must_use]
+    pub fn peer_name(&self) -> &PeerName {
+        &self.peer_name
+    }
+
+    /// Whether all peer certificates have [`PEER_NAME`], or get it once the changes are made.
+    #[must_use]
+    pub fn do_all_peers_have_name(&self) -> bool {
+        for (kind, pair) in &self.pairs {
+            let Kind::Peer { member } = kind else { continue };
+            let has_name = match Profile::of(&pair.certificate) {
+                Some(certificate) => certificate.common_name == PEER_NAME,
+                None => self.peer_name.for_new_certificate(member) == PEER_NAME,
+            };
+            if !has_name {
+                return false;
+            }
+        }
+        true
+    }
+
     /// The rotation of the CA that is under way.
     #[must_use]
     pub fn rotation(&self) -> Option<&Rotation> {
@@ -466,12 +539,18 @@ impl Pki {
 }
 
 /// The admin certificate, then the server and peer certificate of each member.
-fn desired(members: &[Member], is_renewed: bool) -> Result<Vec<Desired>, PkiError> {
+fn desired(members: &[Member], peer_name: &PeerName, is_renewed: bool) -> Result<Vec<Desired>, PkiError> {
     let mut desired = vec![Desired::new(Kind::Admin, Vec::new())];
     for member in members {
         let names = names::of_member(member)?;
-        let kinds = [Kind::Server { member: member.name.clone() }, Kind::Peer { member: member.name.clone() }];
-        desired.extend(kinds.map(|kind| Desired { is_renewed, ..Desired::new(kind, names.clone()) }));
+        desired
+            .push(Desired { is_renewed, ..Desired::new(Kind::Server { member: member.name.clone() }, names.clone()) });
+        desired.push(Desired {
+            is_renewed,
+            common_name: peer_name.for_new_certificate(&member.name).to_owned(),
+            keeps_any_common_name: !matches!(peer_name, PeerName::Required(_)),
+            ..Desired::new(Kind::Peer { member: member.name.clone() }, names)
+        });
     }
     Ok(desired)
 }

@@ -9,6 +9,7 @@ use super::key::{Pair, SecretPem, generate_one};
 use super::kind::Kind;
 use super::leaf::{self, Desired};
 use super::passphrase::{Passphrase, PassphraseRequest};
+use super::peer_name::PEER_NAME;
 use super::pem;
 use super::replaced::note_replaced;
 use super::rotation::Stage;
@@ -110,6 +111,10 @@ pub(super) fn issue_with(
         None if name == "root" => return Err(PkiError::RootNotConfirmed),
         None => name.clone(),
     };
+    if common_name == PEER_NAME {
+        let problem = "only members may have it, since it opens the port for peers".to_owned();
+        return Err(PkiError::Invalid { subject: format!("the common name `{PEER_NAME}`"), problem });
+    }
     // Last, because the caller asks for the passphrase when this fails.
     if authority.key.is_none() {
         return Err(PkiError::NoPassphrase(PassphraseRequest { key: settings.ca_files().key, new: false }));

@@ -168,8 +168,9 @@ pub(super) fn revocation_list(
     let ca = parse(&authority.certificate)?;
     let key = authority.key.as_deref().ok_or("the CA key is encrypted")?;
     let entry = |serial: &String| {
-        let bytes =
-            data_encoding::HEXUPPER.decode(serial.as_bytes()).map_err(|_| format!("`{serial}` is no serial number"))?;
+        let bytes = data_encoding::HEXUPPER_PERMISSIVE
+            .decode(serial.as_bytes())
+            .map_err(|_| format!("`{serial}` is no serial number"))?;
         let serial_number = SerialNumber::from_slice(&bytes);
         Ok(RevokedCertParams { serial_number, revocation_time: now, reason_code: None, invalidity_date: None })
     };

@@ -3,6 +3,7 @@
 use super::authority::{Authority, parse};
 use super::kind::Kind;
 use super::names::Name;
+use super::peer_name::PEER_NAME;
 use super::validity::{self, expires_soon, format_time, period};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,6 +17,8 @@ use x509_parser::extensions::GeneralName;
 pub(super) struct Desired {
     pub(super) kind: Kind,
     pub(super) common_name: String,
+    /// Whether an existing certificate with another common name may stay.
+    pub(super) keeps_any_common_name: bool,
     pub(super) names: Vec<Name>,
     /// Whether the user wants a new one in any case.
     pub(super) is_renewed: bool,
@@ -25,10 +28,12 @@ impl Desired {
     /// Uses the default common name for `kind`.
     pub(super) fn new(kind: Kind, names: Vec<Name>) -> Self {
         let common_name = match &kind {
-            Kind::Server { member: name } | Kind::Peer { member: name } | Kind::Client { client: name } => name.clone(),
+            Kind::Server { member: name } | Kind::Client { client: name } => name.clone(),
+            Kind::Peer { .. } => PEER_NAME.to_owned(),
             Kind::Admin | Kind::Authority => "root".to_owned(),
         };
-        Self { kind, common_name, names, is_renewed: false }
+        let keeps_any_common_name = matches!(kind, Kind::Peer { .. });
+        Self { kind, common_name, keeps_any_common_name, names, is_renewed: false }
     }
 
     /// The files are `<stem>.pem` and `<stem>-key.pem`.
@@ -162,7 +167,7 @@ pub(super) fn outdated(leaf: &Leaf, desired: &Desired, renewal: Renewal) -> Opti
     let expected: BTreeSet<_> = desired.names.iter().collect();
     let problem = if !leaf.issued_by_ca {
         "another CA issued it".to_owned()
-    } else if leaf.common_name != desired.common_name {
+    } else if leaf.common_name != desired.common_name && !desired.keeps_any_common_name {
         format!("its common name is `{}`", leaf.common_name)
     } else if let Some(problem) = leaf.missing_usages(desired.is_server()) {
         problem

@@ -4,6 +4,8 @@
 //! issued NAME SERIAL     a client certificate
 //! expires SERIAL TIME    its end, in seconds since the epoch
 //! endpoints NAME KIND TIME URL...   what `connect KIND` has given a client at that millisecond; no URL if the client is gone
+//! member NAME SERIAL     a certificate that a member has had
+//! leaving NAME ADDRESS ROTATIONS SERIAL   a certificate of a member whose removal has begun, after so many rotations; `-` if unknown
 //! begun ID DIGEST        a rotation to the CA file with this SHA-256
 //! finished ID
 //! aborted ID
@@ -19,6 +21,7 @@ use super::endpoints::{EndpointsLine, list_lines_of_folder};
 use super::error::PkiError;
 use super::folder::Folder;
 use super::former::digest;
+use super::member_record::{LeavingCertificate, is_member_name, is_serial};
 use super::replaced::{REPLACED, serial_in};
 use super::rotation::{Rotation, Stage};
 use super::settings::Settings;
@@ -27,7 +30,7 @@ use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Record(BTreeSet<String>);
+pub struct Record(pub(super) BTreeSet<String>);
 
 impl Record {
     /// All client certificates that the PKI folder has or had.
@@ -56,12 +59,9 @@ impl Record {
         let is_hexadecimal = |word: &str| word.len() <= 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_digest = |word: &str| word.len() == 64 && is_hexadecimal(word);
         let is_valid = match line.split(' ').collect::<Vec<_>>()[..] {
-            ["issued", name, serial] => {
-                name.parse::<ClientName>().is_ok()
-                    && !serial.is_empty()
-                    && serial.len() % 2 == 0
-                    && is_hexadecimal(serial)
-            }
+            ["issued", name, serial] => name.parse::<ClientName>().is_ok() && is_serial(serial),
+            ["member", name, serial] => is_member_name(name) && is_serial(serial),
+            ["leaving", ..] => LeavingCertificate::parse(line).is_some(),
             ["expires", serial, time] => is_hexadecimal(serial) && time.parse::<i64>().is_ok(),
             ["endpoints", ..] => EndpointsLine::parse(line).is_some(),
             ["begun", id, digest] => is_digest(id) && is_digest(digest),
@@ -79,14 +79,15 @@ impl Record {
         self
     }
 
-    /// Merges the records of several hosts. An expiry or new endpoints can lift a refusal, so such a line counts only if most of
-    /// the hosts with a record have it. One host cannot spread a false one.
+    /// Merges the records of several hosts. An expiry or new endpoints can lift a refusal, and a removal revokes a member's
+    /// certificates. So such a line counts only if most of the hosts with a record have it. One host cannot spread a false one.
     #[must_use]
     pub fn agreed_by(hosts: &[&Self]) -> Self {
         let record_count = hosts.iter().filter(|record| !record.0.is_empty()).count();
         let mut agreed = Self::default();
         for line in hosts.iter().flat_map(|record| &record.0) {
-            let needs_majority = line.starts_with("expires ") || line.starts_with("endpoints ");
+            let needs_majority =
+                ["expires ", "endpoints ", "member ", "leaving "].iter().any(|kind| line.starts_with(kind));
             let witness_count = hosts.iter().filter(|record| record.0.contains(line)).count();
             if !needs_majority || 2 * witness_count > record_count {
                 agreed.0.insert(line.clone());
@@ -175,7 +176,7 @@ impl Record {
         self.0.difference(&other.0).flat_map(|line| [line, "\n"]).collect()
     }
 
-    fn after<'a>(&'a self, start: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(super) fn after<'a>(&'a self, start: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter_map(move |line| line.strip_prefix(start)?.strip_prefix(' '))
     }
 
@@ -184,7 +185,7 @@ impl Record {
         self.after("begun").filter_map(|rest| rest.split_once(' '))
     }
 
-    fn open(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(super) fn open(&self) -> impl Iterator<Item = (&str, &str)> {
         self.rotations().filter(|(id, _)| !self.is_aborted(id) && !self.0.contains(&format!("finished {id}")))
     }
 

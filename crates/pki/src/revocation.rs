@@ -1,5 +1,6 @@
-//! Revoked client certificates.
+//! Revoked certificates.
 
+use super::authority::Authority;
 use super::client::{ClientCertificate, ClientRequest, client_names, issue_client};
 use super::client_name::ClientName;
 use super::connected::Connected;
@@ -59,9 +60,32 @@ impl Revocations {
         if authority.key.is_none() {
             return Err(PkiError::NoPassphrase(PassphraseRequest { key: issuer.ca_files().key, new: false }));
         }
-        let der = revocation_list(&authority, &serials, now)
+        Self::signed_by(&authority, serials, now)
+    }
+
+    pub(super) fn signed_by(
+        authority: &Authority,
+        serials: BTreeSet<String>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
+        let der = revocation_list(authority, &serials, now)
             .map_err(|reason| PkiError::Failed { action: "sign the revocation list".to_owned(), reason })?;
         Ok(Self { der, serials })
+    }
+
+    /// Signs a list with these revocations and further ones. Nothing is written.
+    ///
+    /// # Errors
+    /// If the CA key is not available.
+    pub fn extended(
+        &self,
+        serials: &BTreeSet<String>,
+        settings: &Settings,
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
+        let now = in_seconds(now);
+        Self::signed_by(&settings.issuing()?.signer(passphrase, now)?, &self.serials | serials, now)
     }
 
     pub(super) fn write(&self, folder: &Folder) -> Result<(), PkiError> {
@@ -90,6 +114,42 @@ pub(super) fn add(
     }
     issuer.fetch_ca_key()?;
     Revocations::signed(&known | serials, issuer, passphrase, now)?.write(folder)
+}
+
+/// Checks that this machine can sign. That runs the command for the CA key, if the inventory has one.
+///
+/// # Errors
+/// If the CA key is not available, or its passphrase is missing or wrong.
+pub fn require_signing_key(
+    settings: &Settings,
+    passphrase: Option<&Passphrase>,
+    now: OffsetDateTime,
+) -> Result<(), PkiError> {
+    let issuer = settings.issuing()?;
+    if issuer.is_without_ca_key() {
+        return Err(PkiError::NoCaKey(settings.dir.clone()));
+    }
+    issuer.signer(passphrase, in_seconds(now)).map(drop)
+}
+
+/// Writes `list` into the folder, and deletes the folder's certificates and keys of these `members` that it revokes.
+///
+/// # Errors
+/// If the folder cannot be read or written.
+pub fn store_revocations_of_members(
+    settings: &Settings,
+    list: &Revocations,
+    members: &[String],
+) -> Result<(), PkiError> {
+    let folder = Folder::open(&settings.dir)?;
+    folder.create_if_missing()?;
+    list.write(&folder)?;
+    for stem in members.iter().flat_map(|member| [format!("{member}-server"), format!("{member}-peer")]) {
+        if folder.read(&format!("{stem}.pem"))?.is_some_and(|certificate| list.has(&certificate)) {
+            folder.remove_pair(&stem)?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the folder's list has this client's certificate.

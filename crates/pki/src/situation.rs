@@ -2,6 +2,7 @@
 
 use super::key::Pair;
 use super::kind::Kind;
+use super::peer_name::PeerName;
 use super::revocation::Revocations;
 use std::collections::BTreeMap;
 
@@ -18,6 +19,9 @@ pub struct Situation {
     pub is_dry_run: bool,
     /// For a plan, which signs nothing: the members' CA file. It takes the place of a CA that this machine lacks.
     pub stand_in_ca: Option<String>,
+    pub peer_name: PeerName,
+    /// Whether members are to get a revocation list, even if nothing is revoked.
+    pub needs_list: bool,
 }
 
 /// What a member's host has.
@@ -35,6 +39,8 @@ pub struct HeldCertificates {
     pub ca: String,
     pub server: String,
     pub peer: String,
+    /// The value of `peer-cert-allowed-cn` in the member's active files.
+    pub allowed_peer_names: Option<String>,
     /// Whether the files and their keys are as etcd-ha has written them.
     pub are_unaltered: bool,
     /// Whether the user's `--limit` lets the run change the host.

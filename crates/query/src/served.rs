@@ -4,6 +4,7 @@ use diagnosis::certificates::{PortReport, Served};
 use etcd::api::{Admission, CallError};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError, certificate_names};
+use model::desired::served::filters_peer_names;
 use model::inventory::{ClientCertificates, Host, PeerScheme};
 use pki::{Inspector, Role};
 use rpc::Access;
@@ -27,7 +28,8 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
     });
     let reports = ports.filter(|(host, role, _)| has_our_ca(host, *role)).map(|(host, role, port)| async move {
         // A peer port accepts a member's certificate only from that member's host, and logs any other attempt as a peer's fault.
-        let access = Some(access).filter(|_| role == Role::Client || !is_of_member);
+        let may_present_certificate = role == Role::Client || (!is_of_member && admits_any_name(fleet, host).await);
+        let access = if may_present_certificate { Some(access) } else { None };
         let (mut port, mut tried) = (port, handshakes(fleet, host, port, access).await);
         if matches!(tried, Err(CallError::Tcp(_))) {
             let running = fleet.clients.observe_endpoints(host).await;
@@ -52,6 +54,12 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
         Ok::<_, TaskError>(PortReport { host: host.name.clone(), role, port, outcome })
     });
     join_all(reports).await.into_iter().collect()
+}
+
+/// Whether the member's peer port is known to accept a certificate with any name. With `--direct`, no host is observed.
+async fn admits_any_name(fleet: &Fleet, host: &Host) -> bool {
+    // If the host cannot be reached, the handshake that follows reports why.
+    !fleet.options.direct && fleet.facts(host).await.is_ok_and(|facts| !filters_peer_names(&facts))
 }
 
 /// Whether a port has TLS with the CA of the PKI folder.

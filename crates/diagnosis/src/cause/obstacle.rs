@@ -127,7 +127,9 @@ pub enum Obstacle {
     OtherCa { host: String, since: String, folder: RightFolder },
     #[error("the PKI folder is missing or has no CA, but the member on `{host}` trusts one already{since}")]
     MissingCa { host: String, since: String, folder: Box<RightFolder> },
-    #[error("its last change was to the CA or the revoked certificates, which a rollback does not undo")]
+    #[error(
+        "its last change was to the CA, the revoked certificates or the name that peers need, which a rollback does not undo"
+    )]
     TrustChanged,
     #[error("another PKI folder has begun a rotation{since}")]
     OtherRotation { since: String },

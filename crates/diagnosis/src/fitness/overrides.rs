@@ -1,10 +1,9 @@
 //! Options that a drop-in of the unit overrides. No restart would give them to etcd.
 
 use super::objection::{Objection, Subject};
-use etcd::identity::ClusterId;
 use etcd::options::Options;
 use model::cluster::HostNode;
-use model::desired::config::{environment, settings_in, values, with_revocations};
+use model::desired::config::{comparable_environment, settings_in, values};
 use model::desired::next_record::Occasion;
 use model::desired::served::present_options;
 use model::host::{HostFacts, OverriddenOption};
@@ -26,9 +25,7 @@ pub fn find_overridden_options(host: &Host, facts: &HostFacts, version: &Version
 }
 
 fn options_of_entry(host: &Host, facts: &HostFacts, version: &Version) -> Options {
-    // The cluster's name and ID are no options of etcd.
-    let text = environment(host, facts, version, "", ClusterId(0));
-    values(&with_revocations(text, host, !facts.tls.revoked.is_empty()))
+    values(&comparable_environment(host, facts, version))
 }
 
 /// Objects to the overrides that a start with `next_options` would bring about: the option gets a new value in our files, or the

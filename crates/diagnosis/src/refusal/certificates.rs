@@ -26,6 +26,13 @@ pub enum CertificateObstacle {
         "etcd's authentication hides the member list, the alarms and the data, so it is unknown which members would join, leave or restart"
     )]
     PlanNeedsLogin,
+    #[error(
+        "each client's certificate would also open the port for peers, where etcd checks no rights: both ports have one CA, and the \
+         members' certificates share no common name that clients lack"
+    )]
+    OpenPeerPort,
+    #[error("the members accept only peers with the common name `{name}`, which `{path}` on `{host}` lacks")]
+    PeerLacksName { host: String, path: String, name: String },
     #[error("the members cannot restart one at a time: {why}")]
     NeedsOutage { why: String },
     #[error("the member on `{host}` asks clients for no certificate")]
@@ -84,6 +91,14 @@ impl From<CertificateObstacle> for Refusal {
                     "give each client the files of `etcd-ha certs issue -i {file} --name NAME`, with `--cn` if its common name is \
                      another or none; `--cut-off-clients` goes on nevertheless"
                 ),
+            ),
+            CertificateObstacle::OpenPeerPort => refusal
+                .text(Also, "give all members' certificates one common name")
+                .text(OrElse, "set `peer-cert-allowed-hostname` in `etcd.settings` to a name that all of them have, and no client")
+                .text(OrElse, "accept the risk with `tls: { accept_open_peer_port: true }`"),
+            CertificateObstacle::PeerLacksName { .. } => refusal.text(Also, "order a certificate with that name").text(
+                OrElse,
+                "deploy with `tls: { accept_open_peer_port: true }`, after which the members accept any name",
             ),
             CertificateObstacle::PlanNeedsLogin => refusal.text(
                 Also,

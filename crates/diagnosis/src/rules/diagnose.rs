@@ -2,8 +2,8 @@
 
 use super::adopted_units::replace_unsafe_starts;
 use super::{
-    access, addresses, adopted_certificates, alarms, clients, credentials, data, host, journals, links, logged,
-    member_list, misplaced, notices, pods, ports, process, quorum, root_causes, upkeep,
+    access, addresses, admission, adopted_certificates, alarms, clients, credentials, data, host, journals, links,
+    logged, member_list, misplaced, notices, pods, ports, process, quorum, root_causes, upkeep,
 };
 use crate::cause::Cause;
 use crate::finding::{Finding, Severity};
@@ -40,6 +40,7 @@ pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
     findings.extend(clients::findings(observation));
     findings.extend(links::report_closed_client_ports(observation));
     findings.extend(notices::findings(observation));
+    findings.extend(admission::list_notices(observation));
     findings.extend(pods::list_notices(observation));
     findings.extend(upkeep::findings(observation));
     findings.sort_by_key(|finding| finding.severity);

@@ -2,6 +2,7 @@
 
 mod access;
 mod addresses;
+mod admission;
 mod adopted_certificates;
 mod adopted_units;
 mod alarms;

@@ -1,5 +1,6 @@
 //! Connects from one host to a port of another, and tests whether large packets pass.
 
+use super::credentials::ProbeCredentials;
 use crate::fleet::Fleet;
 use crate::host::Script;
 use common::error::line;
@@ -125,13 +126,14 @@ pub(super) async fn state_of_path_to_member(
     from: &Host,
     to: &Host,
     port: Port,
-    access: Option<&Access>,
+    credentials: &ProbeCredentials,
 ) -> PortState {
+    let access = credentials.for_call(from, port);
     if answers_large_request(stream, to, access).await {
         return PortState::Open;
     }
     // A member that hangs does not answer its own host either. Its silence is no fault of the network.
-    let answers_own_host = answers_on_new_connection(fleet, to, to, port, access).await;
+    let answers_own_host = answers_on_new_connection(fleet, to, to, port, credentials.for_call(to, port)).await;
     if !answers_own_host {
         return PortState::Open;
     }

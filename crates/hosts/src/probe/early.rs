@@ -3,6 +3,7 @@
 //! Only successes are kept. For everything else, the usual probe follows, and finds the reason.
 
 use super::attempts::answers_large_request;
+use super::credentials::ProbeCredentials;
 use crate::fleet::Fleet;
 use diagnosis::probes::Port;
 use futures::future::join_all;
@@ -55,12 +56,17 @@ pub(crate) async fn probe_ports_early(fleet: &Fleet) {
     if far_hosts.is_empty() || !hosts.iter().all(demands_client_certificates) {
         return;
     }
-    let access = fleet.credentials.get_for_peer_ports().await;
+    // The hosts' options tell which certificate opens their peer ports.
+    fleet.facts_cache.observe_all().await;
+    let credentials = ProbeCredentials::load(fleet).await;
     let mut probes = Vec::new();
     for from in far_hosts {
         for to in hosts.iter().filter(|to| to.name != from.name) {
             for port in [Port::Peer, Port::Client] {
-                probes.push(timeout(PROBE_LIMIT, find_open_path(fleet, from, to, port, access.as_ref())));
+                probes.push(timeout(
+                    PROBE_LIMIT,
+                    find_open_path(fleet, from, to, port, credentials.for_call(from, port)),
+                ));
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod attempts;
 mod client_ports;
+mod credentials;
 mod early;
 mod latency;
 mod names;

@@ -4,6 +4,7 @@
 //! connections (`direct-tcpip`), so nothing is installed.
 
 use super::attempts::{PAUSE, connect, state_of_listener, state_of_path_to_member};
+use super::credentials::ProbeCredentials;
 use super::early::{NetworkPath, take_open_paths};
 use super::latency;
 use crate::fleet::Fleet;
@@ -122,8 +123,7 @@ async fn probe_with_cached_facts(
         (PortProbe { from: to, to, port, state }, listener)
     });
     let listeners = join_all(listeners).await;
-    let access = fleet.credentials.get_for_peer_ports().await;
-    let access = access.as_ref();
+    let credentials = &ProbeCredentials::load(fleet).await;
     let open_paths = &take_open_paths(fleet).await;
     let attempts =
         listeners.iter().filter(|(probe, _)| probe.state == PortState::Open).flat_map(|(probe, listener)| {
@@ -139,7 +139,9 @@ async fn probe_with_cached_facts(
                     Ok(stream) if echoes => state_of_listener(stream).await,
                     // A member answers no client until it is ready, so a request would only run into its time limit.
                     Ok(_) if port == Port::Client && is_starting(fleet, hosts[to]).await => PortState::Open,
-                    Ok(stream) => state_of_path_to_member(stream, fleet, hosts[from], hosts[to], port, access).await,
+                    Ok(stream) => {
+                        state_of_path_to_member(stream, fleet, hosts[from], hosts[to], port, credentials).await
+                    }
                     Err(state) => state,
                 };
                 PortProbe { from, to, port, state }

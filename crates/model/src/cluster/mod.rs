@@ -15,7 +15,7 @@ mod state;
 mod versions;
 
 pub use access::trust::ExpiredCa;
-pub use access::{endpoints, firewall, handshakes};
+pub use access::{certificate_checks, endpoints, firewall, former_members, handshakes};
 pub use changes::after::after;
 pub use changes::change::{Change, Risk};
 pub use changes::foreseen::Foreseen;

@@ -292,6 +292,7 @@ impl Scene {
                 wals: Fact::requested(needs.snapshots, "snapshots", self.wals.clone()),
                 frozen_pki: false,
                 client_names: Vec::new(),
+                client_common_names: Default::default(),
                 password_problem: None,
                 member_certificates: self.member_certificates.clone(),
                 backup_search: Some(self.backup_search.clone()),

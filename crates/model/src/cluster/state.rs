@@ -89,6 +89,8 @@ pub struct Local<'a> {
     pub rotation: Option<pki::Stage>,
     /// The names of the clients whose certificates the PKI folder has.
     pub client_names: Vec<String>,
+    /// The common names of the declared clients, and of those in the PKI folder. Only read if a host has certificates from elsewhere.
+    pub client_common_names: BTreeSet<String>,
     /// Why the inventory's `auth.password` cannot be read.
     pub password_problem: Option<String>,
     /// The members' certificates in the PKI folder. They are only read while no host has data.

@@ -1,9 +1,10 @@
 //! The certificates, keys and revocation list that a member should have.
 
-use super::config::REVOCATIONS;
+use super::certificate_checks::ALLOWED_PEER_NAMES;
+use super::config::{REVOCATIONS, values};
 use super::sha256::sha256;
 use crate::host::{FileKind, FileState, Generation, HostFacts, Installation, USER};
-use crate::inventory::Host;
+use crate::inventory::{CertificateChecks, Host};
 use pki::{HeldCertificates, Holding, MemberCertificates, Pki, Rotation};
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
@@ -41,8 +42,13 @@ impl CertificateFile {
         if !host.tls.has_certificates() {
             return Some(Vec::new());
         }
+        let reads_list = CertificateChecks::of_entry(host, facts).is_some_and(|checks| checks.revocation_list);
         if let Some(list) = &host.kept_certificates {
-            return Self::list_kept(host, facts, list);
+            let revokes_anything = pki::revoked_serials(list).is_some_and(|serials| !serials.is_empty());
+            if revokes_anything || (reads_list && facts.tls.revocation_list.is_empty()) {
+                return Self::list_kept(host, facts, list);
+            }
+            return Self::list_kept(host, facts, &facts.tls.revocation_list);
         }
         let from_elsewhere = || Self::list_managed_elsewhere(host, facts);
         let issued = || Self::list_chosen(host, facts, pki.member(&host.name)?);
@@ -67,7 +73,10 @@ impl CertificateFile {
         // Two copies of the PKI folder may have signed the same list, and another signature is no reason for a restart.
         let has_same_list = facts.tls.revoked == pki.revocations().serials && !facts.tls.revocation_list.is_empty();
         let list = if has_same_list { &facts.tls.revocation_list } else { &pki.revocations().der };
-        files.extend((!list.is_empty()).then(|| Self::new(REVOCATIONS, list)));
+        let has_list = has_same_list || pki.has_list();
+        if has_list && (reads_list || !pki.revocations().serials.is_empty()) {
+            files.push(Self::new(REVOCATIONS, list));
+        }
         Some(files)
     }
 
@@ -152,6 +161,11 @@ impl CertificateFile {
         self.name.ends_with("ca.pem")
     }
 
+    #[must_use]
+    pub fn is_revocation_list(&self) -> bool {
+        self.name == REVOCATIONS
+    }
+
     /// The file with the CA certificates that the member trusts.
     #[must_use]
     pub fn of_ca(pki: &Pki) -> Self {
@@ -199,13 +213,18 @@ pub fn describe_holding(host: &Host, facts: &HostFacts) -> Holding {
         ca: text_of("ca"),
         server: text_of("server"),
         peer: text_of("peer"),
+        allowed_peer_names: facts
+            .config
+            .environment
+            .as_deref()
+            .and_then(|text| values(text).remove(ALLOWED_PEER_NAMES)),
         are_unaltered: is_as_staged(facts),
         may_change: true,
     })
 }
 
 /// Whether nobody has changed the active certificates and keys, as the generation's name shows.
-fn is_as_staged(facts: &HostFacts) -> bool {
+pub(super) fn is_as_staged(facts: &HostFacts) -> bool {
     let names = ["ca.pem"].into_iter().chain(LEAVES).chain([REVOCATIONS]);
     let digests = names.filter_map(|name| facts.generation()?.sha256(&format!("ssl/{name}")));
     let suffix = name_suffix(digests, facts.config.environment.as_deref().unwrap_or_default());

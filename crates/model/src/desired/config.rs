@@ -1,8 +1,9 @@
 //! A member's environment file, and the digest that identifies it and the unit.
 
+use super::certificate_checks::ALLOWED_PEER_NAMES;
 use super::former::former_names;
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
-use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme};
+use crate::inventory::{CertificateChecks, ClientCertificates, ClientSchemes, Host, PeerScheme};
 use etcd::api::{FENCE_ADDRESS, MemberAddress, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{environment_name, option_name};
@@ -262,17 +263,29 @@ pub(super) const REVOCATIONS: &str = "crl.der";
 /// The options with which a member refuses revoked certificates. The port for peers would accept a client's, too.
 pub const REVOCATION_OPTIONS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
 
-/// An environment file with those options, if anything `is_revoked`.
+/// Adds the options for these checks to an environment file.
 #[must_use]
-pub fn with_revocations(environment: String, host: &Host, is_revoked: bool) -> String {
-    if !is_revoked {
-        return environment;
-    }
+pub fn with_checks(environment: &str, host: &Host, checks: &CertificateChecks) -> String {
+    let mut head = MARK.to_owned();
     let file = quoted(&HostLayout::of(host).certificate(REVOCATIONS));
     let ports = REVOCATION_OPTIONS.into_iter().zip([host.tls.serves_https(), host.tls.has_peer_certificate()]);
-    let lines =
-        ports.filter(|(_, has_tls)| *has_tls).map(|(option, _)| format!("\n{}={file}", environment_name(option)));
-    environment.replacen(MARK, &[MARK.to_owned()].into_iter().chain(lines).collect::<String>(), 1)
+    for (option, has_tls) in ports {
+        if checks.revocation_list && has_tls {
+            let _ = write!(head, "\n{}={file}", environment_name(option));
+        }
+    }
+    if let Some(name) = &checks.peer_name {
+        let _ = write!(head, "\n{}={}", environment_name(ALLOWED_PEER_NAMES), quoted(name));
+    }
+    environment.replacen(MARK, &head, 1)
+}
+
+/// The environment file for `host` with the checks that its member keeps, in order to compare its options with the present ones.
+#[must_use]
+pub fn comparable_environment(host: &Host, facts: &HostFacts, version: &Version) -> String {
+    // The cluster's name and ID are no options of etcd.
+    let text = environment(host, facts, version, "", ClusterId(0));
+    with_checks(&text, host, &CertificateChecks::of_entry(host, facts).unwrap_or_default())
 }
 
 /// An environment file with the options of a member that others have started. No unit reads it.
@@ -397,7 +410,7 @@ pub fn additional<'a>(
 }
 
 /// A digest of everything that a process depends on: binary, configuration, unit and CA. It does not include the other
-/// certificates, since etcd reads them at each handshake.
+/// certificates and the revocation list, since etcd reads them at each handshake.
 #[must_use]
 pub fn digest(archive_sha256: &str, environment: &str, unit: &str, ca_pem: &str) -> String {
     let mut hash = Sha256::new();

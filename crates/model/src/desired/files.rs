@@ -1,12 +1,12 @@
 //! The files that a host should have: a pure function of the inventory, the PKI, the release and the cluster's ID.
 
-use super::certificates::{CertificateFile, name_suffix};
+use super::certificates::{CertificateFile, is_as_staged, name_suffix};
 use super::config::{self, REVOCATIONS};
 use super::membership::{Membership, join_file};
 use super::sha256::sha256;
 use super::unit::unit_on;
-use crate::host::{FileKind, FileState, Generation, HostFacts};
-use crate::inventory::{Host, Inventory};
+use crate::host::{FileKind, FileState, Generation, HostFacts, digest_of};
+use crate::inventory::{CertificateChecks, CheckGoal, Host, Inventory};
 use common::release::Archive;
 use etcd::api::Listed;
 use pki::Pki;
@@ -41,6 +41,9 @@ impl Desired {
         archive: Archive,
         now: OffsetDateTime,
     ) -> Option<Self> {
+        let checks = CertificateChecks::of_entry(host, facts);
+        let checks = checks.unwrap_or_else(|| CertificateChecks::of_new_cluster(inventory, host, pki));
+        let host = &Host { check_goal: CheckGoal::Exactly(checks), ..host.clone() };
         let certificates = CertificateFile::all(host, facts, pki, now)?;
         Some(Self::with_certificates(inventory, host, facts, membership, archive, certificates))
     }
@@ -55,17 +58,20 @@ impl Desired {
         archive: Archive,
         certificates: Vec<CertificateFile>,
     ) -> Self {
-        // etcd reads a new revocation list at once, but only a restart closes the connections of a revoked client.
-        let trust = certificates.iter().filter_map(|file| match &file.source {
-            None if file.is_ca() => str::from_utf8(&file.content).ok(),
-            _ => (file.is_ca() || file.name == REVOCATIONS).then_some(file.sha256.as_str()),
+        let trust = certificates.iter().filter(|file| file.is_ca()).filter_map(|file| match &file.source {
+            None => str::from_utf8(&file.content).ok(),
+            Some(_) => Some(file.sha256.as_str()),
         });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
-        let has_revocations = certificates.iter().any(|file| file.name == REVOCATIONS);
-        let environment = config::with_revocations(environment, host, has_revocations);
+        let mut checks = CertificateChecks::of_entry(host, facts).unwrap_or_default();
+        checks.revocation_list = certificates.iter().any(|file| file.name == REVOCATIONS);
+        let environment = config::with_checks(&environment, host, &checks);
         let unit = unit_on(host, facts);
-        let digest = config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>());
+        let digest = match find_digest_to_keep(facts, &archive, &environment, &unit, &certificates) {
+            Some(digest) => digest.to_owned(),
+            None => config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>()),
+        };
         let environment = config::with_digest(&environment, &digest);
         let suffix = name_suffix(certificates.iter().map(|file| file.sha256.as_str()), &environment);
         Self {
@@ -156,4 +162,26 @@ impl Desired {
     pub fn has_ca(&self, generation: &Generation) -> bool {
         self.certificates.iter().filter(|file| file.is_ca()).all(|file| file.is_in(generation))
     }
+}
+
+/// Returns the digest of the active files, if they have a revocation list and all that a process depends on stays the same. In layout
+/// 2, that digest also covers the list. Computing it anew would restart the member for nothing.
+fn find_digest_to_keep<'f>(
+    facts: &'f HostFacts,
+    archive: &Archive,
+    environment: &str,
+    unit: &str,
+    certificates: &[CertificateFile],
+) -> Option<&'f str> {
+    if facts.tls.revoked.is_empty() {
+        return None;
+    }
+    let active = facts.generation()?;
+    let digest = digest_of(facts.config.active.as_ref()?);
+    let has_same_release = facts.releases.get(active.release()?)?.archive_sha256 == archive.sha256;
+    let has_same_options = *facts.config.environment.as_ref()? == config::with_digest(environment, digest);
+    let has_same_unit = active.sha256("etcd.service")? == sha256(unit);
+    let has_same_cas = certificates.iter().filter(|file| file.is_ca()).all(|file| file.is_in(active));
+    let is_same = has_same_release && has_same_options && has_same_unit && has_same_cas;
+    if is_same && is_as_staged(facts) { Some(digest) } else { None }
 }

@@ -1,6 +1,7 @@
 //! What the hosts should have: their files, and the versions on the upgrade path.
 
 mod backup_job;
+pub mod certificate_checks;
 mod certificates;
 pub mod config;
 pub mod deployed;

@@ -1,5 +1,6 @@
 //! The protocols that a member serves with its present options.
 
+use super::certificate_checks::PEER_NAME_OPTIONS;
 use super::config::values;
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme, Tls};
@@ -13,6 +14,12 @@ pub fn present_options(facts: &HostFacts) -> Option<Options> {
     let Some(variables) = facts.process_variables() else { return facts.config.environment.as_deref().map(values) };
     let pairs = variables.iter().filter_map(|line| line.split_once('='));
     Some(pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect())
+}
+
+/// Whether the member's peer port accepts only certificates with certain names.
+#[must_use]
+pub fn filters_peer_names(facts: &HostFacts) -> bool {
+    present_options(facts).is_some_and(|options| PEER_NAME_OPTIONS.iter().any(|option| options.contains_key(*option)))
 }
 
 /// The URLs in an option.

@@ -109,6 +109,12 @@ impl HostFacts {
         Some(before)
     }
 
+    /// Whether the host has kept the data from before its last restore.
+    #[must_use]
+    pub fn can_undo_restore(&self) -> bool {
+        self.restores.last.as_ref().is_some_and(|restore| restore.has_old)
+    }
+
     /// Whether the member accepts a certificate that another member's list has revoked.
     #[must_use]
     pub fn lacks_revocations_of(&self, other: &Self) -> bool {

@@ -12,7 +12,8 @@
 //! /etc/etcd/{etcd.conf,ssl}   link into `active`
 //! ```
 //!
-//! This is layout 2. An observation shows a host with layout 1 as if it had generations (`layout1.sh`), and the first script that
+//! This is layout 3. Layout 2 has the same files, but its programs would issue peer certificates without the name that members require.
+//! An observation shows a host with layout 1 as if it had generations (`layout1.sh`), and the first script that
 //! changes its member creates them.
 
 use crate::inventory::{CertificateFiles, Host, Paths};
@@ -23,7 +24,7 @@ pub const MARK: &str = "# Written by etcd-ha; changes made here are undone by th
 /// The same in layout 1.
 pub const LAYOUT1_MARK: &str = "# Written by etcd-ha; changes made here are taken back by the next deploy.";
 /// The layout that this program writes.
-pub const LAYOUT: StoredFormat = StoredFormat { name: "a host layout", version: 2 };
+pub const LAYOUT: StoredFormat = StoredFormat { name: "a host layout", version: 3 };
 /// The unit of a member, unless the inventory's `service` says otherwise.
 pub const UNIT: &str = "etcd.service";
 /// The system user of etcd.

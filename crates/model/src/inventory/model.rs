@@ -1,7 +1,7 @@
 //! The checked inventory, with every default filled in.
 
 use super::backup::BackupSettings;
-use super::tls::Tls;
+use super::tls::{CheckGoal, Tls};
 use etcd::identity::ClusterId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,8 @@ pub struct Inventory {
     pub digests: BTreeMap<semver::Version, BTreeMap<common::release::Arch, String>>,
     pub pki: pki::Settings,
     pub confirm: Confirm,
+    /// Whether the user accepts that the peer port admits clients, with certificates that etcd-ha does not issue.
+    pub accepts_open_peer_port: bool,
     pub firewall: Firewall,
     pub client_networks: Option<ClientNetworks>,
     pub backup: BackupSettings,
@@ -117,6 +119,7 @@ pub struct Host {
     pub kept_unit: Option<String>,
     /// If the member keeps its CA file and certificates in a pass, since the PKI folder does not fit them: its revocation list.
     pub kept_certificates: Option<Vec<u8>>,
+    pub check_goal: CheckGoal,
     /// Names that the member's certificates get in a pass, before the member uses them.
     pub coming_names: Vec<String>,
     /// Those of its names that come from the host, and not from the user. A certificate gets them only if an earlier one had them.

@@ -113,6 +113,8 @@ pub(super) struct Tls {
     pub(super) peers: Field<PeerScheme>,
     /// `identify`: clients need a certificate, whose common name is their user. `require`: the name does not count. `ignore`: they need none. Default: identify.
     pub(super) client_certificates: Field<ClientCertificates>,
+    /// With `hosts.certificates`: accept that a client's certificate also opens the port for peers, where etcd checks no rights. Default: false.
+    pub(super) accept_open_peer_port: Field<bool>,
 }
 
 /// A cluster that others have set up.

@@ -60,6 +60,13 @@ impl Run {
         *self = Self { changes, touched, founded, passes, versions, plan, ..next };
     }
 
+    /// Drops the failures of the last pass, which have been reported, so that they do not decide the exit status.
+    pub(crate) fn forgive_failures(&mut self) {
+        self.failures.clear();
+        self.stopped_in = None;
+        self.plays_left = 0;
+    }
+
     /// The exit status of the most serious failure.
     #[must_use]
     pub fn exit(&self) -> ExitStatus {

@@ -10,6 +10,7 @@ use self::checks::{
 };
 use self::recorded_clients::{has_unrecorded_clients, protect_clients_of_other_folders};
 use self::rollout::{Rollout, build_rollout_inventory, plan_pki_change_or_rollout, plan_rollout};
+pub(super) use self::rollout::{build_inventory_as_deployed, do_all_members_read_list};
 use self::rotation::{
     announce_outage_of_rotation, plan_abort_of_rotation, plan_finish_of_rotation, plan_start_of_rotation,
     skip_unremovable_dead_members,

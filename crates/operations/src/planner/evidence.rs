@@ -67,6 +67,8 @@ pub struct Evidence {
     pub auth: Option<Option<Auth>>,
     /// etcd's users before the run, if a member serves.
     pub users: Option<Option<model::users::UserSurvey>>,
+    /// Whether this machine can sign with the CA key, or why not.
+    pub ca_key: Option<Result<(), String>>,
     /// The keys to write, if the backup has any of those that are wanted.
     pub put_back: Option<Option<Arc<PutBack>>>,
     /// The result of each search for keys in etcd's v2 store, by the host and the folder of [`Need::V2KeysOn`].

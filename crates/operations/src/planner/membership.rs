@@ -1,6 +1,7 @@
 //! The passes in which members leave, join, or move to another host.
 
 mod absent_voters;
+pub(super) mod former_keys;
 mod remove;
 mod replace;
 
@@ -13,7 +14,7 @@ use super::evidence::{Evidence, Halt};
 use super::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
 use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
-use super::take_over::{has_agreed_to_takeover, plan_remaining_takeover};
+use super::take_over::{any_member_awaits_takeover, has_agreed_to_takeover, plan_remaining_takeover};
 use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request, TakeOver};
 use common::error::ExitStatus;
@@ -82,6 +83,10 @@ fn plan_takeover_after_member_change(
     evidence: &Evidence,
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
+    // The planner is also called again to revoke the certificates of the member that has left.
+    if !has_agreed_to_takeover(request.take_over, evidence) || !any_member_awaits_takeover(cluster) {
+        return Ok(Vec::new());
+    }
     if let Some(obstacle) = describe_obstacle_to_restarts(cluster) {
         let prevented_work = format!("the other members are not taken over: {obstacle}");
         return Ok(vec![plan_report_of_prevented_work(&request.inventory, cluster, prevented_work)]);

@@ -8,6 +8,7 @@
 
 mod absent_hosts;
 mod as_running;
+mod certificate_checks;
 mod certificates;
 mod closing;
 pub(crate) mod copies;

@@ -1,6 +1,7 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
 use super::absent_hosts::{adapt_passes_to_absent_hosts, advise_replacement_instead_of_restore, note_unreached_hosts};
+use super::certificate_checks::plan_certificate_checks;
 use super::certificates::plan_certificates;
 use super::copies::advise_put_back_before_undo;
 use super::deploy::completion::complete_deploy_passes;
@@ -17,6 +18,7 @@ use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cl
 use super::guards::found_certificates::reissue_lost_certificates;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
 use super::maintain::plan_maintenance;
+use super::membership::former_keys::end_keys_of_former_members;
 use super::membership::{plan_remove, plan_replace};
 use super::pass::Pass;
 use super::pods::{adapt_passes_to_pods, plan_deploy_of_backup_job};
@@ -127,6 +129,8 @@ fn plan_request(
     withhold_refused_password(cluster, &mut passes);
     keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
     adapt_passes_to_absent_hosts(request, cluster, evidence, &mut passes)?;
+    plan_certificate_checks(request, cluster, evidence, &mut passes, remarks)?;
+    end_keys_of_former_members(request, cluster, evidence, &mut passes, remarks)?;
     add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
     announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;
     for pass in &mut passes {

@@ -28,6 +28,10 @@ pub struct Pass {
     pub decides_again: bool,
     /// Whether it was planned without a member list that it depends on. The run may then find lost or surplus members.
     pub lacks_member_list: bool,
+    /// The host that leaves for good in this pass, if etcd-ha has issued its certificates.
+    pub host_to_revoke: Option<Box<Host>>,
+    /// If the run succeeds without this pass: the warning after its failure.
+    pub consequence_of_failure: Option<String>,
     /// The change of the inventory's file afterwards.
     pub edit: Option<Edit>,
     /// What the user has to agree to, if the plan does not say it.
@@ -55,6 +59,12 @@ pub enum Step {
     PeerCertificates,
     /// The certificates of all members have the addresses from which they will call each other.
     PeerAddresses,
+    /// The peer certificates of all members have the name that they are going to require of each other.
+    PeerNames,
+    /// No member requires a name of its peers, so that they can get certificates with other names.
+    AnyPeerName,
+    /// All members read a revocation list, and admit only members at their peer ports.
+    CertificateChecks,
     /// All members of a cluster that is too old for a takeover are stopped.
     StopOld,
     /// The hosts are as the inventory says.
@@ -94,6 +104,7 @@ impl Step {
     pub(crate) fn can_be_foreseen(&self) -> bool {
         match self {
             Self::Repair(fix, _) => matches!(fix, Fix::CancelJoin | Fix::Remove | Fix::Rebuild | Fix::FreeSpace),
+            Self::ChangePki(ChangePki::RevokeMembers(_)) => true,
             Self::ChangePki(_) | Self::StopOld | Self::Restore { .. } => false,
             _ => true,
         }
@@ -124,12 +135,23 @@ impl Pass {
             restriction: None,
             decides_again: false,
             lacks_member_list: false,
+            host_to_revoke: None,
+            consequence_of_failure: None,
             edit: None,
             loss: None,
             warnings,
             closing_notes: Vec::new(),
             key_changes: Vec::new(),
             client_effects: Vec::new(),
+        }
+    }
+
+    /// Changes the entries of the pass's hosts. The inventory is copied only if an entry changes, since another one costs an observation.
+    pub(super) fn edit_hosts(&mut self, edit: impl FnMut(&mut Host)) {
+        let mut hosts = self.scope.inventory.hosts.clone();
+        hosts.iter_mut().for_each(edit);
+        if hosts != self.scope.inventory.hosts {
+            Arc::make_mut(&mut self.scope.inventory).hosts = hosts;
         }
     }
 

@@ -13,7 +13,7 @@ const TEMPLATES: &[(&str, &str)] = embed!("../../playbooks":
 
 /// The variants and single steps that commands choose. Their names are released, too.
 const STEPS: &[(&str, &str)] = embed!("steps":
-    "certs-outage" "clean-up" "destroy-data" "reboot-all" "reboot-if-required" "remove-forget" "repair-alarm"
+    "certs-in-place" "certs-outage" "clean-up" "destroy-data" "reboot-all" "reboot-if-required" "remove-forget" "repair-alarm"
     "repair-cancel-join" "repair-certificates" "repair-files" "repair-firewall" "repair-remove" "repair-remove-wrong"
     "restore-cancel" "restore-discard" "restore-return" "restore-undo" "earlier-spec" "stop-old" "stop-some" "repair-address"
     "deploy-job"

@@ -233,6 +233,12 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
             for host in self.request.inventory.hosts.iter().filter(|_| !outcome.dry) {
                 self.site.world().forget(host, true).await;
             }
+        } else if let Some(consequence) = &pass.consequence_of_failure
+            && !outcome.run.failures.is_empty()
+            && self.may_go_on(&outcome.run)
+        {
+            outcome.run.forgive_failures();
+            self.emit(Event::Warning { host: None, message: consequence.clone() });
         } else if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
             Box::pin(self.end_outage_of_failed_restore(&pass, outcome)).await;
             return Ok(false);

@@ -10,7 +10,7 @@ use common::error::{ExitStatus, line};
 use hosts::fleet::PkiRecordScope;
 use model::cluster::restore::Action;
 use model::host::HostFacts;
-use model::inventory::Inventory;
+use model::inventory::{Host, Inventory};
 use report::{Event, Reporter};
 use semver::Version;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ pub enum SideStep {
     CheckHealth,
     /// Completes the hosts' records of certificates.
     RecordPki(PkiRecordScope),
+    /// Records the certificates of a member that is about to leave for good, so that they can be revoked afterwards.
+    RecordLeaving(Box<Host>),
     /// Gives the hosts of earlier releases their record of specs. An empty `only_hosts` stands for all hosts.
     StoreFirstSpecs {
         only_hosts: Vec<String>,
@@ -49,7 +51,7 @@ impl SideStep {
         match self {
             Self::SaveLog(_) => Some("the log from before the upgrade is not saved"),
             Self::UpdatePkiFolder => Some("the PKI folder was not brought up to date"),
-            Self::RecordPki(_) => Some("not all hosts have recorded the certificates"),
+            Self::RecordPki(_) | Self::RecordLeaving(_) => Some("not all hosts have recorded the certificates"),
             Self::StoreFirstSpecs { .. } => Some("not all hosts have recorded their deployed settings"),
             Self::RecordFailedDeploy(_) => Some("not all hosts have recorded the failed deploy"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
@@ -87,6 +89,9 @@ pub(super) fn list_steps_before(pass: &Pass, hosts: &[Arc<HostFacts>], has_base_
     // A saved log is only useful on top of a backup.
     if has_base_backup && let Some(earlier_version) = find_version_of_other_minor(pass, hosts) {
         steps.push(SideStep::SaveLog(earlier_version));
+    }
+    if let Some(host) = &pass.host_to_revoke {
+        steps.push(SideStep::RecordLeaving(host.clone()));
     }
     if pass.step == Step::Certificates {
         steps.push(SideStep::RecordPki(PkiRecordScope::ClientsAndRotation));

@@ -93,7 +93,7 @@ common::scripts! {
     EndHoldScript { hold } = ["systemctl stop \"$HOLD\" 2>/dev/null || :\n"];
 
     /// Stops a removed member, and moves its data aside.
-    RetireDataScript in MemberScript { has_our_unit, data, wal, old, rest_of, successors } =
+    RetireDataScript in MemberScript { has_our_unit, data, deletes_keys, wal, old, rest_of, successors } =
         [include_str!("membership/retire_data.sh")];
 
     /// The steps of a restore, as functions. The calls follow it.

@@ -2,7 +2,7 @@
 //!
 //! A member keeps the certificate on its host if that fits. The folder is only a cache, so its copies agree on what is to be done.
 
-use super::{Change, NONE_YET, Pki};
+use super::{Change, ListOrigin, NONE_YET, Pki};
 use crate::authority::Authority;
 use crate::error::PkiError;
 use crate::folder::NewFile;
@@ -12,6 +12,8 @@ use crate::kind::Kind;
 use crate::leaf::{Desired, Leaf, Reason, Renewal, outdated};
 use crate::passphrase::PassphraseRequest;
 use crate::pem;
+use crate::profile::Profile;
+use crate::revocation::Revocations;
 use crate::settings::Settings;
 use crate::situation::{HeldCertificates, Holding, Situation};
 use crate::validity::{end_of, signed};
@@ -59,9 +61,21 @@ impl Chooser<'_> {
         let cached = in_folder.ok();
         Ok(match holding {
             Holding::Unknown => cached.map_or(Choice::Undecided, Choice::Existing),
-            Holding::Nothing => take_cached_or_issue(cached, Reason::Unusable(NONE_YET.to_owned())),
+            Holding::Nothing => self.choose_first_certificate(cached, desired),
             Holding::Certificates(held) => self.keep_or_replace_held_certificate(held, cached, desired),
         })
+    }
+
+    /// Chooses the certificate for a host that has none. A cached one with another common name serves only if the CA key is not at
+    /// hand: a rescue must not need that key for a better name.
+    fn choose_first_certificate(&self, cached: Option<Pair>, desired: &Desired) -> Choice {
+        let reason = Reason::Unusable(NONE_YET.to_owned());
+        let cached_profile = cached.as_ref().and_then(|pair| Profile::of(&pair.certificate));
+        let has_other_name = cached_profile.is_some_and(|profile| profile.common_name != desired.common_name);
+        if has_other_name && self.authority.key.is_some() {
+            return Choice::New(reason);
+        }
+        take_cached_or_issue(cached, reason)
     }
 
     /// For a member's certificate, returns which certificates that member's host has now.
@@ -174,6 +188,13 @@ impl Pki {
             }
             self.note_choice(desired, choice, situation.is_dry_run);
         }
+        let issues_for_members = to_issue.iter().any(|desired| desired.is_server());
+        if self.list_origin == ListOrigin::Nowhere && (issues_for_members || situation.needs_list) {
+            if !issues_for_members {
+                self.changes.push(Change::StartList);
+            }
+            self.start_list(settings, authority, situation.is_dry_run, now)?;
+        }
         if authority.key.is_none() {
             self.mark_as_waiting_for_ca_key(settings, &to_issue);
             self.fall_back_on_stored_admin();
@@ -187,6 +208,25 @@ impl Pki {
                 self.pairs.insert(desired.kind.clone(), Pair::default());
             }
         }
+        Ok(())
+    }
+
+    /// Signs a list without revocations. A member that has started with a list reads later revocations without a restart.
+    fn start_list(
+        &mut self,
+        settings: &Settings,
+        authority: &Authority,
+        is_dry_run: bool,
+        now: OffsetDateTime,
+    ) -> Result<(), PkiError> {
+        let mut list = Revocations::default();
+        if authority.key.is_none() {
+            self.passphrase_request = Some(PassphraseRequest { key: settings.ca_files().key, new: false });
+            self.members_await_signature = true;
+        } else if !is_dry_run {
+            list = Revocations::signed_by(authority, list.serials, now)?;
+        }
+        self.list_origin = ListOrigin::New(list);
         Ok(())
     }
 

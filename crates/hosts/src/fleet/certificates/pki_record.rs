@@ -177,6 +177,9 @@ pub async fn update_pki_records(
     if begins && !complete_record.is_empty() {
         complete_record.note_beginning(OffsetDateTime::now_utc());
     }
+    for (host, facts) in hosts.iter().filter(|(host, _)| host.tls.is_issued()) {
+        complete_record.note_member(&inventory.pki, &host.name, &facts.tls.own_certificates())?;
+    }
     // The record of a restore does not last.
     if hosts.iter().any(|(_, facts)| has_lost_certificates(facts)) {
         complete_record.note_loss();
@@ -187,15 +190,47 @@ pub async fn update_pki_records(
     {
         complete_record = complete_record.with_rotation(&rotation);
     }
+    spread_record(connections, facts_cache, &hosts, &complete_record).await?;
+    Ok(hosts.len())
+}
+
+/// Records on the hosts that stay that the member on `leaving` is about to be removed, with all its known certificates.
+/// After a kill, any controller can then revoke those.
+///
+/// # Errors
+/// The PKI folder cannot be read, or a host cannot be written to.
+pub async fn record_leaving_member(
+    inventory: &Inventory,
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    leaving: &Host,
+) -> Result<(), TaskError> {
+    facts_cache.observe_all().await;
+    let mut hosts = find_managed_hosts(inventory, facts_cache).await;
+    let mut certificates = pki::list_cached_certificates(&inventory.pki, &leaving.name, &leaving.address)?;
+    if let Some((_, facts)) = hosts.iter().find(|(host, _)| host.name == leaving.name) {
+        certificates.extend(facts.tls.own_certificates());
+    }
+    let mut record = merge_pki_records(inventory, facts_cache).await;
+    record.note_member(&inventory.pki, &leaving.name, &certificates)?;
+    record.note_leaving(&leaving.name, &leaving.address);
+    hosts.retain(|(host, _)| host.name != leaving.name);
+    spread_record(connections, facts_cache, &hosts, &record).await
+}
+
+/// Gives each of the hosts the lines of `record` that it lacks.
+async fn spread_record(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    hosts: &[(&Host, Arc<HostFacts>)],
+    record: &Record,
+) -> Result<(), TaskError> {
     let mut updates = Vec::new();
-    for (host, facts) in &hosts {
-        let missing_lines = complete_record.lines_beyond(&facts.tls.pki_record);
+    for (host, facts) in hosts {
+        let missing_lines = record.lines_beyond(&facts.tls.pki_record);
         updates.push(append_to_pki_record(connections, facts_cache, host, missing_lines));
     }
-    for result in join_all(updates).await {
-        result?;
-    }
-    Ok(hosts.len())
+    join_all(updates).await.into_iter().collect()
 }
 
 /// Appends `lines` to the host's record of issued certificates. Does not contact the host if there are none.

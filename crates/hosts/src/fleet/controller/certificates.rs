@@ -9,6 +9,7 @@ use model::desired::describe_holding;
 use model::host::HostFacts;
 use model::inventory::Host;
 use pki::{ExpiringClient, Holding, Pair, Passphrase, Pki, PkiError, Revocations};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use time::OffsetDateTime;
 
@@ -44,7 +45,7 @@ impl Controller {
         let lists = &mut self.memory.lock().await.lists;
         let seen = (ca.cloned(), list);
         if !lists.contains(&seen) {
-            slot.take_if(|pki| !seen.1.serials.is_subset(&pki.revocations().serials));
+            slot.take_if(|pki| !pki.has_found_list() || !seen.1.serials.is_subset(&pki.revocations().serials));
             lists.push(seen);
         }
     }
@@ -113,6 +114,36 @@ impl Controller {
         let _paused_progress = self.reporter.hold();
         let settings = self.inventory.pki.clone();
         Ok(blocking(move || settings.fetch_ca_key()).await??)
+    }
+
+    /// Checks that this machine can sign. Fetches the CA key, and asks for its passphrase, if that is needed.
+    ///
+    /// # Errors
+    /// The key or its passphrase is not available.
+    pub async fn require_signing_key(&self) -> Result<(), TaskError> {
+        self.fetch_ca_key().await?;
+        let settings = self.inventory.pki.clone();
+        let now = OffsetDateTime::now_utc();
+        self.with_passphrase(move |passphrase| pki::require_signing_key(&settings, passphrase, now)).await
+    }
+
+    /// Revokes the certificates with these serial numbers, which `members` had before they left. A frozen folder stays as it is,
+    /// and the list then reaches only the hosts.
+    ///
+    /// # Errors
+    /// The CA key is not available, or the folder cannot be written.
+    pub async fn revoke_members(&self, members: Vec<String>, serials: BTreeSet<String>) -> Result<(), TaskError> {
+        self.fetch_ca_key().await?;
+        let known = self.pki().await?.revocations().clone();
+        let settings = self.inventory.pki.clone();
+        let now = OffsetDateTime::now_utc();
+        let list = self.with_passphrase(move |passphrase| known.extended(&serials, &settings, passphrase, now)).await?;
+        self.remember_revocation_list(None, &list.der).await;
+        if self.options.frozen_pki {
+            return Ok(());
+        }
+        let settings = self.inventory.pki.clone();
+        Ok(blocking(move || pki::store_revocations_of_members(&settings, &list, &members)).await??)
     }
 
     /// Keeps newly issued certificates for the rest of the run. The folder gets them, too, unless it is frozen.
@@ -235,5 +266,9 @@ fn have_same_certificates(earlier: &Holding, later: &Holding) -> bool {
 fn is_foreseen_by(pki: &Pki, host: &Host, holding: &Holding) -> bool {
     let Holding::Certificates(held) = holding else { return pki.creates_ca() };
     let Some(chosen) = pki.member(&host.name) else { return false };
+    // The certificates may have been chosen before any host has shown which name the members require.
+    if held.allowed_peer_names.is_some() && *pki.peer_name() == pki::PeerName::Preferred {
+        return false;
+    }
     chosen.server.has_certificate(&held.server) && chosen.peer.has_certificate(&held.peer)
 }

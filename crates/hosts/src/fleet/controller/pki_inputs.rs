@@ -2,9 +2,10 @@
 
 use super::certified_names::{NameClaims, members_to_certify};
 use crate::fleet::certificates::local_pki::find_sibling_pki_folders;
+use model::desired::certificate_checks::choose_peer_name;
 use model::desired::sha256;
-use model::inventory::Inventory;
-use pki::{HeldCertificates, Holding, Kind, Pair, Passphrase, Pki, PkiError, Revocations, Situation};
+use model::inventory::{CheckGoal, Inventory};
+use pki::{HeldCertificates, Holding, Kind, Pair, Passphrase, PeerName, Pki, PkiError, Revocations, Situation};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use time::OffsetDateTime;
@@ -70,13 +71,27 @@ impl PkiInputs {
         members_to_certify(&self.inventory, &claims, self.choose_stand_in_ca())
     }
 
+    /// The common name for the members' peer certificates.
+    #[must_use]
+    pub fn peer_name(&self) -> PeerName {
+        choose_peer_name(&self.inventory, &Vec::from_iter(self.list_held()))
+    }
+
     fn describe_situation(&self) -> Situation {
         let mut holdings = self.holdings.clone();
         for host in &self.inventory.hosts {
             holdings.entry(host.name.clone()).or_insert(Holding::Unknown);
         }
+        let needs_list = self.inventory.hosts.iter().any(|host| match &host.check_goal {
+            CheckGoal::Exactly(checks) => checks.revocation_list,
+            CheckGoal::Keep | CheckGoal::Prepare => false,
+        });
+        // A list without revocations fits every CA.
+        let seen_lists = self.memory.lists.iter().map(|(_, list)| list);
         Situation {
-            lists: Vec::new(),
+            lists: seen_lists.filter(|list| list.serials.is_empty()).cloned().collect(),
+            peer_name: self.peer_name(),
+            needs_list,
             holdings,
             issued: self.memory.issued.clone(),
             is_dry_run: self.purpose != Purpose::Use,

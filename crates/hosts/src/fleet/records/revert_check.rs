@@ -5,8 +5,8 @@ use super::recorder::deploys_inventory;
 use crate::fleet::{Connections, FactsCache, HealthCache, read_past_runs};
 use futures::future::join_all;
 use model::cluster::Scope;
+use model::desired::config;
 use model::desired::next_record::digest_of_specs;
-use model::desired::{Founding, config};
 use model::host::{RunName, Undo};
 use model::inventory::{Host, Inventory, MemberSpec};
 use std::sync::Arc;
@@ -19,7 +19,6 @@ pub(crate) struct RevertCheck {
     health_cache: Arc<HealthCache>,
     is_downgrade: bool,
     leaving_host: Option<String>,
-    new_cluster_settings: Founding,
 }
 
 impl RevertCheck {
@@ -29,7 +28,6 @@ impl RevertCheck {
         connections: &Arc<Connections>,
         facts_cache: &Arc<FactsCache>,
         health_cache: &Arc<HealthCache>,
-        new_cluster_settings: &Founding,
     ) -> Self {
         Self {
             inventory: scope.inventory.clone(),
@@ -38,7 +36,6 @@ impl RevertCheck {
             health_cache: health_cache.clone(),
             is_downgrade: scope.downgrade,
             leaving_host: scope.leaving.clone(),
-            new_cluster_settings: new_cluster_settings.clone(),
         }
     }
 
@@ -101,11 +98,7 @@ impl RevertCheck {
     async fn list_changed_options(&self, host: &Host) -> Vec<String> {
         let Some(facts) = self.facts_cache.last_observed(host).await else { return Vec::new() };
         let Some(current_config) = &facts.config.environment else { return Vec::new() };
-        let cluster_id = self.new_cluster_settings.cluster_id();
-        let desired_config =
-            config::environment(host, &facts, &self.inventory.version, &self.inventory.cluster, cluster_id);
-        let has_revoked_certificates = !facts.tls.revoked.is_empty();
-        let desired_config = config::with_revocations(desired_config, host, has_revoked_certificates);
+        let desired_config = config::comparable_environment(host, &facts, &self.inventory.version);
         config::option_changes(current_config, &desired_config).into_iter().map(|change| change.name).collect()
     }
 

@@ -1,6 +1,7 @@
 //! Collects the state of the controller, which is the machine on which etcd-ha runs.
 
 use crate::fleet::certificates::local_pki::inspect_pki_folder;
+use crate::fleet::users::read_common_names;
 use crate::fleet::{Connections, Controller, FactsCache, Fleet, TaskError, read_all_wals};
 use common::error::line;
 use etcd::snapshot::{Manifest, SnapshotStore};
@@ -9,7 +10,7 @@ use model::cluster::{Fact, Local, Needs, Reason, SnapshotPlace};
 use model::desired::BackupJob;
 use model::inventory::Inventory;
 use release::Arch;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Fleet {
     /// Returns the state of this machine for the planner. Certificates, the backup job, releases and snapshots are read as far
@@ -22,6 +23,7 @@ impl Fleet {
             rotation: pki::Stage::read(&self.inventory.pki)?,
             // A folder that cannot be read is reported where its certificates are needed.
             client_names: pki::client_names(&self.inventory.pki).unwrap_or_default(),
+            client_common_names: list_common_names_of_clients(&self.inventory),
             password_problem: self.controller.login().await.err().map(|error| line(&error)),
             member_certificates: self.read_member_certificates_for_empty_hosts(),
             backup_search: self.backup_search.lock().await.clone(),
@@ -75,12 +77,23 @@ impl Fleet {
             backup_job: Fact::Unknown(Reason::NotRequested("backup_job")),
             rotation: None,
             client_names: Vec::new(),
+            client_common_names: BTreeSet::new(),
             password_problem: None,
             member_certificates: Vec::new(),
             backup_search: None,
             begun: self.started,
         }
     }
+}
+
+/// Lists the common names of the known clients, if a host has certificates from elsewhere. No client has the name of ours.
+fn list_common_names_of_clients(inventory: &Inventory) -> BTreeSet<String> {
+    if inventory.has_pods() || inventory.hosts.iter().all(|host| host.tls.files.is_none()) {
+        return BTreeSet::new();
+    }
+    let mut names: BTreeSet<String> = read_common_names(inventory).into_values().collect();
+    names.extend(inventory.users.clients.iter().map(|client| client.user.clone()));
+    names
 }
 
 /// Loads the members' backup job. `None` if the inventory schedules no backups, or the job is optional and cannot be loaded.

@@ -136,7 +136,7 @@ impl Fleet {
         let clients =
             Arc::new(MemberClients::new(&scope, &options, &connections, &facts_cache, &credentials, client_slots));
         let health_cache = Arc::new(HealthCache::new(&scope, &options, &facts_cache, &credentials, &clients));
-        let revert_check = RevertCheck::new(&scope, &connections, &facts_cache, &health_cache, &shared.founding);
+        let revert_check = RevertCheck::new(&scope, &connections, &facts_cache, &health_cache);
         let recorder = RunRecorder {
             inventory: inventory.clone(),
             reporter: reporter.clone(),

@@ -3,9 +3,11 @@
 use crate::cluster::Fact;
 use crate::cluster::state::{Cluster, HostNode};
 use crate::desired::BackupJob;
+use crate::desired::certificate_checks::PEER_NAME_OPTIONS;
+use crate::desired::config::values;
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
 use crate::host::{Deploy, Deployed, FOUND, Generation, HostFacts, SpecRecord, SpecState, Undo};
-use crate::inventory::{Host, MemberSpec};
+use crate::inventory::{CertificateChecks, Host, MemberSpec};
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
@@ -71,7 +73,8 @@ impl<'a> HostRollback<'a> {
     fn to(previous: &'a Deployed, state: &SpecState, facts: &HostFacts) -> Self {
         let (then, now) = (&previous.spec, &state.deployed.spec);
         let kept = facts.config.generations.get(&previous.generation).zip(facts.generation());
-        let keeps_trust = kept.is_some_and(|(kept, active)| active.trusts_like(kept));
+        let keeps_trust =
+            kept.is_some_and(|(kept, active)| active.trusts_like(kept)) && !rollback_drops_peer_name(facts);
         let is_last_change = facts.config.previous.as_ref() == Some(&previous.generation) && !state.is_changed_since;
         if previous.generation == state.deployed.generation || (is_last_change && keeps_trust) {
             Self::KeptFiles(previous)
@@ -82,6 +85,15 @@ impl<'a> HostRollback<'a> {
             Self::NewFiles(previous)
         }
     }
+}
+
+/// Whether the member requires a name of its peers, and its files from before the last change require none.
+#[must_use]
+pub fn rollback_drops_peer_name(facts: &HostFacts) -> bool {
+    let requires_name = CertificateChecks::on_host(facts).is_some_and(|checks| checks.peer_name.is_some());
+    let earlier_options = values(facts.config.previous_environment.as_deref().unwrap_or_default());
+    let had_tls_for_peers = earlier_options.contains_key("peer-cert-file");
+    requires_name && had_tls_for_peers && !PEER_NAME_OPTIONS.iter().any(|option| earlier_options.contains_key(*option))
 }
 
 impl Cluster<'_> {

@@ -53,6 +53,14 @@ pub struct TlsFiles {
     pub pki_record: pki::Record,
 }
 
+impl TlsFiles {
+    /// The member's server and peer certificate, as PEM.
+    #[must_use]
+    pub fn own_certificates(&self) -> Vec<String> {
+        ["server", "peer"].into_iter().filter_map(|name| self.certificates.get(name).cloned()).collect()
+    }
+}
+
 /// The digest of everything that a process depends on, in the name of a generation.
 #[must_use]
 pub fn digest_of(generation: &str) -> &str {
@@ -79,12 +87,17 @@ impl Generation {
         self.release_folder()?.rsplit('/').next()
     }
 
-    /// Whether a member accepts the same certificates with both. One without any certificates has no say in that.
+    /// Whether both have the same CAs and the same revocation list.
     #[must_use]
     pub fn trusts_like(&self, other: &Self) -> bool {
+        self.has_same_tls_files(other, &["ssl/ca.pem", "ssl/peer-ca.pem", "ssl/crl.der"])
+    }
+
+    /// Whether these files are the same in both. A generation without any certificates has no say in that.
+    #[must_use]
+    pub fn has_same_tls_files(&self, other: &Self, names: &[&str]) -> bool {
         let is_same = |name: &&str| self.sha256(name) == other.sha256(name);
-        [self, other].iter().any(|generation| generation.sha256("ssl/ca.pem").is_none())
-            || ["ssl/ca.pem", "ssl/peer-ca.pem", "ssl/crl.der"].iter().all(is_same)
+        [self, other].iter().any(|generation| generation.sha256("ssl/ca.pem").is_none()) || names.iter().all(is_same)
     }
 
     /// The digest of one of its files.

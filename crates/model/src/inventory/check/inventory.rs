@@ -60,6 +60,7 @@ pub(in crate::inventory) fn check(
     let auth = checker.auth(written.auth);
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
     let mut pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
+    let accepts_open_peer_port = defaults.tls.accept_open_peer_port.clone().value().unwrap_or_default();
     let confirm = written.confirm.value().unwrap_or_default();
     let firewall = written.firewall.value().unwrap_or_default();
     let client_networks = written.client_networks.at.map(|networks| checker.client_networks(&networks, firewall));
@@ -100,6 +101,7 @@ pub(in crate::inventory) fn check(
         digests,
         pki,
         confirm,
+        accepts_open_peer_port,
         firewall,
         client_networks,
         backup,

@@ -4,6 +4,7 @@ use super::checks::{
     is_controller_locked_out, is_login_denied, list_members_with_data, require_trust_change_reaches_all,
 };
 use super::plan_pki_folder_change;
+use crate::planner::absent_hosts::plan_report_of_prevented_work;
 use crate::planner::deploy::peer_addresses::has_other_peer_url;
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
@@ -17,7 +18,7 @@ use diagnosis::rules::expired_certificates_hide_quorum;
 use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::sha256;
 use model::host::{HostFacts, Installation};
-use model::inventory::Inventory;
+use model::inventory::{CertificateChecks, Inventory};
 use std::sync::Arc;
 
 /// Which members get new certificate files, and what the user allows for that.
@@ -31,13 +32,21 @@ pub(super) struct Rollout {
 }
 
 /// Returns an inventory of the members exactly as they are deployed, so that a pass with it changes only their certificates.
-/// Refuses if a member needs a deploy first, or if no member uses certificates.
-pub(super) fn build_rollout_inventory(cluster: &Cluster<'_>) -> Result<Arc<Inventory>, Halt> {
+pub(crate) fn build_inventory_as_deployed(cluster: &Cluster<'_>) -> Inventory {
     let mut inventory = build_deployed_inventory(cluster);
     for host in &mut inventory.hosts {
         let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
         // Pin the host's present systemd unit. Otherwise the pass would generate one, which may differ and force a restart.
         host.kept_unit = find_unmodified_unit(facts);
+    }
+    inventory
+}
+
+/// Returns the inventory of a rollout. Refuses if a member needs a deploy first, or if no member uses certificates.
+pub(super) fn build_rollout_inventory(cluster: &Cluster<'_>) -> Result<Arc<Inventory>, Halt> {
+    let inventory = build_inventory_as_deployed(cluster);
+    for host in &inventory.hosts {
+        let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
         // Only a deploy migrates the file layout of older etcd-ha releases, or changes a member's address.
         if facts.installation() == Installation::Layout1 {
             return Err(Obstacle::OldLayout { host: host.name.clone() }.into());
@@ -69,15 +78,56 @@ pub(super) fn plan_pki_change_or_rollout(
     change: ChangePki,
 ) -> Result<Pass, Halt> {
     let is_folder_changed = evidence.has_changed_pki(&change);
+    let revokes_in_place = matches!(change, ChangePki::Revoke(_)) && do_all_members_read_list(cluster);
     if is_folder_changed {
-        return plan_rollout(cluster, evidence, rollout);
+        let mut pass = plan_rollout(cluster, evidence, rollout)?;
+        if revokes_in_place {
+            leave_out_silent_hosts(cluster, &mut pass);
+        }
+        return Ok(pass);
     }
-    if changes_whom_members_trust(cluster, &change) {
+    if revokes_in_place {
+        // A silent host must not keep a revoked client in on the others.
+        let mut hosts = rollout.inventory.hosts.clone();
+        hosts.retain(|host| cluster.node(host).is_observed());
+        require_trust_change_reaches_all(cluster, &hosts)?;
+    } else if changes_whom_members_trust(cluster, &change) {
         // Make sure that the rollout will be possible before the folder is changed.
         require_trust_change_reaches_all(cluster, &rollout.inventory.hosts)?;
         refuse_unwanted_outage(cluster, rollout.allow_outage)?;
     }
     Ok(plan_pki_folder_change(&rollout.inventory, change))
+}
+
+/// Whether each observed member reads a revocation list, so that a revocation needs no restart.
+pub(crate) fn do_all_members_read_list(cluster: &Cluster<'_>) -> bool {
+    list_members_with_data(cluster).into_iter().all(reads_list)
+}
+
+fn reads_list(facts: &HostFacts) -> bool {
+    CertificateChecks::on_host(facts).is_some_and(|checks| checks.revocation_list)
+}
+
+/// Limits the rollout of a revocation to the hosts that answer. If any does not, the pass ends as unhealthy, and names that host.
+fn leave_out_silent_hosts(cluster: &Cluster<'_>, pass: &mut Pass) {
+    let mut silent_hosts = Vec::new();
+    let mut observed_hosts = Vec::new();
+    for host in &pass.scope.inventory.hosts {
+        let names = if cluster.node(host).is_observed() { &mut observed_hosts } else { &mut silent_hosts };
+        names.push(host.name.clone());
+    }
+    if silent_hosts.is_empty() {
+        return;
+    }
+    let prevented_work = format!(
+        "the revocation has not reached {}, whose member accepts the certificate until it is replaced, or gets the list by \
+         `etcd-ha repair`",
+        silent_hosts.join(", ")
+    );
+    let report = plan_report_of_prevented_work(&pass.scope.inventory, cluster, prevented_work);
+    pass.playbook = pass.playbook.clone().without_health();
+    pass.playbook.plays.extend(report.playbook.plays);
+    pass.limit = observed_hosts;
 }
 
 /// Whether `change` of the PKI folder may give the members other CAs or another revocation list.
@@ -131,14 +181,14 @@ fn drop_inapplicable_tasks(mut playbook: Playbook, members: &[&HostFacts], rollo
     playbook
 }
 
-/// Whether a member has to restart to use the files of the PKI folder. etcd reloads its own certificate by itself, but other CAs,
-/// other revocations, or files that were activated after its start need a restart.
+/// Whether a member has to restart to use the files of the PKI folder. etcd reloads its own certificate and its revocation list, but
+/// other CAs, a first list, or files that were activated after its start need a restart.
 fn needs_restart_for_rollout(facts: &HostFacts, pki_folder: &LocalPki) -> bool {
     let keeps_external_ca = !pki_folder.is_rotating && !facts.tls.sources.is_empty();
     let gets_other_ca = !keeps_external_ca && facts.trusted_ca() != Some(&sha256(&pki_folder.ca));
-    let gets_other_revocations = facts.tls.revoked != pki_folder.revoked;
+    let gets_first_list = !pki_folder.revoked.is_empty() && !reads_list(facts);
     let runs_outdated_files = facts.unit.runs() && !facts.runs_active();
-    gets_other_ca || gets_other_revocations || runs_outdated_files
+    gets_other_ca || gets_first_list || runs_outdated_files
 }
 
 /// Returns why the members can only restart all at once, as a phrase for the user. `None` if they can restart one by one.

@@ -38,7 +38,7 @@ pub(crate) fn insert_peer_address_passes(
 }
 
 /// Plans a pass that runs only the checks of a deploy, with the inventory and the hosts of `pass`.
-fn plan_checks_of(pass: &Pass) -> Result<Pass, Halt> {
+pub(crate) fn plan_checks_of(pass: &Pass) -> Result<Pass, Halt> {
     let mut playbook = Playbook::built_in("deploy")?;
     // The first play has the checks.
     playbook.plays.truncate(1);

@@ -23,6 +23,8 @@ pub enum Need {
     Quorum,
     Auth,
     Users,
+    /// Whether this machine can sign with the CA key.
+    CaKey,
     PutBack {
         wanted: Box<Wanted>,
         dry: bool,

@@ -2,7 +2,7 @@
 //! lost or old.
 
 use crate::planner::as_running::has_mixed_versions;
-use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request};
@@ -41,6 +41,25 @@ pub(crate) fn ask_for_pki_folder<'c>(cluster: &'c Cluster<'_>, evidence: &Eviden
     evidence.require_pki()?;
     let pki_folder = cluster.local.pki.as_ref().required().map_err(TaskError::from)?;
     Ok(pki_folder)
+}
+
+/// Returns why this machine cannot sign with the members' CA, or `None` if it can. A dry run does not try the key, since a plan holds
+/// for all machines.
+pub(crate) fn find_obstacle_to_signing(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<Option<String>, Halt> {
+    if let Some(unfit_pki) = cluster.unfit_folder() {
+        return Ok(Some(describe_unfit_pki(&request.inventory, unfit_pki)));
+    }
+    if cluster.local.lacks_ca_key {
+        return Ok(Some("this machine has no CA key".to_owned()));
+    }
+    if request.dry_run {
+        return Ok(None);
+    }
+    Ok(or_ask(evidence.ca_key.clone(), || Need::CaKey)?.err())
 }
 
 /// Refuses a deploy, replacement, repair or restore while a member runs with an expired CA. No new connection would succeed.
@@ -184,7 +203,8 @@ fn describe_unfit_pki(inventory: &Inventory, unfit_pki: &LocalPki) -> String {
 /// Returns the revocation list of the member that knows the most revoked certificates. Empty if no member has data.
 fn find_longest_revocation_list(cluster: &Cluster<'_>) -> Vec<u8> {
     let members_with_data = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
-    let best_informed_member = members_with_data.max_by_key(|facts| facts.tls.revoked.len());
+    let best_informed_member =
+        members_with_data.max_by_key(|facts| (facts.tls.revoked.len(), facts.tls.revocation_list.len()));
     best_informed_member.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default()
 }
 

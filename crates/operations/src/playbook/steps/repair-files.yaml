@@ -18,3 +18,8 @@ plays:
   - name: Start with these files
     mode: rolling
     tasks: [activate, restart]
+
+  # Only after a revocation. etcd checks a certificate when a connection begins, and never again.
+  - name: Close the clients' connections
+    mode: parallel
+    tasks: [close_connections]

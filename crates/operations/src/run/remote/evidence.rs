@@ -67,6 +67,9 @@ impl Remote<'_> {
                 evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));
                 evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
             }
+            Need::CaKey => {
+                evidence.ca_key = Some(fleet.controller.require_signing_key().await.map_err(|error| line(&error)));
+            }
             Need::Logs => {
                 let MemberWals { by_host: logs, refusal, warnings } =
                     read_all_wals(&fleet.connections, &fleet.facts_cache).await;

@@ -9,7 +9,9 @@ use crate::run::side_steps::SideStep;
 use backup::{Catalog, Workspace};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
-use hosts::fleet::{Fleet, TaskError, read_uncompared_members, store_first_specs, update_pki_records};
+use hosts::fleet::{
+    Fleet, TaskError, read_uncompared_members, record_leaving_member, store_first_specs, update_pki_records,
+};
 use model::cluster::health::Verdict;
 use model::inventory::Inventory;
 use report::Event;
@@ -23,6 +25,9 @@ impl Remote<'_> {
             SideStep::CheckHealth => self.finished.health = Some(fleet.health_cache.get_health_for_end_of_run().await?),
             SideStep::RecordPki(scope) => {
                 update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, *scope).await?;
+            }
+            SideStep::RecordLeaving(host) => {
+                record_leaving_member(&fleet.inventory, &fleet.connections, &fleet.facts_cache, host).await?;
             }
             SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything } => {
                 Box::pin(store_first_specs(&fleet, only_hosts, *has_deploy_changed_anything)).await?;

@@ -3,11 +3,14 @@
 
 use diagnosis::refusal::{ConflictKind, ConnectionObstacle};
 use hosts::fleet::{TaskError, certificate_names};
+use model::cluster::certificate_checks::read_peer_name;
 use model::cluster::{Cluster, LocalPki};
+use model::desired::certificate_checks::choose_peer_name;
+use model::desired::describe_holding;
 use model::desired::served::present_options;
 use model::host::HostFacts;
 use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme, is_extra_name};
-use pki::Profile;
+use pki::{Holding, PeerName, Profile};
 use std::collections::BTreeMap;
 
 /// Where the certificates come from that etcd-ha issues.
@@ -124,6 +127,22 @@ fn issued_for(host: &Host, cluster: &Cluster<'_>, issued: Issued<'_>) -> Option<
     })
 }
 
+/// The common name of the next peer certificate that etcd-ha gives the host.
+fn predict_peer_name(cluster: &Cluster<'_>, inventory: &Inventory, host: &Host, facts: &HostFacts) -> String {
+    let mut held_by_all = Vec::new();
+    for (other_host, other_facts) in cluster.observed() {
+        if let Holding::Certificates(held) = describe_holding(other_host, other_facts) {
+            held_by_all.push(held);
+        }
+    }
+    let peer_name = choose_peer_name(inventory, &Vec::from_iter(&held_by_all));
+    let may_keep_certificate = host.tls.is_issued() && !matches!(peer_name, PeerName::Required(_));
+    match read_peer_name(facts) {
+        Some(present_name) if may_keep_certificate => present_name,
+        _ => peer_name.for_new_certificate(&host.name).to_owned(),
+    }
+}
+
 /// Refuses to issue a certificate without the names of one from elsewhere, unless `extra_names` says which ones are wanted.
 /// Returns a warning if names are lost nevertheless.
 fn require_names(
@@ -189,10 +208,13 @@ pub(crate) fn require_tls_fit(
         let next = issued_for(host, cluster, issued);
         lost.extend(require_names(cluster, inventory, host, facts, next.as_ref())?);
         before.extend(present_options(facts).map(|options| setup(options, &|name| present(facts, name))));
-        after.push(Setup {
-            admin,
-            ..setup(host.settings.clone(), &|name| next.clone().or_else(|| source(facts, name)))
-        });
+        let mut next_setup = setup(host.settings.clone(), &|name| next.clone().or_else(|| source(facts, name)));
+        if next.is_some()
+            && let Some(peer) = &mut next_setup.peer
+        {
+            peer.common_name = predict_peer_name(cluster, inventory, host, facts);
+        }
+        after.push(Setup { admin, ..next_setup });
     }
     let (known, next) = (conflicts(&before), conflicts(&after));
     let is_known = |new: &Conflict| {

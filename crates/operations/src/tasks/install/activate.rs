@@ -11,6 +11,7 @@ use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use common::error::ExitStatus;
 use diagnosis::fitness::{overrides, quota_below_database};
 use hosts::fleet::TaskError;
+use hosts::fleet::users::build_marking_script;
 use hosts::host::{MemberSection, Script, member_script};
 use model::cluster::bootstrap::{find_lost_address, has_member};
 use model::cluster::health::HealthIssue;
@@ -164,6 +165,19 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     changes
 }
 
+/// Whether the member gets a client's revocation, and keeps running. etcd checks a certificate only when a connection begins, so
+/// the connections have to be closed afterwards. The revocation of a member that has left disturbs no client.
+fn revokes_clients_in_place(node: &HostNode<'_>, desired: &Desired) -> bool {
+    if node.facts.running_generation() != Some(desired.digest.as_str()) {
+        return false;
+    }
+    let mut new_serials = &desired.revoked() - &node.facts.tls.revoked;
+    for certificate in node.facts.tls.pki_record.list_leaving_certificates() {
+        new_serials.retain(|serial| certificate.serial.as_ref() != Some(serial));
+    }
+    !new_serials.is_empty()
+}
+
 /// Repeats the checks whose failure no rollback of the turn would undo. A user's playbook may lack `preflight`, and the database
 /// may have grown since that task.
 fn require_usable_options(node: &HostNode<'_>, occasion: &Occasion) -> Result<(), TaskError> {
@@ -246,6 +260,10 @@ fn build_activation_script(
     }
 
     let mut steps = keep_found.unwrap_or_else(MemberSection::empty);
+    if node.desired().is_ok_and(|desired| revokes_clients_in_place(node, desired)) {
+        let has_unmarked_host = false;
+        steps = steps.followed_by(MemberSection::from_code(build_marking_script(node.host, has_unmarked_host)));
+    }
     if let Some(record) = record {
         let store_record = MemberSection::from_code(record.script(&node.layout()));
         steps = steps.followed_by(store_record);

@@ -27,6 +27,7 @@ if [ -n "$JOIN" ]; then
   mv -T .join.new join
   sync .
 fi
+if [ ! -s layout ] || ! read -r present_layout <layout || [ "$present_layout" != "$LAYOUT" ]; then echo "$LAYOUT" >layout; fi
 link active "generations/$GENERATION"
 if [ "$FALLBACK" = newer ]; then rm -f previous; fi
 if [ -n "$JOIN" ] || is_retired_by destroy; then unretire; fi
@@ -41,7 +42,6 @@ fi
 install_unit "$ENABLED"
 # Users' scripts and playbooks know these paths.
 for name in etcd.conf ssl; do if [ ! -e "$name" ] && [ ! -L "$name" ]; then ln -s "active/$name" "$name"; fi; done
-if [ ! -s layout ]; then echo "$LAYOUT" >layout; fi
 (
   programs=$(echo active/bin/*)
   enter "$BIN"

@@ -1,4 +1,4 @@
-//! `activate_certificates`: activates the staged files if they differ only in the member's own certificates.
+//! `activate_certificates`: activates the staged files if they differ only in the member's own certificates, or its revocation list.
 //!
 //! etcd reads those at each handshake. The member keeps running, so this needs no turn, and no quorum.
 
@@ -26,6 +26,12 @@ fn needs_turn(node: &HostNode<'_>) -> bool {
         && members.is_some_and(|members| members.voters() > 2 && members.serving() == members.voters())
 }
 
+/// Whether the member gets more than another revocation list.
+fn gets_other_certificates(node: &HostNode<'_>) -> Result<bool, TaskError> {
+    let Some(active) = node.facts.generation() else { return Ok(true) };
+    Ok(node.desired()?.certificates.iter().any(|file| !file.is_revocation_list() && !file.is_in(active)))
+}
+
 impl HostTask for ActivateCertificates {
     fn needs(&self) -> Needs {
         Activate::default().needs()
@@ -43,16 +49,17 @@ impl HostTask for ActivateCertificates {
         if is_free && facts.has_wal() && facts.installation().has_other_unit() {
             return Ok(Decision::one(Change::Activate, "activate etcd-ha's unit and its certificates"));
         }
-        Ok(if is_settled && is_due {
-            Decision::one(Change::Activate, "activate certificates")
-        } else {
-            Decision::Nothing
-        })
+        if !is_settled || !is_due {
+            return Ok(Decision::Nothing);
+        }
+        let summary =
+            if gets_other_certificates(node)? { "activate certificates" } else { "activate the revocation list" };
+        Ok(Decision::one(Change::Activate, summary))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // No rollback follows this change, so the peers get to see the certificate first.
-        if node.facts.unit.ready() {
+        if node.facts.unit.ready() && gets_other_certificates(node)? {
             let (fleet, staged) = (context.fleet, node.desired()?.generation_on(node.host, node.facts));
             let mut next = test_handshakes(fleet, node.host, Some(&staged)).await;
             next.retain(|call, result| result.is_err() && call.from.as_ref() == Some(&node.host.name));

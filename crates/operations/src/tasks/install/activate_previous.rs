@@ -12,13 +12,15 @@ use diagnosis::fitness::kept_files::object_to_rollback;
 use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
+use model::cluster::certificate_checks::{MissingChecks, find_required_peer_name};
 use model::cluster::health::MemberHealth;
-use model::cluster::last_deploy::{HostRollback, RollbackScope};
+use model::cluster::last_deploy::{HostRollback, RollbackScope, rollback_drops_peer_name};
 use model::cluster::{Change, HostNode, Needs};
-use model::desired::config::value_of;
+use model::desired::certificate_checks::ALLOWED_PEER_NAMES;
+use model::desired::config::{value_of, values};
 use model::desired::next_record::Occasion;
 use model::desired::upgrade::DOWNGRADES_FROM;
-use model::host::{FOUND, SpecRecord, Undo};
+use model::host::{FOUND, Generation, SpecRecord, Undo};
 use serde::Deserialize;
 
 /// Activate the files from before the last change.
@@ -143,14 +145,33 @@ fn require_usable(node: &HostNode<'_>, generation: &str) -> Result<(), TaskError
     refuse(object_to_rollback(node, generation), ExitStatus::Refused)
 }
 
-/// Refuses a generation with other CAs or revocations, or with certificates of a CA that is being dropped.
+/// Refuses a generation that admits others than the active one does, or that has certificates of a CA that is being dropped.
 fn keeps_trust(node: &HostNode<'_>, target: &str) -> Result<(), TaskError> {
-    let both = node.facts.generation().zip(node.facts.config.generations.get(target)).filter(|_| target != FOUND);
-    let is_finishing = node.cluster.local.rotation.is_some_and(pki::Stage::is_finishing);
-    if !is_finishing && both.is_none_or(|(active, target)| active.trusts_like(target)) {
-        return Ok(());
+    if node.cluster.local.rotation.is_some_and(pki::Stage::is_finishing) {
+        return Err(Obstacle::TrustChanged.into());
     }
-    Err(Obstacle::TrustChanged.into())
+    let both = node.facts.generation().zip(node.facts.config.generations.get(target)).filter(|_| target != FOUND);
+    let Some((active, target)) = both else { return Ok(()) };
+    let changes_cas = !active.has_same_tls_files(target, &["ssl/ca.pem", "ssl/peer-ca.pem"]);
+    let drops_revocations = !node.facts.tls.revoked.is_empty() && !active.has_same_tls_files(target, &["ssl/crl.der"]);
+    if changes_cas || drops_revocations || breaks_required_peer_name(node, active, target) {
+        return Err(Obstacle::TrustChanged.into());
+    }
+    Ok(())
+}
+
+/// Whether the return to `target` opens a peer port that all members have closed, or brings back a certificate that a member may
+/// refuse. A deploy that has reached only some members can still be undone, since their peers admit clients anyway.
+fn breaks_required_peer_name(node: &HostNode<'_>, active: &Generation, target: &Generation) -> bool {
+    if find_required_peer_name(node.cluster).is_none() {
+        return false;
+    }
+    if rollback_drops_peer_name(node.facts) && !MissingChecks::of(node.cluster).peer_name {
+        return true;
+    }
+    let earlier_options = values(node.facts.config.previous_environment.as_deref().unwrap_or_default());
+    let had_name = earlier_options.contains_key(ALLOWED_PEER_NAMES);
+    !had_name && !active.has_same_tls_files(target, &["ssl/peer.pem"])
 }
 
 fn has_tls_for_peers(node: &HostNode<'_>) -> bool {

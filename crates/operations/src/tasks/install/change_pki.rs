@@ -7,6 +7,7 @@ use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::{Fleet, TaskError, renew_adopted_certificates};
+use model::cluster::former_members::list_working_keys;
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
@@ -20,6 +21,8 @@ pub enum ChangePki {
     /// Renew the certificates of adopted members in their files on the hosts.
     RenewFound,
     Revoke(ClientName),
+    /// Revoke the certificates of these members, which have left.
+    RevokeMembers(Vec<String>),
     /// Begin a rotation with [`Stage::Trust`], or go on with it.
     Enter(Stage),
     EndRotation,
@@ -34,7 +37,8 @@ impl ChangePki {
             Self::RenewFound => {
                 "sign the members' certificates again, with the same CA, keys and names, and write them into their files; no member restarts"
             }
-            Self::Revoke(name) => return format!("revoke all certificates of `{name}`; each member restarts once"),
+            Self::Revoke(name) => return format!("revoke all certificates of `{name}`"),
+            Self::RevokeMembers(names) => return format!("revoke the certificates of {}", names.join(", ")),
             Self::Enter(Stage::Trust) => {
                 "prepare the new CA; each member restarts once to trust it, and clients get files"
             }
@@ -54,11 +58,15 @@ impl ChangePki {
         let settings = &inventory.pki;
         let now = OffsetDateTime::now_utc();
         match self {
-            Self::RenewMembers | Self::RenewFound => Ok(()),
+            Self::RenewMembers | Self::RenewFound | Self::RevokeMembers(_) => Ok(()),
             Self::RenewCa => pki::renew_ca(settings, members, passphrase, now),
             Self::Revoke(name) => {
                 let is_reissued = is_client_of_etcd_ha(inventory, name);
                 members.record.note_serials_of(name, settings)?;
+                let is_no_client = matches!(pki::require_known(settings, name), Err(PkiError::NothingToRevoke { .. }));
+                if is_no_client && members.record.has_leaving_member(&name.to_string()) {
+                    return Ok(());
+                }
                 pki::revoke(settings, name, is_reissued, passphrase, now)?;
                 if is_reissued { Ok(()) } else { pki::withdraw_endpoints(settings, &members.record, name, now) }
             }
@@ -90,12 +98,26 @@ async fn renew_member_certificates(fleet: &Fleet) -> Result<(), TaskError> {
     let inputs = fleet.controller.collect_pki_inputs().await;
     let renew = move |passphrase: Option<&Passphrase>| {
         let Inventory { pki: settings, cluster, .. } = &*inputs.inventory;
-        let pki = Pki::renewed(settings, cluster, &inputs.list_members()?, passphrase, OffsetDateTime::now_utc())?;
+        let members = inputs.list_members()?;
+        let pki =
+            Pki::renewed(settings, cluster, &members, &inputs.peer_name(), passphrase, OffsetDateTime::now_utc())?;
         pki.require_signed()?;
         Ok(pki)
     };
     let pki = fleet.controller.with_passphrase(renew).await?;
     fleet.controller.keep_issued(pki.into()).await
+}
+
+/// Revokes the certificates of those of the `names` that are members which have left.
+async fn revoke_former_members(fleet: &Fleet, cluster: &Cluster<'_>, names: &[String]) -> Result<(), TaskError> {
+    let mut keys_by_member = list_working_keys(cluster);
+    keys_by_member.retain(|name, keys| names.contains(name) && !keys.serials.is_empty());
+    if keys_by_member.is_empty() {
+        return Ok(());
+    }
+    let members = keys_by_member.keys().cloned().collect();
+    let serials = keys_by_member.into_values().flat_map(|keys| keys.serials).collect();
+    fleet.controller.revoke_members(members, serials).await
 }
 
 /// Refuses a stage that would cut off a member or the backup job.
@@ -125,7 +147,15 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
 
 impl ControllerTask for ChangePki {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        require_unfrozen(cluster, &self.summary())?;
+        // That list can go to the hosts alone.
+        if !matches!(self, Self::RevokeMembers(_)) {
+            require_unfrozen(cluster, &self.summary())?;
+        }
+        if let Self::Revoke(_) = self
+            && cluster.observed().any(|(_, facts)| facts.has_wal() && facts.tls.revocation_list.is_empty())
+        {
+            return Ok(Decision::one(Change::Harmless, format!("{}; each member restarts once", self.summary())));
+        }
         Ok(Decision::one(Change::Harmless, self.summary()))
     }
 
@@ -138,6 +168,11 @@ impl ControllerTask for ChangePki {
             require_trusted(*stage, &rotation, cluster)?;
         }
         let controller = &fleet.controller;
+        if let Self::RevokeMembers(names) = self {
+            revoke_former_members(fleet, cluster, names).await?;
+            fleet.forget_certificates().await;
+            return Ok(());
+        }
         if matches!(self, Self::RenewMembers | Self::Revoke(_) | Self::Enter(Stage::Clients)) {
             controller.fetch_ca_key().await?;
         }
@@ -147,6 +182,9 @@ impl ControllerTask for ChangePki {
         // Otherwise the change would drop revocations, or give a revoked client new files.
         if controller.pki().await.is_ok_and(|pki| pki.merges()) {
             controller.update_pki_folder().await?;
+        }
+        if let Self::Revoke(name) = self {
+            revoke_former_members(fleet, cluster, &[name.to_string()]).await?;
         }
         if *self == Self::RenewFound {
             renew_adopted_certificates(fleet).await?;

@@ -18,7 +18,11 @@ use serde::Deserialize;
 /// Stop a removed member for good, and move its data aside.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RetireData {}
+pub struct RetireData {
+    /// Whether our copies of the member's keys are deleted, too. The planner sets it.
+    #[serde(skip)]
+    pub deletes_keys: bool,
+}
 
 /// Whether the host has served this cluster under another ID.
 fn was_ours(node: &HostNode<'_>) -> bool {
@@ -79,6 +83,7 @@ impl HostTask for RetireData {
             return Ok(Decision::unhealthy(waiting, ObservedIn::Cluster));
         }
         crate::tasks::service::pod::require_stoppable_pod(node)?;
+        let text = if self.deletes_keys { format!("{text}; delete its keys") } else { text };
         Ok(Decision::one(Change::Retire, text))
     }
 
@@ -100,6 +105,7 @@ impl HostTask for RetireData {
         let staying: Vec<OtherHost> = members.flat_map(|members| members.list()).filter_map(host_of).collect();
         let has_our_unit = if node.facts.installation() == Installation::Ours { "yes" } else { "" };
         let script = RetireDataScript {
+            deletes_keys: &if self.deletes_keys { "yes" } else { "" },
             has_our_unit: &has_our_unit,
             data: &node.host.paths.data,
             wal: &wal,

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: DATA HAS_OUR_UNIT OLD REST_OF SUCCESSORS WAL
+# inputs: DATA DELETES_KEYS HAS_OUR_UNIT OLD REST_OF SUCCESSORS WAL
 # Stops a removed member, and moves its data aside, within its folder: that may be the top of a disk.
 if [ -n "$SUCCESSORS" ]; then
   retire removal 'the removal of the member'
@@ -21,6 +21,10 @@ if [ -n "$REST_OF" ]; then
   done
 else
   disable_member
+fi
+# Only our copies. A link would lead to the files of another tool.
+if [ -n "$DELETES_KEYS" ] && only_ours . && [ -d generations ]; then
+  find generations -type f -path '*/ssl/*-key.pem' -exec rm -f {} +
 fi
 # An old copy of the inventory still names this host, and must not lead to a second cluster.
 if [ -n "$SUCCESSORS" ] && only_ours .; then printf %s "$SUCCESSORS" >successors; rm -f left-out; sync successors; fi

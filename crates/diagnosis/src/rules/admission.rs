@@ -1,0 +1,40 @@
+//! Who gets in although the inventory does not admit them: clients at the peer port, and members that have left.
+
+use crate::cause::Cause;
+use crate::finding::Finding;
+use crate::observation::Observation;
+use model::cluster::certificate_checks::MissingChecks;
+use model::cluster::former_members::list_working_keys;
+
+pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
+    let mut notices = Vec::from_iter(report_missing_checks(observation));
+    let cluster = observation.cluster;
+    let can_undo_restore = cluster.observed().any(|(_, facts)| facts.can_undo_restore());
+    for (member, keys) in list_working_keys(cluster) {
+        let mut notice = Finding::notice(Cause::KeysOfFormerMember { member: member.clone() });
+        if keys.has_unknown {
+            notice = notice.outside("no record has its certificates, so only a new CA locks them out:");
+            notices.push(notice.next([observation.line("certs rotate-ca", "")]));
+            continue;
+        }
+        if can_undo_restore {
+            notice = notice.outside("revoke them once the last restore is not to be undone onto that host:");
+        }
+        notices.push(notice.next([observation.line("certs revoke", &member)]));
+    }
+    notices
+}
+
+fn report_missing_checks(observation: &Observation<'_>) -> Option<Finding> {
+    let cluster = observation.cluster;
+    let missing = MissingChecks::of(cluster);
+    // A rotation has a notice of its own, and has to end first.
+    if !missing.any() || cluster.local.rotation.is_some() {
+        return None;
+    }
+    let can_spare_member = cluster.inventory.hosts.len() >= 3;
+    let flags = if can_spare_member { "" } else { "--allow-outage" };
+    let notice =
+        Finding::notice(Cause::ChecksMissing(missing)).outside("this ends that, with one restart of each member:");
+    Some(notice.next([observation.line("deploy", flags)]))
+}

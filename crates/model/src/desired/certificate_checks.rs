@@ -1,0 +1,109 @@
+//! Which checks of certificates a member gets in a pass. It keeps those that it has, unless the planner says otherwise.
+
+use super::config::{REVOCATION_OPTIONS, settings_in, values};
+use crate::host::{HostFacts, Installation};
+use crate::inventory::{CertificateChecks, CheckGoal, Host, Inventory, PeerScheme};
+use pki::{HeldCertificates, PEER_NAME, PeerName, Pki, Profile};
+
+/// The option with the common names that a member accepts of its peers.
+pub const ALLOWED_PEER_NAMES: &str = "peer-cert-allowed-cn";
+/// etcd does not start with both of these options.
+pub const PEER_NAME_OPTIONS: [&str; 2] = [ALLOWED_PEER_NAMES, "peer-cert-allowed-hostname"];
+
+impl CertificateChecks {
+    /// Reads them from an environment file of etcd-ha. The same options among the user's settings do not count.
+    #[must_use]
+    pub fn in_environment(environment: &str) -> Self {
+        let settings = settings_in(environment);
+        let mut options = values(environment);
+        options.retain(|option, _| !settings.contains_key(option));
+        Self {
+            revocation_list: REVOCATION_OPTIONS.iter().any(|option| options.contains_key(*option)),
+            peer_name: options.remove(ALLOWED_PEER_NAMES),
+        }
+    }
+
+    /// Those in the host's active files. `None` if the host has no files for a member.
+    #[must_use]
+    pub fn on_host(facts: &HostFacts) -> Option<Self> {
+        if facts.installation().is_foreign() || facts.installation() == Installation::Layout1 {
+            return Some(Self::default());
+        }
+        facts.config.environment.as_deref().map(Self::in_environment)
+    }
+
+    /// Those that the member has after the pass with this entry. `None` for a member of a new cluster.
+    #[must_use]
+    pub fn of_entry(host: &Host, facts: &HostFacts) -> Option<Self> {
+        let checks = match &host.check_goal {
+            CheckGoal::Exactly(checks) => checks.clone(),
+            CheckGoal::Keep | CheckGoal::Prepare => Self::on_host(facts)?,
+        };
+        Some(checks.fitted_to(host))
+    }
+
+    /// Those that a member of a new cluster gets, as far as `pki` has what they need.
+    #[must_use]
+    pub fn of_new_cluster(inventory: &Inventory, host: &Host, pki: &Pki) -> Self {
+        let issues_all_certificates = inventory.hosts.iter().all(|host| host.tls.is_issued());
+        let mut checks = Self { revocation_list: host.tls.is_issued() && pki.has_list(), peer_name: None };
+        if issues_all_certificates && pki.do_all_peers_have_name() {
+            checks.peer_name = Some(PEER_NAME.to_owned());
+        }
+        checks.fitted_to(host)
+    }
+
+    /// Drops the checks for which the host has no TLS, or a setting of its own.
+    #[must_use]
+    pub fn fitted_to(mut self, host: &Host) -> Self {
+        let has_setting = |options: [&str; 2]| options.iter().any(|option| host.settings.contains_key(*option));
+        if !host.tls.has_certificates() || has_setting(REVOCATION_OPTIONS) {
+            self.revocation_list = false;
+        }
+        if host.tls.peers != PeerScheme::Https || has_setting(PEER_NAME_OPTIONS) {
+            self.peer_name = None;
+        }
+        self
+    }
+}
+
+/// Whether a value of `peer-cert-allowed-cn`, which may be a list, admits this common name.
+#[must_use]
+pub fn admits_name(allowed_names: &str, name: &str) -> bool {
+    allowed_names.split(',').any(|allowed| allowed.trim() == name)
+}
+
+/// Chooses the common name for the peer certificates that a pass with `inventory` issues. `held` has those of the observed hosts.
+#[must_use]
+pub fn choose_peer_name(inventory: &Inventory, held: &[&HeldCertificates]) -> PeerName {
+    for host in &inventory.hosts {
+        match &host.check_goal {
+            CheckGoal::Prepare => return PeerName::Required(PEER_NAME.to_owned()),
+            CheckGoal::Exactly(CertificateChecks { peer_name: Some(name), .. }) => {
+                return PeerName::Required(name.clone());
+            }
+            CheckGoal::Exactly(_) | CheckGoal::Keep => {}
+        }
+    }
+    let of_settings: Vec<&String> =
+        inventory.hosts.iter().filter_map(|host| host.settings.get(ALLOWED_PEER_NAMES)).collect();
+    let of_members: Vec<&String> = held.iter().filter_map(|held| held.allowed_peer_names.as_ref()).collect();
+    if of_settings.iter().chain(&of_members).any(|allowed| admits_name(allowed, PEER_NAME)) {
+        return PeerName::Required(PEER_NAME.to_owned());
+    }
+    if let Some(name) = find_name_that_all_have_and_require(held) {
+        return PeerName::Required(name);
+    }
+    if of_settings.is_empty() && of_members.is_empty() { PeerName::Preferred } else { PeerName::OfMember }
+}
+
+/// Finds the common name that members with certificates from elsewhere share and require. Those of etcd-ha need it, too, when it
+/// replaces them. One host cannot choose the name, and none can choose that of the administrator.
+fn find_name_that_all_have_and_require(held: &[&HeldCertificates]) -> Option<String> {
+    let name = held.first()?.allowed_peer_names.clone()?;
+    let has_and_requires_name = |held: &&HeldCertificates| {
+        let has_name = Profile::of(&held.peer).is_some_and(|certificate| certificate.common_name == name);
+        has_name && held.allowed_peer_names.as_ref() == Some(&name)
+    };
+    if name != etcd::users::ROOT && held.iter().all(has_and_requires_name) { Some(name) } else { None }
+}

@@ -1,0 +1,107 @@
+//! The members' checks of certificates: the revocation list, and the name that admits only members to the peer port.
+//!
+//! A member keeps its checks in every pass, and a new member gets those of the others. Only a deploy adds checks.
+
+mod additions;
+mod external;
+
+use self::additions::add_missing_checks;
+use self::external::{lift_peer_name, refuse_open_peer_port, refuse_peers_without_name};
+use super::evidence::{Evidence, Halt};
+use super::next_pass::Remark;
+use super::pass::{Pass, Step};
+use crate::request::{Intent, Request};
+use model::cluster::Cluster;
+use model::cluster::certificate_checks::{find_required_peer_name, list_configured_members, read_external_peer_name};
+use model::host::{FOUND, LAYOUT1_MARK};
+use model::inventory::{CertificateChecks, CheckGoal};
+
+/// Decides which checks the members make after each pass, and adds the passes that a deploy needs for new ones.
+pub(super) fn plan_certificate_checks(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut Vec<Pass>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if request.inventory.has_pods() {
+        return Ok(());
+    }
+    for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+        give_new_members_checks_of_others(cluster, pass);
+    }
+    if deploys_own_members(request, cluster, evidence) {
+        if lift_peer_name(request, cluster, evidence, passes)? {
+            return Ok(());
+        }
+        refuse_open_peer_port(request, cluster, evidence)?;
+        add_missing_checks(request, cluster, evidence, passes, remarks)?;
+    }
+    refuse_peers_without_name(cluster, passes)
+}
+
+/// Whether the request is a deploy that activates files, and that takes no member over. A takeover, or the move from layout 1,
+/// keeps the members' options, so that `rollback` can return to the old unit.
+fn deploys_own_members(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> bool {
+    let Intent::Deploy { playbook, .. } = &request.intent else { return false };
+    if !playbook.stages_config() || !playbook.has_rolling_play() {
+        return false;
+    }
+    if evidence.done.iter().any(|step| matches!(step, Step::TakeOver | Step::StopOld)) {
+        return false;
+    }
+    for (_, facts) in cluster.observed() {
+        let had_layout1 =
+            facts.config.previous_environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK));
+        let had_other_unit = had_layout1 || facts.config.previous.as_deref() == Some(FOUND);
+        if facts.installation().awaits_takeover() || (had_other_unit && evidence.done.contains(&Step::Deploy)) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Gives the hosts of the pass that have no member the checks that the cluster's members make. A restore onto hosts whose
+/// certificates lack the required name drops that requirement, since the members could not reach each other.
+fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass) {
+    let members = list_configured_members(cluster);
+    if members.is_empty() {
+        return;
+    }
+    let mut checks = CertificateChecks {
+        revocation_list: members.iter().any(|(_, _, checks)| checks.revocation_list),
+        peer_name: find_required_peer_name(cluster),
+    };
+    let mut external_names = cluster.observed().filter_map(|(_, facts)| read_external_peer_name(facts));
+    let drops_name = pass.scope.restore.is_some()
+        && checks.peer_name.as_ref().is_some_and(|required| external_names.any(|name| name != *required));
+    if drops_name {
+        checks.peer_name = None;
+    }
+    let is_default = is_default_for_new_members(cluster, &checks);
+    let limit = pass.limit.clone();
+    pass.edit_hosts(|host| {
+        let is_member = members.iter().any(|(member, ..)| member.is_at_place_of(host));
+        let is_silent = cluster
+            .inventory
+            .hosts
+            .iter()
+            .any(|known| known.is_at_place_of(host) && !cluster.node(known).is_observed());
+        let is_within_limit = limit.is_empty() || limit.contains(&host.name);
+        // Another entry costs the pass another observation.
+        let observed = cluster.observed().find(|(known, _)| known.is_at_place_of(host));
+        let gets_checks_anyway = observed.is_some_and(|(_, facts)| match CertificateChecks::on_host(facts) {
+            Some(present) => present == checks,
+            None => is_default && host.kept_certificates.is_none(),
+        });
+        if is_within_limit && !is_silent && !gets_checks_anyway && (!is_member || drops_name) {
+            host.check_goal = CheckGoal::Exactly(checks.clone());
+        }
+    });
+}
+
+/// Whether a host without files gets these checks, even if its entry names none.
+fn is_default_for_new_members(cluster: &Cluster<'_>, checks: &CertificateChecks) -> bool {
+    let issues_all_certificates = cluster.inventory.hosts.iter().all(|host| host.tls.is_issued());
+    issues_all_certificates && checks.revocation_list && checks.peer_name.as_deref() == Some(pki::PEER_NAME)
+}

@@ -1,0 +1,104 @@
+//! The peer port of members whose certificates etcd-ha does not issue, and whose names it therefore cannot choose.
+
+use crate::planner::certificates::build_inventory_as_deployed;
+use crate::planner::deploy::peer_addresses::plan_checks_of;
+use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
+use crate::planner::pass::{Pass, Step};
+use crate::playbook::Playbook;
+use crate::request::{Request, TakeOver};
+use diagnosis::refusal::CertificateObstacle;
+use model::cluster::Cluster;
+use model::cluster::certificate_checks::{choose_checks, find_required_peer_name, read_external_peer_name};
+use model::desired::certificate_checks::PEER_NAME_OPTIONS;
+use model::host::HostFacts;
+use model::inventory::{CertificateChecks, CheckGoal, Host, PeerScheme};
+use std::sync::Arc;
+
+/// Refuses a deploy after which a client could use the peer port to get around etcd's authentication.
+pub(super) fn refuse_open_peer_port(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    let inventory = &request.inventory;
+    if inventory.accepts_open_peer_port || inventory.hosts.iter().all(|host| host.tls.files.is_none()) {
+        return Ok(());
+    }
+    // A host without its files, or without an answer, has an error of its own.
+    let shows_certificate =
+        |host: &Host| cluster.node(host).facts().is_known_and(|facts| read_external_peer_name(facts).is_some());
+    if !inventory.hosts.iter().all(|host| host.tls.files.is_none() || shows_certificate(host)) {
+        return Ok(());
+    }
+    let has_open_port = cluster.observed().any(|(host, facts)| admits_clients_as_peers(host, facts));
+    if !has_open_port || choose_checks(cluster).peer_name.is_some() {
+        return Ok(());
+    }
+    let has_authentication = match inventory.users.auth_enabled {
+        Some(is_enabled) => is_enabled,
+        None => {
+            or_ask(evidence.users.as_ref(), || Need::Users)?.as_ref().is_some_and(|users| users.table.is_auth_enabled)
+        }
+    };
+    if has_authentication { Err(refused(CertificateObstacle::OpenPeerPort)) } else { Ok(()) }
+}
+
+/// Whether the member trusts the clients' CA at its peer port, and has no setting that limits the names there.
+fn admits_clients_as_peers(host: &Host, facts: &HostFacts) -> bool {
+    let has_setting = PEER_NAME_OPTIONS.iter().any(|option| host.settings.contains_key(*option));
+    if has_setting || host.tls.peers != PeerScheme::Https {
+        return false;
+    }
+    match (facts.tls.sources.get("ca.pem"), facts.tls.sources.get("peer-ca.pem")) {
+        (Some(of_clients), Some(of_peers)) => {
+            !pki::shared_cas(&[&of_clients.certificates, &of_peers.certificates]).is_empty()
+        }
+        _ => true,
+    }
+}
+
+/// Refuses a pass that gives a member a certificate from elsewhere that the others would refuse for its name.
+pub(super) fn refuse_peers_without_name(cluster: &Cluster<'_>, passes: &[Pass]) -> Result<(), Halt> {
+    let Some(required) = find_required_peer_name(cluster) else { return Ok(()) };
+    for pass in passes.iter().filter(|pass| pass.playbook.stages_config() && pass.scope.restore.is_none()) {
+        for (host, facts) in cluster.observed() {
+            let Some(entry) = pass.find_planned_host(host).filter(|entry| entry.kept_certificates.is_none()) else {
+                continue;
+            };
+            let Some(files) = &entry.tls.files else { continue };
+            let has_peers = pass.scope.inventory.hosts.len() > 1;
+            if has_peers && read_external_peer_name(facts).is_some_and(|name| name != required) {
+                let path = files.peer_cert.clone();
+                return Err(refused(CertificateObstacle::PeerLacksName {
+                    host: host.name.clone(),
+                    path,
+                    name: required,
+                }));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// If the inventory accepts an open peer port and members require a name, puts a pass first in which they stop doing so. They keep
+/// their certificates in that pass, since the next ones may have other names. Returns whether there is such a pass.
+pub(super) fn lift_peer_name(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut Vec<Pass>,
+) -> Result<bool, Halt> {
+    let is_name_unwanted = find_required_peer_name(cluster).is_some() && choose_checks(cluster).peer_name.is_none();
+    if !is_name_unwanted || !request.limit.is_empty() || evidence.done.contains(&Step::AnyPeerName) {
+        return Ok(false);
+    }
+    let inventory = Arc::new(build_inventory_as_deployed(cluster));
+    let mut lifting = Pass::new(Step::AnyPeerName, Playbook::built_in("certs")?.without_backup_job(), &inventory);
+    lifting.edit_hosts(|entry| {
+        let Ok(facts) = cluster.facts.of(&entry.name).required() else { return };
+        let present = CertificateChecks::on_host(facts).unwrap_or_default();
+        entry.check_goal = CheckGoal::Exactly(CertificateChecks { peer_name: None, ..present });
+        entry.kept_certificates = Some(facts.tls.revocation_list.clone());
+    });
+    lifting.outage = request.take_over == TakeOver::WithOutage && inventory.hosts.len() == 2;
+    lifting.decides_again = true;
+    let checks = passes.iter().find(|pass| pass.applies_inventory()).map(plan_checks_of).transpose()?;
+    passes.splice(..0, checks.into_iter().chain([lifting]));
+    Ok(true)
+}

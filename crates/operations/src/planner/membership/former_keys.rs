@@ -1,0 +1,163 @@
+//! Ends the keys of members that leave for good: their hosts lose our copies, and the other members refuse their certificates.
+//!
+//! None of this restarts a member, or fails a removal. `status` reports the keys that still work.
+
+use crate::planner::certificates::{build_inventory_as_deployed, do_all_members_read_list, plan_pki_folder_change};
+use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::guards::credentials::find_obstacle_to_signing;
+use crate::planner::next_pass::Remark;
+use crate::planner::pass::{Pass, Step};
+use crate::playbook::Playbook;
+use crate::request::{Intent, Request};
+use crate::tasks::{ChangePki, HostTaskKind};
+use model::cluster::Cluster;
+use model::cluster::former_members::list_working_keys;
+use model::inventory::Host;
+use std::collections::BTreeSet;
+use std::slice;
+use std::sync::Arc;
+
+/// Completes the passes in which members leave for good. Once all other passes have run, adds those that revoke their certificates.
+pub(crate) fn end_keys_of_former_members(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut Vec<Pass>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let may_remove_members =
+        matches!(request.intent, Intent::Remove { .. } | Intent::Replace { .. } | Intent::Deploy { .. });
+    if !may_remove_members || request.inventory.has_pods() || !request.limit.is_empty() {
+        return Ok(());
+    }
+    if passes.is_empty() {
+        return plan_revocation(request, cluster, evidence, passes, remarks);
+    }
+    let mut has_keys_to_revoke = list_working_keys(cluster).values().any(|keys| !keys.serials.is_empty());
+    for index in 0..passes.len() {
+        let Some(host) = find_host_that_leaves_for_good(&passes[index], &passes[index + 1..]) else { continue };
+        if may_delete_keys(request, cluster, evidence, &host)? {
+            delete_keys_with_retirement(&mut passes[index].playbook);
+        }
+        if host.tls.is_issued() {
+            passes[index].host_to_revoke = Some(Box::new(host));
+            has_keys_to_revoke = true;
+        }
+    }
+    if has_keys_to_revoke && let Some(last_pass) = passes.last_mut() {
+        last_pass.decides_again = true;
+    }
+    Ok(())
+}
+
+/// Returns the host whose member leaves in `pass`, if it has certificates, and gets no new member in the `later` passes.
+fn find_host_that_leaves_for_good(pass: &Pass, later: &[Pass]) -> Option<Host> {
+    let Step::Leave(name) = &pass.step else { return None };
+    let host = pass.scope.inventory.host(name).filter(|host| host.tls.has_certificates())?;
+    let rejoins = |join: &Pass| matches!(join.step, Step::Join(_)) && join.find_planned_host(host).is_some();
+    if later.iter().any(rejoins) { None } else { Some(host.clone()) }
+}
+
+/// Whether our copies of the keys on a leaving host can go: nothing needs them, and this machine could issue new ones.
+fn may_delete_keys(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence, host: &Host) -> Result<bool, Halt> {
+    let facts = match cluster.inventory.hosts.iter().find(|known| known.is_at_place_of(host)) {
+        Some(known) => cluster.node(known).facts().required().ok(),
+        None => evidence.ask_for_reachable_hosts(slice::from_ref(host))?.first().map(|(_, facts)| *facts),
+    };
+    // The removal of a dead host does not wait for the CA key.
+    if facts.is_none() || may_undo_restore_onto(cluster, &host.name) {
+        return Ok(false);
+    }
+    Ok(find_obstacle_to_signing(request, cluster, evidence)?.is_none())
+}
+
+/// Whether the last restore can be undone, and the cluster from before it may have had a member with this name. Only a member that
+/// answers, and that has no data from before, is known to have joined later.
+fn may_undo_restore_onto(cluster: &Cluster<'_>, name: &str) -> bool {
+    let has_joined_later = cluster.observed().any(|(host, facts)| {
+        let is_member = cluster.node(host).listed().is_known_and(|member| member.is_some());
+        host.name == name && is_member && !facts.can_undo_restore()
+    });
+    !has_joined_later && cluster.observed().any(|(_, facts)| facts.can_undo_restore())
+}
+
+fn delete_keys_with_retirement(playbook: &mut Playbook) {
+    for task in playbook.host_tasks_mut() {
+        if let HostTaskKind::RetireData(retirement) = task {
+            retirement.deletes_keys = true;
+        }
+    }
+}
+
+/// Adds the passes that revoke the certificates of the members that have left, or says why their keys still work.
+fn plan_revocation(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut Vec<Pass>,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let mut names = BTreeSet::new();
+    let file = request.inventory.shell_path();
+    for (name, keys) in list_working_keys(cluster) {
+        if keys.has_unknown {
+            remarks.push(Remark::Warning(format!(
+                "no record has the certificates of `{name}`, so its keys work until `etcd-ha certs rotate-ca -i {file}` has finished"
+            )));
+        }
+        if !keys.serials.is_empty() {
+            names.insert(name);
+        }
+    }
+    // In a preview, the hosts have not recorded the removals of this run.
+    if cluster.inventory.hosts.iter().any(|host| host.tls.is_issued()) {
+        names.extend(list_unrecorded_removals(cluster, &evidence.done));
+    }
+    if names.is_empty() {
+        return Ok(());
+    }
+    let commands: Vec<String> = names.iter().map(|name| format!("`etcd-ha certs revoke -i {file} {name}`")).collect();
+    let names = Vec::from_iter(names);
+    let consequence = format!("the keys of {} work until {}", names.join(", "), commands.join(" and "));
+    if let Some(obstacle) = find_obstacle_to_revocation(request, cluster, evidence, &names)? {
+        remarks.push(Remark::Warning(format!("{consequence}: {obstacle}")));
+        return Ok(());
+    }
+    let inventory = Arc::new(build_inventory_as_deployed(cluster));
+    let signing = plan_pki_folder_change(&inventory, ChangePki::RevokeMembers(names));
+    let mut rollout = Pass::new(Step::Certificates, Playbook::built_in("certs-in-place")?, &inventory);
+    let members = cluster.observed().filter(|(host, facts)| facts.has_wal() && inventory.host(&host.name).is_some());
+    rollout.limit = members.map(|(host, _)| host.name.clone()).collect();
+    for pass in [signing, rollout] {
+        passes.push(Pass { decides_again: false, consequence_of_failure: Some(consequence.clone()), ..pass });
+    }
+    Ok(())
+}
+
+/// Lists the members that have left in the `done` steps, and whose removal no host has recorded.
+fn list_unrecorded_removals(cluster: &Cluster<'_>, done: &[Step]) -> Vec<String> {
+    let mut names = Vec::new();
+    for step in done {
+        let Step::Leave(name) = step else { continue };
+        if !cluster.observed().any(|(_, facts)| facts.tls.pki_record.has_leaving_member(name)) {
+            names.push(name.clone());
+        }
+    }
+    names
+}
+
+/// Returns why the certificates of the former members with these `names` cannot be revoked now.
+fn find_obstacle_to_revocation(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    names: &[String],
+) -> Result<Option<String>, Halt> {
+    if names.iter().any(|name| may_undo_restore_onto(cluster, name)) {
+        return Ok(Some("the undo of the last restore may need them".to_owned()));
+    }
+    if !do_all_members_read_list(cluster) {
+        return Ok(Some("the members have to restart for their first revocation".to_owned()));
+    }
+    find_obstacle_to_signing(request, cluster, evidence)
+}

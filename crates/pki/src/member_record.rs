@@ -1,0 +1,164 @@
+//! The lines of the hosts' record about members' certificates, by which those of a removed member are revoked.
+
+use super::error::PkiError;
+use super::folder::{self, Folder};
+use super::profile::Profile;
+use super::record::Record;
+use super::replaced::serial_in;
+use super::settings::Settings;
+use super::trust::is_issued_by;
+use std::collections::BTreeSet;
+
+/// Stands for the serial number if no certificate of a member is known.
+const UNKNOWN_SERIAL: &str = "-";
+
+/// A certificate of a member whose removal has begun. The removal may have been refused afterwards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LeavingCertificate {
+    pub member: String,
+    pub address: String,
+    /// `None` if neither a host nor the PKI folder had the member's certificates.
+    pub serial: Option<String>,
+    /// The rotations of the CA that had begun by then, without aborted ones.
+    earlier_rotations: usize,
+}
+
+impl LeavingCertificate {
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        let ["leaving", member, address, rotations, serial] = line.split(' ').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let is_address = address.split(':').all(|part| part.is_empty() || is_member_name(part));
+        if !is_member_name(member) || !is_address || !(serial == UNKNOWN_SERIAL || is_serial(serial)) {
+            return None;
+        }
+        Some(Self {
+            member: member.to_owned(),
+            address: address.to_owned(),
+            serial: if serial == UNKNOWN_SERIAL { None } else { Some(serial.to_owned()) },
+            earlier_rotations: rotations.parse().ok()?,
+        })
+    }
+}
+
+/// Whether a word from a host is safe as a part of file names and of printed commands.
+pub(super) fn is_member_name(word: &str) -> bool {
+    word.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+}
+
+/// Whether a word is a serial number in hexadecimal.
+pub(super) fn is_serial(word: &str) -> bool {
+    (1..=64).contains(&word.len()) && word.len().is_multiple_of(2) && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Reads the server and the peer certificate that the PKI folder has for a member at `address`.
+///
+/// # Errors
+/// If the folder cannot be read.
+pub fn list_cached_certificates(settings: &Settings, member: &str, address: &str) -> Result<Vec<String>, PkiError> {
+    let folder = Folder::new(&settings.dir);
+    let mut certificates = Vec::new();
+    for port in ["server", "peer"] {
+        let Some(certificate) = folder.read(&format!("{member}-{port}.pem"))? else { continue };
+        // A successor with the same name may have its certificates already.
+        if Profile::of(&certificate).is_some_and(|profile| profile.covers(address)) {
+            certificates.push(certificate.to_string());
+        }
+    }
+    Ok(certificates)
+}
+
+impl Record {
+    /// Records those of the `certificates` that this machine's CA has issued for `member`. A host may show any certificate.
+    ///
+    /// # Errors
+    /// If the CA's certificate exists, and cannot be read.
+    pub fn note_member(&mut self, settings: &Settings, member: &str, certificates: &[String]) -> Result<(), PkiError> {
+        let path = settings.ca_files().certificate;
+        if !path.exists() {
+            return Ok(());
+        }
+        let ca = folder::read(&path).map_err(|source| PkiError::Read { path, source })?;
+        for certificate in certificates {
+            let Some(serial) = serial_in(certificate) else { continue };
+            let line = format!("member {member} {serial}");
+            if self.0.contains(&line) {
+                continue;
+            }
+            let names_member = Profile::of(certificate).is_some_and(|profile| profile.covers(member));
+            if names_member && is_issued_by(certificate, &ca) {
+                self.add(&line);
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that the removal of a member begins, with all certificates that are recorded for it.
+    pub fn note_leaving(&mut self, member: &str, address: &str) {
+        let mut serials: BTreeSet<String> = self.after(&format!("member {member}")).map(str::to_owned).collect();
+        if serials.is_empty() {
+            serials.insert(UNKNOWN_SERIAL.to_owned());
+        }
+        let rotations = self.after("finished").count() + self.open().count();
+        for serial in serials {
+            self.add(&format!("leaving {member} {address} {rotations} {serial}"));
+        }
+    }
+
+    /// The certificates of members whose removal has begun, unless a later rotation has dropped their CA.
+    #[must_use]
+    pub fn list_leaving_certificates(&self) -> Vec<LeavingCertificate> {
+        let finished_rotations = self.after("finished").count();
+        let certificates = self.0.iter().filter_map(|line| LeavingCertificate::parse(line));
+        certificates.filter(|certificate| certificate.earlier_rotations >= finished_rotations).collect()
+    }
+
+    /// Whether the removal of a member with this name has begun.
+    #[must_use]
+    pub fn has_leaving_member(&self, name: &str) -> bool {
+        self.after(&format!("leaving {name}")).next().is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::former::digest;
+
+    fn record(lines: &[&str]) -> Record {
+        let mut record = Record::default();
+        for line in lines {
+            record.add(line);
+        }
+        record
+    }
+
+    fn leaving_serials(record: &Record) -> Vec<Option<String>> {
+        record.list_leaving_certificates().into_iter().map(|certificate| certificate.serial).collect()
+    }
+
+    #[test]
+    fn a_removal_lists_all_certificates_of_that_member_until_a_later_rotation_ends() {
+        let mut record = record(&["member a 01", "member a 02", "member ab 03", &format!("finished {}", digest("1"))]);
+        record.note_leaving("a", "2001:db8::1");
+        record.note_leaving("c", "c.example");
+        assert_eq!(leaving_serials(&record), [Some("01".to_owned()), Some("02".to_owned()), None]);
+        record.add(&format!("finished {}", digest("2")));
+        assert_eq!(leaving_serials(&record), []);
+    }
+
+    #[test]
+    fn one_host_cannot_have_a_certificate_revoked() {
+        let honest = record(&["member a 01"]);
+        let lying = record(&["member a 01", "member a 99", "leaving b 10.0.0.2 0 98"]);
+        let mut agreed = Record::agreed_by(&[&honest, &honest, &lying]);
+        agreed.note_leaving("a", "10.0.0.1");
+        assert_eq!(leaving_serials(&agreed), [Some("01".to_owned())]);
+    }
+
+    #[test]
+    fn names_that_are_no_hosts_are_not_read() {
+        assert!(record(&["member ../a 01", "leaving -a x 0 01", "leaving a $(x) 0 01", "leaving a x 0 0"]).is_empty());
+    }
+}
