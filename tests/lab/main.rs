@@ -128,6 +128,10 @@ fn main() -> ExitCode {
         rotation::certificates_and_the_ca_are_renewed_also_after_they_expired,
         rotation::a_rotation_converges_after_a_kill_at_each_step,
         rotation::a_revoked_client_stays_out,
+        peer_port::clients_stay_out_and_a_revocation_restarts_nothing,
+        peer_port::a_member_that_has_left_has_no_working_key,
+        peer_port::one_deploy_closes_the_peer_ports_after_the_users_own_names,
+        peer_port::certificates_of_a_company_close_the_peer_port_or_the_deploy_refuses,
         copies::an_old_copy_undoes_nothing,
         copies::root_on_the_hosts_is_enough_without_the_folder,
         copies::rotations_do_not_overlap,
@@ -450,11 +454,15 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         released::a_cluster_of_0d8ec60_is_managed,
         released::a_cluster_of_c458ed77_is_managed,
         released::a_cluster_of_d37e848e_is_managed,
+        released::a_cluster_of_fca9e81e_is_managed,
+        released::one_deploy_closes_the_peer_ports_of_fca9e81e,
+        released::a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy,
+        released::small_clusters_of_fca9e81e_wait_for_an_outage,
         released::releases_that_check_formats_refuse_a_compressed_backup,
         released::a_prefix_that_c458ed77_granted_is_replaced,
-        released::a_deploy_over_0d8ec60_restarts_nothing,
-        released::a_deploy_over_c458ed77_restarts_nothing,
-        released::a_deploy_over_d37e848e_restarts_nothing
+        released::a_deploy_over_0d8ec60_restarts_each_member_once,
+        released::a_deploy_over_c458ed77_restarts_each_member_once,
+        released::a_deploy_over_d37e848e_restarts_each_member_once
     ];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];

@@ -46,6 +46,8 @@ const CI: &[&str] = &[
     "one_cluster::the_mark",
     "only_ca::",
     "outvoted::the_only_member",
+    "peer_port::clients_stay_out",
+    "peer_port::a_member_that_has_left",
     "playbooks::the_deploy_playbook",
     "probe::a_drill",
     "processes::suspended_members",

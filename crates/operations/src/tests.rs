@@ -1,6 +1,7 @@
 //! The passes of each intent, as tables.
 
 mod adopted;
+mod certificate_checks;
 mod copies;
 mod own_writes;
 mod refusals;
@@ -81,6 +82,7 @@ fn decide_with(
             Need::Connections(_) => evidence.connections = Some([].into()),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Users => evidence.users = Some(None),
+            Need::CaKey => evidence.ca_key = Some(Ok(())),
             Need::Auth => evidence.auth = Some(None),
             Need::PutBack { .. } => evidence.put_back = Some(None),
             Need::Release(candidates) => evidence.assume_preferred_release(candidates),
@@ -127,6 +129,9 @@ fn said_with(scene: &Scene, intent: Intent, take_over: TakeOver) -> String {
         Step::Users => "users".to_owned(),
         Step::PeerCertificates => "peer certificates".to_owned(),
         Step::PeerAddresses => "peer addresses".to_owned(),
+        Step::PeerNames => "peer names".to_owned(),
+        Step::AnyPeerName => "any peer name".to_owned(),
+        Step::CertificateChecks => "certificate checks".to_owned(),
         Step::StopOld => "stop old".to_owned(),
         Step::Deploy => "deploy".to_owned(),
         Step::ChangePki(change) => format!("{change:?}"),

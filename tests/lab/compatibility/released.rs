@@ -2,7 +2,8 @@
 
 use crate::layout1;
 use crate::members::Members;
-use crate::site::{Ran, Site};
+use crate::peer_port::{answers, assert_peer_ports_are_closed, command_of_strict_status, files_of_client};
+use crate::site::{Inventory, Ran, Site, shell};
 use crate::upgrades::newest_releases;
 use crate::versions::default_version;
 use semver::Version;
@@ -107,6 +108,106 @@ pub fn a_cluster_of_d37e848e_is_managed() {
     manage_after_a_restore_by("d37e848e");
 }
 
+pub fn a_cluster_of_fca9e81e_is_managed() {
+    manage_after_a_restore_by("fca9e81e");
+}
+
+/// A cluster of `fca9e81e` with authentication and the client `app`. Its peer ports admit that client.
+fn with_open_peer_ports(site: Site, hosts: usize) -> Site {
+    write_with_users(&site, hosts, "");
+    run_released(&site, "fca9e81e", "deploy");
+    run_released(&site, "fca9e81e", "certs issue --name app");
+    assert!(answers(&site, 1, 2380, &files_of_client(&site, "app")));
+    site
+}
+
+fn write_with_users(site: &Site, hosts: usize, settings: &str) {
+    let sections = "auth: { enabled: true }\nclients: { app: { write: [/app/] } }\n".to_owned();
+    site.write(&Inventory { sections, settings: settings.to_owned(), ..site.inventory(1..=hosts) });
+}
+
+pub fn one_deploy_closes_the_peer_ports_of_fca9e81e() {
+    let site = with_open_peer_ports(Site::up(4).with_release(), 3);
+    let members = Members::of(&site, 3);
+    let app = files_of_client(&site, "app");
+    run_released(&site, "fca9e81e", "certs issue --name gone");
+    run_released(&site, "fca9e81e", "certs revoke gone");
+
+    // Without the CA key, a deploy does all else.
+    let pids = site.pids();
+    shell(
+        &site.path("lab.pki"),
+        "mv ca-key.pem ../plain; openssl pkcs8 -topk8 -in ../plain -out ca-key.pem -passout pass:secret",
+    );
+    site.run("deploy").exits(0).says(&["the port for peers admits clients"]);
+    assert_eq!(site.pids(), pids);
+    site.run("status --strict").exits(3);
+    shell(&site.path("lab.pki"), "mv ../plain ca-key.pem");
+
+    write_with_users(&site, 3, "heartbeat-interval: 120");
+    let writer = members.writer("closing");
+    let ran = site.run("deploy --probe").exits(0).is_healthy(3).served_clients();
+    writer.stop();
+    assert_eq!(ran.stderr.matches(" restart: changed").count(), 3, "{}", ran.report());
+    assert_eq!(ran.failed_writes(), 0, "{}", ran.report());
+    assert_peer_ports_are_closed(&site, &[1, 2, 3], &app);
+    site.run("status --strict").exits(0);
+
+    site.run("rollback").exits(0).is_healthy(3);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+    assert_peer_ports_are_closed(&site, &[1, 2, 3], &app);
+    write_with_users(&site, 4, "");
+    site.run("deploy").exits(0).is_healthy(4);
+    assert_peer_ports_are_closed(&site, &[4], &app);
+
+    let program = programs().unwrap().join("etcd-ha-fca9e81e");
+    let output = site.command_of(&program, "certs renew -i lab.yaml").output().unwrap();
+    Ran::new("certs renew", &output, Duration::ZERO).exits(4).says(&["format 3", "use a newer etcd-ha"]);
+}
+
+pub fn a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy() {
+    let site = with_open_peer_ports(Site::up(3).with_release(), 3);
+    let members = Members::of(&site, 3);
+    write_with_users(&site, 3, "heartbeat-interval: 110");
+    run_released(&site, "fca9e81e", "deploy");
+    let writer = members.writer("killed");
+    for step in
+        ["certificates", "stage_config", "activate_certificates", "stage_config", "activate", "restart", "restart"]
+    {
+        site.start("deploy -v").kill_at(&format!(" {step}: changed"));
+        site.wait_until_healthy();
+    }
+    // One member still admits clients, and has files from before the name.
+    let rollback = site.run("rollback");
+    assert!(matches!(rollback.code, Some(0 | 4)), "{}", rollback.report());
+    members.assert_healthy();
+    site.run("deploy").exits(0).is_healthy(3);
+    writer.stop();
+    assert_peer_ports_are_closed(&site, &[1, 2, 3], &files_of_client(&site, "app"));
+    let pids = site.pids();
+    site.run("certs revoke app").exits(0);
+    assert_eq!(site.pids(), pids);
+}
+
+pub fn small_clusters_of_fca9e81e_wait_for_an_outage() {
+    let site = with_open_peer_ports(Site::up(2).with_release(), 2);
+    let pids = site.pids();
+    site.run("deploy").exits(0).is_unchanged(2).says(&["--allow-outage"]);
+    assert_eq!(site.pids(), pids);
+    site.run_printed_line(&command_of_strict_status(&site, "deploy")).exits(0);
+    assert_peer_ports_are_closed(&site, &[1, 2], &files_of_client(&site, "app"));
+    site.run("status --strict").exits(0);
+    drop(site);
+
+    let site = with_open_peer_ports(Site::up(1).with_release(), 1);
+    site.run("deploy").exits(0).is_unchanged(1);
+    write_with_users(&site, 1, "heartbeat-interval: 120");
+    let ran = site.run("deploy").exits(0);
+    assert_eq!(ran.stderr.matches(" restart: changed").count(), 1, "{}", ran.report());
+    assert_peer_ports_are_closed(&site, &[1], &files_of_client(&site, "app"));
+    site.run("status --strict").exits(0);
+}
+
 pub fn a_prefix_that_c458ed77_granted_is_replaced() {
     let site = Site::up(1).with_release();
     run_released(&site, "c458ed77", "deploy");
@@ -116,19 +217,19 @@ pub fn a_prefix_that_c458ed77_granted_is_replaced() {
     site.run_with("etcdctl -i lab.yaml role get shop").says(&["/shared/", "/new/"]).never_says(&["/old/"]);
 }
 
-pub fn a_deploy_over_0d8ec60_restarts_nothing() {
-    deploy_without_a_restart_over("0d8ec60");
+pub fn a_deploy_over_0d8ec60_restarts_each_member_once() {
+    deploy_with_one_restart_over("0d8ec60");
 }
 
-pub fn a_deploy_over_c458ed77_restarts_nothing() {
-    deploy_without_a_restart_over("c458ed77");
+pub fn a_deploy_over_c458ed77_restarts_each_member_once() {
+    deploy_with_one_restart_over("c458ed77");
 }
 
-pub fn a_deploy_over_d37e848e_restarts_nothing() {
-    deploy_without_a_restart_over("d37e848e");
+pub fn a_deploy_over_d37e848e_restarts_each_member_once() {
+    deploy_with_one_restart_over("d37e848e");
 }
 
-fn deploy_without_a_restart_over(commit: &str) {
+fn deploy_with_one_restart_over(commit: &str) {
     let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);
     inventory.etcd = "metrics: {}".to_owned();
@@ -140,11 +241,12 @@ fn deploy_without_a_restart_over(commit: &str) {
         run_released(&site, commit, "deploy");
     }
     let pids = site.pids();
-    site.run("plan --detailed-exitcode").exits(0);
-    site.run("deploy").exits(0).is_unchanged(3);
-    site.lab.read("node01", "grep -q etcd.lab.test /etc/etcd-ha.d/*.spec");
-    run_released(&site, commit, "deploy");
+    site.run("deploy --limit node01,node02,node03").exits(0).is_unchanged(3);
     assert_eq!(site.pids(), pids);
+    site.lab.read("node01", "grep -q etcd.lab.test /etc/etcd-ha.d/*.spec");
+    let ran = site.run("deploy").exits(0).is_healthy(3);
+    assert_eq!(ran.stderr.matches(" restart: changed").count(), 3, "{}", ran.report());
+    site.run("plan --detailed-exitcode").exits(0);
     site.run("rollback").exits(0).is_healthy(3);
     Members::of(&site, 3).assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("110"));
 }

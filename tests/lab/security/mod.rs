@@ -2,6 +2,7 @@
 
 pub mod certs;
 pub mod copies;
+pub mod peer_port;
 pub mod rights;
 pub mod rotation;
 pub mod secrets;
