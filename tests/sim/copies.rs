@@ -168,7 +168,8 @@ pub fn kept_folder(facts: &HostFacts, host: &str, list: &[u8]) -> Folder {
     let fits = |folder: &Folder| {
         let pki = folder.pki(Variant::Base);
         let own = pki.member(host).expect("it has all hosts");
-        has("ssl/ca.pem", pki.ca_pem()) && has("ssl/peer.pem", &own.peer.certificate) && pki.revocations().der == list
+        let has_revocations = pki.revocations().serials == pki::revoked_serials(list).unwrap_or_default();
+        has("ssl/ca.pem", pki.ca_pem()) && has("ssl/peer.pem", &own.peer.certificate) && has_revocations
     };
     Folder::ALL.into_iter().find(fits).unwrap_or_default()
 }

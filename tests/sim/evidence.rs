@@ -105,6 +105,7 @@ impl operations::Site for Sim<'_> {
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Users => evidence.users = Some(Some(crate::users::survey_users(&self.site.borrow()))),
+            Need::CaKey => evidence.ca_key = Some(Ok(())),
             Need::Auth => evidence.auth = Some(Some(auth_of(&self.site.borrow()))),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::OwnWrites(suspect) => {

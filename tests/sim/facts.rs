@@ -84,8 +84,9 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         let (open, addresses) = (disk.open_ports.clone(), [host.address.clone()].into());
         facts.firewall = model::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };
     }
-    if !facts.tls.revoked.is_empty() {
-        facts.tls.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);
+    if facts.generation().is_some_and(|active| active.sha256("ssl/crl.der").is_some()) {
+        let folder = if facts.tls.revoked.is_empty() { Folder::First } else { Folder::Revoked };
+        facts.tls.revocation_list.clone_from(&folder.pki(Variant::Base).revocations().der);
     }
     if matches!(machine.unit.phase, Phase::Waiting | Phase::Failed) || machine.unit.restarts > 0 {
         facts.service.journal = machine.unit.journal.to_owned();

@@ -113,7 +113,8 @@ impl Folder {
 
     pub fn after(self, change: &ChangePki) -> Self {
         match (change, self) {
-            (ChangePki::RenewMembers, _) => self,
+            // The simulated hosts show no certificates, so none is recorded for a member that leaves.
+            (ChangePki::RenewMembers | ChangePki::RevokeMembers(_), _) => self,
             (ChangePki::Enter(stage), _) => Self::Rotating(*stage),
             (ChangePki::Revoke(_), Self::First | Self::Revoked) => Self::Revoked,
             (ChangePki::EndRotation, Self::Rotating(Stage::Abort)) => Self::Aborted,

@@ -152,7 +152,7 @@ struct Key {
     address: String,
     version: Version,
     settings: BTreeMap<String, String>,
-    /// The protocols, and whether the cluster is adopted.
+    /// The protocols, the checks of certificates, and whether the cluster is adopted.
     kind: String,
     other_leaves: bool,
     folder: Folder,
@@ -205,7 +205,7 @@ impl Cache {
             address: host.address.clone(),
             version: inventory.version.clone(),
             settings: host.settings.clone(),
-            kind: format!("{:?} {:?}", host.tls, host.adopted),
+            kind: format!("{:?} {:?} {:?}", host.tls, host.adopted, host.check_goal),
             other_leaves: variant == Variant::Leaves,
             folder,
             cluster: membership.cluster_id(),

@@ -20,7 +20,7 @@ use model::cluster::health::{ClusterHealth, Findings, HealthIssue, MemberProbe};
 use model::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
 use model::desired::{Desired, Membership};
 use model::host::{DataFile, HostFacts};
-use model::inventory::Host;
+use model::inventory::{CertificateChecks, CheckGoal, Host};
 use release::Arch;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -91,7 +91,9 @@ impl Sim<'_> {
             Some(list) => kept_folder(&*self.facts(host).await?, &host.name, list),
             None => merged_folder(&self.site.borrow(), self.sees_revocations()),
         };
-        let host = &Host { kept_certificates: None, ..host.clone() };
+        let checks = CertificateChecks::of_entry(host, &*self.facts(host).await?);
+        let check_goal = checks.map_or(CheckGoal::Keep, CheckGoal::Exactly);
+        let host = &Host { kept_certificates: None, check_goal, ..host.clone() };
         Ok(self.cache.desired(&self.scope.inventory, host, (self.variant, folder), membership, members))
     }
 
@@ -225,6 +227,7 @@ impl Sim<'_> {
             wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
             frozen_pki: false,
             client_names: Vec::new(),
+            client_common_names: Default::default(),
             password_problem: None,
             member_certificates: Vec::new(),
             // No simulated command keeps a snapshot, so `latest` leaves out no copy.

@@ -47,6 +47,7 @@ impl Sim<'_> {
                 update_folder(&mut self.site.borrow_mut(), sees_revocations);
             }
             SideStep::RecordPki(scope) => self.record_pki(*scope).await?,
+            SideStep::RecordLeaving(_) => self.record_pki(PkiRecordScope::Clients).await?,
             SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything } => {
                 self.store_first_specs(only_hosts, *has_deploy_changed_anything).await?;
             }

@@ -61,7 +61,7 @@ pub fn read_and_move(site: &Site) {
     for command in ["health", "explain", "logs", "backup", "rollback --dry-run", "destroy --data --dry-run"] {
         site.run(command).exits(0).never_says(&["not created by", "aside"]);
     }
-    site.run("plan --detailed-exitcode").exits(10).says(&["move to host layout 2", "one member at a time"]);
+    site.run("plan --detailed-exitcode").exits(10).says(&["move to host layout 3", "one member at a time"]);
     site.assert_unchanged(&before);
 
     let writer = members.writer("moved");
@@ -100,9 +100,9 @@ pub fn a_cluster_is_read_and_moved_with_one_restart_each() {
     read_and_move(&site);
     Members::of(&site, 3).assert_healthy();
 
-    site.lab.read("node02", "echo 3 >/etc/etcd/layout");
+    site.lab.read("node02", "echo 4 >/etc/etcd/layout");
     let before = site.host_states(1..=3);
-    let words = "`/etc/etcd/layout` is a host layout of format 3";
+    let words = "`/etc/etcd/layout` is a host layout of format 4";
     for command in ["plan", "deploy --limit node01", "restart", "remove node02", "restore latest --yes-restore lab"] {
         site.run(command).exits(4).says(&[words, "use a newer etcd-ha"]);
     }

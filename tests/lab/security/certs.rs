@@ -28,7 +28,8 @@ pub fn client_certificates_work_and_served_certificates_are_verified() {
     the_ca_key_is_encrypted(&site);
     let etcdctl = local_etcdctl(&site);
     for words in ["certs verify", "certs verify --direct"] {
-        let ran = site.run(words).exits(0).says(&["node03  peer 2380    CN=node03", "6 of 6 ports as they should be"]);
+        let ran =
+            site.run(words).exits(0).says(&["node03  peer 2380    CN=etcd-ha:peer", "6 of 6 ports as they should be"]);
         assert_eq!(ran.stdout.matches("  1.3  ok\n").count(), 6, "{ran:?}");
     }
 
@@ -246,7 +247,7 @@ fn wrong_server_certificates_are_reported(site: &Site) {
     site.lab.run(&["cut", "node03"]);
     let ran = site.run("certs verify --timeout 2").exits(1).says(&[
         "node01, client port 2379:\n  tcp: ",
-        "node02  peer 2380    CN=node02",
+        "node02  peer 2380    CN=etcd-ha:peer",
         "node03, peer port 2380:\n  ssh: host `node03`: ",
         "2 of 6 ports as they should be, 4 not reached",
     ]);

@@ -30,7 +30,7 @@ impl<'a> Client<'a> {
         Self { site, folder }
     }
 
-    fn etcdctl(&self, host: usize, port: u16) -> String {
+    pub fn etcdctl(&self, host: usize, port: u16) -> String {
         let (folder, address) = (&self.folder, self.site.lab.address(host));
         format!(
             "etcdctl --endpoints https://{address}:{port} --cacert {folder}/ca --cert {folder}/cert --key {folder}/key"
@@ -57,7 +57,7 @@ impl<'a> Client<'a> {
         let own = (copy("cert"), copy("key"));
         for (host, port) in HOSTS.into_iter().flat_map(|host| [(host, 2379), (host, 2380)]) {
             let ask = |pair| members.tls(host, port, pair, "GET /version HTTP/1.0\r\n\r\n");
-            assert!(ask(members.admin()).contains("etcdserver"), "{host}:{port} does not answer the admin");
+            assert!(port == 2380 || ask(members.admin()).contains("etcdserver"), "{host} does not answer the admin");
             assert!(!ask(Some(own.clone())).contains("etcdserver"), "{host}:{port} answers {}", self.folder);
         }
     }

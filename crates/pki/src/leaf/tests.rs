@@ -9,7 +9,7 @@ fn names(names: &[&str]) -> Vec<Name> {
 }
 
 fn desired() -> Desired {
-    Desired::new(Kind::Peer { member: "node01".to_owned() }, names(&["10.19.0.55", "localhost"]))
+    Desired::new(Kind::Server { member: "node01".to_owned() }, names(&["10.19.0.55", "localhost"]))
 }
 
 fn leaf() -> Leaf {
@@ -27,6 +27,14 @@ fn leaf() -> Leaf {
 
 fn renewal() -> Renewal {
     Renewal { now: NOW, before: Duration::days(30), not_after: NOW + Duration::days(365) }
+}
+
+#[test]
+fn a_peer_certificate_keeps_its_common_name_until_members_require_another() {
+    let tolerant = Desired::new(Kind::Peer { member: "node01".to_owned() }, desired().names);
+    assert_eq!(outdated(&leaf(), &tolerant, renewal()), None);
+    let strict = Desired { keeps_any_common_name: false, ..tolerant };
+    assert_eq!(outdated(&leaf(), &strict, renewal()), Some(Reason::Unusable("its common name is `node01`".to_owned())));
 }
 
 #[test]

@@ -160,6 +160,7 @@ fn issued(pki: &Pki) -> Vec<Kind> {
     pki.changes()
         .iter()
         .filter_map(|change| match change {
+            Change::StartList => panic!("nothing has asked for a revocation list"),
             Change::Merge(count) => panic!("{count} revocations from nowhere"),
             Change::Issue { kind, .. } => Some(kind.clone()),
             Change::Restrict { .. } => None,
@@ -225,8 +226,9 @@ fn issues_what_openssl_accepts() {
         ("node02-peer.pem", "TLS Web Server Authentication, TLS Web Client Authentication"),
     ] {
         let text = controller.text(file);
+        let common_name = if file.ends_with("-peer.pem") { pki::PEER_NAME } else { "node02" };
         for expected in [
-            "O = Example, CN = node02\n",
+            &format!("O = Example, CN = {common_name}\n"),
             "CA:FALSE",
             "X509v3 Key Usage: critical\n                Digital Signature\n",
             &format!("X509v3 Extended Key Usage: \n                {usage}\n"),

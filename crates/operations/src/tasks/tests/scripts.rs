@@ -131,7 +131,7 @@ fn a_generation_is_staged_as_a_whole() {
         let at = |name: &str| format!("etc/generations/{}/{name}", desired.generation);
         for file in &desired.certificates {
             let staged = at(&format!("ssl/{}", file.name));
-            assert_eq!(root.read(&staged).into_bytes(), *file.content);
+            assert_eq!(std::fs::read(root.at(&staged)).unwrap(), *file.content);
             assert_eq!(std::fs::metadata(root.at(&staged)).unwrap().permissions().mode() & 0o7777, file.mode);
         }
         assert_eq!(root.read(&at("etcd.conf")), desired.environment);
@@ -155,7 +155,7 @@ fn a_first_activation_and_the_next_one() {
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
         assert_eq!(root.log(), ["systemctl enable --quiet etcd.service"]);
         assert_eq!(root.names("etc"), ["active", "etcd.conf", "generations", "join", "layout", "ssl"]);
-        assert_eq!((root.read("etc/layout"), root.link("etc/ssl")), ("2\n".to_owned(), "active/ssl".to_owned()));
+        assert_eq!((root.read("etc/layout"), root.link("etc/ssl")), ("3\n".to_owned(), "active/ssl".to_owned()));
         assert_eq!(root.link("etc/active"), format!("generations/{first}"));
         assert_eq!(root.read("etc/join"), scene.desired().join);
         assert_eq!(root.read("units/etcd.service"), scene.desired().unit);

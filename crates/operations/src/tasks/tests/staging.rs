@@ -345,7 +345,7 @@ fn the_desired_files() {
     let desired = scene.desired();
     let names: Vec<(&str, u32)> = desired.certificates.iter().map(|file| (file.name, file.mode)).collect();
     let public = [("ca.pem", 0o644), ("server.pem", 0o644), ("server-key.pem", 0o600)];
-    assert_eq!(names, [&public[..], &[("peer.pem", 0o644), ("peer-key.pem", 0o600)]].concat());
+    assert_eq!(names, [&public[..], &[("peer.pem", 0o644), ("peer-key.pem", 0o600), ("crl.der", 0o644)]].concat());
     for file in &desired.certificates {
         assert_eq!(
             String::from_utf8_lossy(&file.content).contains("PRIVATE KEY"),
