@@ -1,5 +1,6 @@
 //! `etcd-ha connect`: what a client needs to use the cluster.
 
+mod all_keys;
 mod any;
 mod client;
 mod declared;

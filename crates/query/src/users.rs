@@ -107,6 +107,11 @@ pub async fn create(
     users
 }
 
+/// Asks a member whether etcd's authentication is on.
+pub async fn is_auth_enabled(hosts: &Hosts) -> Result<bool, Error> {
+    Ok(read_user_table(&hosts.fleet).await?.is_auth_enabled)
+}
+
 /// What [`create`] would do.
 pub struct Preview {
     pub change: RoleChange,

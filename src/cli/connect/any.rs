@@ -1,5 +1,6 @@
 //! `etcd-ha connect client`
 
+use super::all_keys::AllKeys;
 use super::client::Connecting;
 use super::declared;
 use super::role;
@@ -34,6 +35,8 @@ pub(super) struct AnyClient {
     /// The client uses etcd's HTTP gateway instead of gRPC. Its user gets a password, and its certificate no common name.
     #[arg(long, requires = "prefix")]
     gateway: bool,
+    #[command(flatten)]
+    all_keys: AllKeys,
     #[command(flatten)]
     passphrase: CaPassphrase,
     #[command(flatten)]
@@ -70,6 +73,9 @@ impl AnyClient {
                 declared::subcommand_of(client),
                 self.change,
             )?;
+            if client.has_limited_rights() {
+                self.all_keys.require_limit_or_consent(&connecting)?;
+            }
             if client.uses_gateway {
                 connecting.warn_if_gateway_is_off();
             }
@@ -78,6 +84,7 @@ impl AnyClient {
         check_user(&inventory, &name.to_string())?;
         let connecting = Connecting::begin(&context, &inventory, self.query, name, "client", self.change)?;
         let Some(prefix) = self.prefix else { return refresh_endpoints(connecting, name) };
+        self.all_keys.require_limit_or_consent(&connecting)?;
         let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),
             None => connecting.certificate(self.gateway.then_some(""), &self.passphrase)?,

@@ -26,7 +26,7 @@ pub(super) struct Connecting<'a> {
     pub change: ChangeFlags,
     /// Whether the PKI folder shows an earlier run of this subcommand for the client.
     pub is_recorded: bool,
-    client: Connected,
+    pub client: Connected,
     folder: Fingerprint,
     has_unrecorded_certificate: Cell<bool>,
 }

@@ -1,5 +1,6 @@
 //! `etcd-ha connect patroni`
 
+use crate::cli::connect::all_keys::AllKeys;
 use crate::cli::connect::client::Connecting;
 use crate::cli::connect::{declared, role};
 use crate::cli::context::Context;
@@ -39,6 +40,8 @@ pub(super) struct Patroni {
     #[arg(long, value_name = "KEY", default_value = "/service/", requires = "role")]
     namespace: String,
     #[command(flatten)]
+    all_keys: AllKeys,
+    #[command(flatten)]
     passphrase: CaPassphrase,
     #[command(flatten)]
     change: ChangeFlags,
@@ -62,7 +65,13 @@ impl Patroni {
                     uses_gateway,
                 )?;
             }
+            if client.has_limited_rights() {
+                self.all_keys.require_limit_or_consent(&connecting)?;
+            }
             return declared::connect(connecting, &self.name, client, &self.passphrase);
+        }
+        if self.role {
+            self.all_keys.require_limit_or_consent(&connecting)?;
         }
         let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),

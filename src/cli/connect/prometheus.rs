@@ -1,5 +1,6 @@
 //! `etcd-ha connect prometheus`
 
+use crate::cli::connect::all_keys::AllKeys;
 use crate::cli::connect::client::Connecting;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
@@ -30,6 +31,8 @@ pub(super) struct Prometheus {
     /// Print a Grafana dashboard instead.
     #[arg(long, conflicts_with = "rules")]
     dashboard: bool,
+    #[command(flatten)]
+    all_keys: AllKeys,
     #[command(flatten)]
     passphrase: CaPassphrase,
     #[command(flatten)]
@@ -62,6 +65,7 @@ impl Prometheus {
         let connecting =
             Connecting::begin(&context, &inventory, query(&self.target), &self.name, "prometheus", self.change)?;
         if tls {
+            self.all_keys.require_limit_or_consent(&connecting)?;
             connecting.certificate(None, &self.passphrase)?;
         }
         context.output.out(&scrape_config(&inventory, tls.then_some(&self.name)))?;

@@ -1,9 +1,11 @@
 //! Why a change would cut off clients or peers.
 
-use super::steps::Joint::Also;
+use super::steps::Joint::{Also, Line};
 use super::steps::Refusal;
 use crate::cause::Cause;
 use common::error::ExitStatus;
+use model::inventory::Inventory;
+use model::users::{DroppedClient, can_log_in};
 use semver::Version;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -79,6 +81,13 @@ pub enum ConnectionObstacle {
     RestartOutsideLimit { host: String },
     #[error("the right is taken, but open watches on {} may still have it", .hosts.join(", "))]
     WatchesStayOpen { hosts: Vec<String>, file: String },
+    #[error("the rights in `clients` limit nobody without authentication, and the inventory lacks `auth.enabled`")]
+    RightsUnenforced { edit: AuthEdit },
+    #[error("`clients` lacks entries that were deployed, and their users would keep all rights: {}", quote_users(.clients))]
+    ClientsDropped { clients: Vec<DroppedClient>, further_edit: Option<AuthEdit> },
+    /// `doubt` says why it is unknown whether authentication is on.
+    #[error("without authentication, the credential of `{name}` opens all keys{}", describe_doubt(.doubt.as_deref()))]
+    CredentialOpensAllKeys { name: String, doubt: Option<String>, edit: AuthEdit, is_for_metrics: bool },
 }
 
 impl From<ConnectionObstacle> for Refusal {
@@ -176,6 +185,24 @@ impl From<ConnectionObstacle> for Refusal {
                      manages the members, restart them with that tool"
                 ),
             ),
+            ConnectionObstacle::RightsUnenforced { edit } => refusal.text(Also, edit.hint()).text(Also, MOVE_CLIENTS_FIRST),
+            ConnectionObstacle::ClientsDropped { clients, further_edit } => {
+                let mut refusal = refusal.text(Also, "put the entries back, or remove the users with these lines under `clients`:");
+                for client in clients {
+                    refusal = refusal.text(Line, format!("  {}", client.format_absent_entry()));
+                }
+                match further_edit {
+                    Some(edit) => refusal.text(Line, format!("also {}", edit.hint())).text(Also, MOVE_CLIENTS_FIRST),
+                    None => refusal,
+                }
+            }
+            ConnectionObstacle::CredentialOpensAllKeys { edit, is_for_metrics, .. } => {
+                let mut refusal = refusal.text(Also, format!("{}, and deploy", edit.hint()));
+                if is_for_metrics {
+                    refusal = refusal.text(Also, "metrics need no credential with `metrics: { scheme: http }` under `etcd`");
+                }
+                refusal.text(Also, "`--all-keys` accepts a credential for all keys")
+            }
             ConnectionObstacle::UserIsRoot { name } => refusal.text(Also, delete_user(&name)),
             ConnectionObstacle::PasswordUnknown { name, .. } => refusal.text(Also, delete_user(&name)),
         }
@@ -184,6 +211,49 @@ impl From<ConnectionObstacle> for Refusal {
 
 const RESTORE_ADDRESSES: &str = "give the hosts their former addresses back in addition to the new ones, start etcd, and \
                  deploy again; remove the former addresses after that";
+
+const MOVE_CLIENTS_FIRST: &str = "`enabled: false` leaves all keys open while you move clients over";
+
+fn quote_users(clients: &[DroppedClient]) -> String {
+    let users: Vec<String> = clients.iter().map(|client| common::words::quoted(&client.user)).collect();
+    users.join(", ")
+}
+
+fn describe_doubt(doubt: Option<&str>) -> String {
+    doubt.map_or_else(String::new, |why| format!(", and it is unknown whether authentication is on: {why}"))
+}
+
+/// The edit of an inventory that turns authentication on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AuthEdit {
+    AddKey,
+    AddSection,
+    /// The members take no certificate for a user, so etcd-ha needs a password.
+    AddSectionWithPassword,
+}
+
+impl AuthEdit {
+    #[must_use]
+    pub fn of(inventory: &Inventory) -> Self {
+        if inventory.auth.is_some() {
+            Self::AddKey
+        } else if can_log_in(inventory) {
+            Self::AddSection
+        } else {
+            Self::AddSectionWithPassword
+        }
+    }
+
+    fn hint(self) -> &'static str {
+        match self {
+            Self::AddKey => "add `enabled: true` under `auth` in the inventory",
+            Self::AddSection => "add the line `auth: { enabled: true }` to the inventory",
+            Self::AddSectionWithPassword => {
+                "add the line `auth: { enabled: true, password: { file: FILE } }` to the inventory"
+            }
+        }
+    }
+}
 
 fn delete_user(name: &str) -> String {
     format!("`etcd-ha etcdctl user delete {name}` deletes the user; then run the same command again")

@@ -17,6 +17,6 @@ pub use adoption::AdoptionObstacle;
 pub use backups::{BackupObstacle, NAME_THE_BACKUP};
 pub use certificates::{CertificateObstacle, REMOVE_CERTIFICATES};
 pub use changes::{ChangeObstacle, USE_GATED_TASKS};
-pub use connections::{ConflictKind, ConnectionObstacle};
+pub use connections::{AuthEdit, ConflictKind, ConnectionObstacle};
 pub use restores::RestoreObstacle;
 pub use steps::{Joint, Refusal, Step};

@@ -78,6 +78,12 @@ impl DeclaredClient {
         on_prefixes.chain(self.all_keys.map(Permission::on_all_keys)).collect()
     }
 
+    /// Whether there is a key that the client must not write.
+    #[must_use]
+    pub fn has_limited_rights(&self) -> bool {
+        self.kind != ClientKind::Kubernetes && self.all_keys != Some(Mode::ReadWrite)
+    }
+
     /// A key that the client may read, if it has any right.
     #[must_use]
     pub fn name_key_for_test(&self) -> &str {
@@ -115,6 +121,25 @@ impl DeclaredClient {
             parts.push("password".to_owned());
         }
         parts.join(", ")
+    }
+
+    /// Whether the entry with this [summary](Self::summarize) has a `password`.
+    #[must_use]
+    pub fn has_password_in_summary(summary: &str) -> bool {
+        summary.ends_with(", password")
+    }
+
+    /// Returns the user of the entry `name` from its [summary](Self::summarize), which is all that the hosts store of an entry.
+    /// `None` if the entry removes its user.
+    #[must_use]
+    pub fn find_user_in_summary<'a>(name: &'a str, summary: &'a str) -> Option<&'a str> {
+        if summary == "absent" {
+            return None;
+        }
+        match summary.strip_prefix("user ") {
+            Some(rest) => rest.split(", ").next(),
+            None => Some(name),
+        }
     }
 }
 

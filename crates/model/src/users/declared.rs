@@ -1,6 +1,7 @@
 //! The plan that brings etcd's users to what the inventory declares.
 
 use super::UserSurvey;
+use super::dropped::list_recorded_passwords;
 use super::job::{JobLogins, plan_job_users};
 use super::plan::{UserPlan, plan_administrators};
 use crate::cluster::Cluster;
@@ -8,6 +9,13 @@ use crate::inventory::{ClientKind, DeclaredClient, Inventory};
 use common::words::quoted;
 use etcd::rights::exact::{describe_loss, list_missing_permissions, loses_reading, plan_exact_permissions};
 use etcd::users::{AuthRequest, PasswordCheck, ROOT, marker_of};
+use std::collections::BTreeSet;
+
+/// The marker of a user whom an entry of `clients` has declared. Markers are in etcd's data, so they stay as long as the user does:
+/// through a rollback, a restore, and the loss of any host.
+pub(super) const DECLARED: &str = "declared";
+/// The marker of a user whose entry has had a `password`.
+const HAS_PASSWORD: &str = "password";
 
 /// Plans all that a deploy does to etcd's users. `limit` has the hosts that may be changed; empty means all.
 #[must_use]
@@ -15,7 +23,7 @@ pub fn plan_users(cluster: &Cluster<'_>, survey: &UserSurvey, limit: &[String]) 
     let inventory = cluster.inventory;
     let wants_auth_off = inventory.users.auth_enabled == Some(false);
     let wants_auth_on = inventory.users.auth_enabled == Some(true);
-    let mut plan = plan_declared_users(inventory, survey);
+    let mut plan = plan_declared_users(inventory, survey, &list_recorded_passwords(cluster));
     if !wants_auth_off {
         let logins = JobLogins::after_deploy(cluster, limit);
         plan_job_users(&mut plan, &logins, survey.job_common_name.as_deref());
@@ -34,28 +42,73 @@ pub fn plan_users(cluster: &Cluster<'_>, survey: &UserSurvey, limit: &[String]) 
     plan
 }
 
-/// Plans the administrators, and the user of each entry of `clients`.
+/// Plans the administrators, and the user of each entry of `clients`. `recorded_passwords` has the users who were deployed with a
+/// password, according to the hosts.
 #[must_use]
-pub fn plan_declared_users(inventory: &Inventory, survey: &UserSurvey) -> UserPlan {
+pub fn plan_declared_users(
+    inventory: &Inventory,
+    survey: &UserSurvey,
+    recorded_passwords: &BTreeSet<String>,
+) -> UserPlan {
     let mut plan = UserPlan::starting_from(&survey.table);
     if inventory.users.auth_enabled != Some(false) {
         plan_administrators(&mut plan, inventory);
     }
     for client in inventory.users.present_clients() {
-        // First, so that a client with the old password never gets the new rights.
-        if survey.password_checks.get(&client.user) == Some(&PasswordCheck::Wrong) {
-            plan.set_password(&client.user);
-        }
-        if client.kind == ClientKind::Kubernetes {
-            plan_all_rights(&mut plan, client);
-        } else {
-            plan_limited_rights(&mut plan, client);
-        }
+        plan_client(&mut plan, client, survey, recorded_passwords.contains(&client.user));
     }
     for client in inventory.users.clients.iter().filter(|client| client.is_absent) {
         plan_removal(&mut plan, &client.user);
     }
     plan
+}
+
+/// Plans the user of a client without `absent: true`, and its markers.
+fn plan_client(plan: &mut UserPlan, client: &DeclaredClient, survey: &UserSurvey, has_recorded_password: bool) {
+    let user = &client.user;
+    let (declared_marker, password_marker) = (marker_of(user, DECLARED), marker_of(user, HAS_PASSWORD));
+    let is_marked = plan.table.roles.contains_key(&declared_marker);
+    let (earlier_actions, earlier_lines) = (plan.actions.len(), plan.lines.len());
+
+    // The password comes first, so that a client with the old one never gets the new rights.
+    let had_password = plan.table.roles.contains_key(&password_marker) || (has_recorded_password && !is_marked);
+    if had_password && client.password.is_none() {
+        plan_end_of_password(plan, user);
+    }
+    plan.ensure_role(&declared_marker);
+    if client.password.is_some() {
+        plan.ensure_role(&password_marker);
+    }
+    if survey.password_checks.get(user) == Some(&PasswordCheck::Wrong) {
+        plan.set_password(user);
+    }
+    if client.kind == ClientKind::Kubernetes {
+        plan_all_rights(plan, client);
+    } else {
+        plan_limited_rights(plan, client);
+    }
+
+    let changes_only_markers = plan.actions.len() > earlier_actions && plan.lines.len() == earlier_lines;
+    if changes_only_markers && is_marked {
+        plan.lines.push(format!("record whether the inventory gives a password to {}", quoted(user)));
+    } else if changes_only_markers {
+        // Even a new marker fails the requests that race with it. Until the user changes, the hosts' records stand in for its markers.
+        plan.actions.truncate(earlier_actions);
+        plan.table.roles.remove(&declared_marker);
+        plan.table.roles.remove(&password_marker);
+    }
+}
+
+/// Gives a user whose entry has lost its `password` a random one that is stored nowhere.
+fn plan_end_of_password(plan: &mut UserPlan, user: &str) {
+    if plan.table.users.contains_key(user) {
+        plan.lines.push(format!("replace the password of {} with one that nobody knows", quoted(user)));
+        plan.add_request(AuthRequest::SetPassword(user.to_owned()));
+    }
+    let marker = marker_of(user, HAS_PASSWORD);
+    if plan.table.roles.contains_key(&marker) {
+        plan.add_request(AuthRequest::DeleteRole(marker));
+    }
 }
 
 /// Gives the client's user the role `root`, and empties the client's own role.
@@ -121,7 +174,8 @@ fn plan_own_role(plan: &mut UserPlan, client: &DeclaredClient) {
 
 /// Deletes a user, the empty roles that record grants to that user, and the user's own role unless another user has it.
 fn plan_removal(plan: &mut UserPlan, user: &str) {
-    if plan.table.users.contains_key(user) {
+    let has_user = plan.table.users.contains_key(user);
+    if has_user {
         plan.lines.push(format!("delete the user {}, who loses all rights", quoted(user)));
         plan.add_request(AuthRequest::DeleteUser(user.to_owned()));
         plan.takes_right_to_read = true;
@@ -129,9 +183,14 @@ fn plan_removal(plan: &mut UserPlan, user: &str) {
     let is_own_role_unused = plan.table.list_others_with_role_of(user).is_empty();
     let roles: Vec<String> = plan.table.roles.keys().cloned().collect();
     for role in roles {
-        let is_marker = role == marker_of(user, ROOT) || role.starts_with(&marker_of(user, "before="));
-        if is_marker || (role == user && is_own_role_unused) {
+        let is_marker_of_entry = [ROOT, DECLARED, HAS_PASSWORD].iter().any(|fact| role == marker_of(user, fact));
+        let is_marker = is_marker_of_entry || role.starts_with(&marker_of(user, "before="));
+        let is_unused_own_role = role == user && is_own_role_unused;
+        // The line about the user covers its markers.
+        if is_unused_own_role || (is_marker && !has_user) {
             plan.lines.push(format!("delete the role {}", quoted(&role)));
+        }
+        if is_unused_own_role || is_marker {
             plan.add_request(AuthRequest::DeleteRole(role));
         }
     }

@@ -35,12 +35,6 @@ pub fn list_undeclared_access(inventory: &Inventory, table: &UserTable) -> Vec<S
             ));
         }
     }
-    if !table.is_auth_enabled && inventory.users.auth_enabled.is_none() {
-        warnings.push(
-            "authentication is off, so every client may use all keys; `auth: { enabled: true }` enforces the rights"
-                .to_owned(),
-        );
-    }
     warnings
 }
 

@@ -2,6 +2,7 @@
 
 mod closing;
 mod declared;
+mod dropped;
 mod findings;
 mod job;
 mod mixed_versions;
@@ -11,6 +12,7 @@ mod tests;
 
 pub use closing::{ClosingPlan, find_sign_of_outdated_rights};
 pub use declared::{plan_declared_users, plan_users};
+pub use dropped::{DroppedClient, list_dropped_clients, list_recorded_entries, may_have_declared_users};
 pub use findings::{list_clients_without_user, list_undeclared_access, list_unfit_certificates};
 pub use job::{
     JOB_USER_START, JobLogins, find_host_of_job_user, gives_job_its_password, name_job_user, plan_job_users,

@@ -1,5 +1,5 @@
 use super::*;
-use crate::inventory::Inventory;
+use crate::inventory::{DeclaredClient, Inventory};
 use etcd::rights::{Extent, Mode, Permission};
 use etcd::users::{AuthRequest, ROOT};
 use proptest::prelude::*;
@@ -16,7 +16,7 @@ fn parse(sections: &str) -> Result<Inventory, String> {
 
 fn plan_for(table: &UserTable, clients: &str) -> UserPlan {
     let survey = UserSurvey { table: table.clone(), ..UserSurvey::default() };
-    plan_declared_users(&parse(&format!("clients: {{ {clients} }}")).unwrap(), &survey)
+    plan_declared_users(&parse(&format!("clients: {{ {clients} }}")).unwrap(), &survey, &BTreeSet::new())
 }
 
 fn covers(permission: &Permission, key: &[u8]) -> bool {
@@ -132,6 +132,78 @@ fn what_the_inventory_lacks_stays_and_is_reported() {
         ]
     );
     assert_eq!(plan_for(&table, "shop: { absent: true }").lines, ["delete the user `shop`, who loses all rights"]);
+}
+
+#[test]
+fn a_deleted_password_stops_working() {
+    let mut table = plan_for(&UserTable::default(), "shop: { password: { file: p } }").table;
+    table.apply(&AuthRequest::EnableAuth);
+    let plan = plan_for(&table, "shop: {}");
+    assert_eq!(plan.lines, ["replace the password of `shop` with one that nobody knows"]);
+    assert!(plan.has_request(AuthRequest::SetPassword("shop".into())) && plan.needs_connections_closed());
+    assert_eq!(plan_for(&plan.table, "shop: {}").actions, []);
+    assert_eq!(plan_for(&table, "shop: { absent: true }").table.roles.keys().collect::<Vec<_>>(), [ROOT]);
+}
+
+#[test]
+fn a_user_without_markers_gets_them_only_with_another_change() {
+    let entry = "shop: { password: { file: p } }";
+    let mut table = plan_for(&UserTable::default(), entry).table;
+    table.roles.retain(|role, _| !role.starts_with(etcd::users::MARKER_START));
+    assert_eq!(plan_for(&table, entry), UserPlan::starting_from(&table));
+
+    let summary = parse(&format!("clients: {{ {entry} }}")).unwrap().users.clients[0].summarize();
+    assert!(DeclaredClient::has_password_in_summary(&summary));
+    let plan_with_record = |table: UserTable| {
+        let survey = UserSurvey { table, ..UserSurvey::default() };
+        plan_declared_users(&parse("clients: { shop: {} }").unwrap(), &survey, &["shop".to_owned()].into())
+    };
+    let plan = plan_with_record(table);
+    assert_eq!(plan.actions[0], UserAction::Send(AuthRequest::SetPassword("shop".into())));
+    assert_eq!(plan_with_record(plan.table).actions, []);
+}
+
+#[test]
+fn the_printed_lines_remove_each_user_whose_entry_is_lost() {
+    let k8s = "k8s: { kind: kubernetes, user: 'system:api' }";
+    for (deployed, written, from_records, from_markers) in [
+        ("shop: {}", "shop: { read: /a }", "", ""),
+        ("shop: {}", "store: { user: shop }", "", ""),
+        ("shop: { absent: true }", "", "", ""),
+        ("shop: {}, web: {}", "web: {}", "shop: { absent: true }", "shop: { absent: true }"),
+        ("a: {}, b: {}", "", "a: { absent: true }, b: { absent: true }", "a: { absent: true }, b: { absent: true }"),
+        (
+            "shop: {}",
+            "shop: { user: b }",
+            "former-1: { absent: true, user: shop }",
+            "former-1: { absent: true, user: shop }",
+        ),
+        ("shop: { user: a }", "shop: { absent: true }", "former-1: { absent: true, user: a }", "a: { absent: true }"),
+        (k8s, "", r#"k8s: { absent: true, user: "system:api" }"#, r#"former-1: { absent: true, user: "system:api" }"#),
+    ] {
+        let mut records = BTreeMap::new();
+        for client in parse(&format!("clients: {{ {deployed} }}")).unwrap().users.clients {
+            let summary = client.summarize();
+            let user = DeclaredClient::find_user_in_summary(&client.name, &summary);
+            records.extend(user.map(|user| (user.to_owned(), client.name.clone())));
+        }
+        let mut table = plan_for(&UserTable::default(), deployed).table;
+        table.apply(&AuthRequest::AddUser("by-hand".into()));
+        let mut table_without_markers = table.clone();
+        table_without_markers.roles.retain(|role, _| !role.starts_with(etcd::users::MARKER_START));
+        let list_lines = |clients: &str, table: Option<&UserTable>, records: &BTreeMap<String, String>| {
+            let dropped = list_dropped_clients(&parse(&format!("clients: {{ {clients} }}")).unwrap(), table, records);
+            dropped.iter().map(DroppedClient::format_absent_entry).collect::<Vec<_>>().join(", ")
+        };
+        assert_eq!(list_lines(written, Some(&table_without_markers), &records), from_records, "{deployed}");
+        assert_eq!(list_lines(written, None, &records), from_records, "{deployed}");
+        assert_eq!(list_lines(written, Some(&table), &BTreeMap::new()), from_markers, "{deployed}");
+
+        let mended = format!("{written}, {from_records}");
+        let mended = mended.trim_matches([',', ' ']);
+        assert_eq!(list_lines(mended, Some(&table), &records), "", "{mended}");
+        assert_eq!(list_lines(written, Some(&plan_for(&table, mended).table), &records), "", "{mended}");
+    }
 }
 
 #[test]

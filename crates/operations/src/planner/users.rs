@@ -8,14 +8,14 @@ use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
-use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind};
+use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind, require_rights_to_hold};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::users::{AuthRequest, PasswordCheck, UserTable};
 use hosts::fleet::users::find_obstacle_to_passwords;
 use model::cluster::Cluster;
 use model::users::{
     ClosingPlan, PlannedVersions, UserPlan, UserSurvey, list_clients_without_user, list_undeclared_access,
-    list_unfit_certificates,
+    list_unfit_certificates, may_have_declared_users,
 };
 use std::collections::BTreeSet;
 
@@ -33,6 +33,11 @@ pub(super) fn add_pass_for_users(
     note_users_of_restored_data(request, passes);
     if !is_deploy(request, passes) {
         return Ok(());
+    }
+    // This also concerns an inventory that has lost all of `clients`.
+    if request.inventory.users.is_declared() || may_have_declared_users(cluster) {
+        let survey = or_ask(evidence.users.as_ref(), || Need::Users)?;
+        require_rights_to_hold(cluster, survey.as_ref().map(|survey| &survey.table))?;
     }
     let mut pass = Pass::new(Step::Users, Playbook::new(APPLY_USERS, Vec::new()), &request.inventory);
     let mut takes_access = false;

@@ -25,6 +25,7 @@ pub(crate) mod tests;
 mod upgrade;
 
 pub use access::apply_users::ApplyUsers;
+pub(crate) use access::apply_users::require_rights_to_hold;
 pub(crate) use access::{close_connections::CloseConnections, mark_connections::MarkConnections};
 pub use backup::check_backup_job::CheckBackupJob;
 pub use backup::write_keys::WriteKeys;

@@ -148,6 +148,17 @@ fn connections() {
         ConnectionObstacle::UserTakesNoPassword { name: "app".into() },
         ConnectionObstacle::ClientsUnchecked,
         ConnectionObstacle::PasswordOnMixedVersions { members: vec!["node02".into(), "node03".into()] },
+        ConnectionObstacle::RightsUnenforced { edit: AuthEdit::AddSection },
+        ConnectionObstacle::ClientsDropped {
+            clients: vec![model::users::DroppedClient { name: "k8s".into(), user: "apiserver".into() }],
+            further_edit: Some(AuthEdit::AddKey),
+        },
+        ConnectionObstacle::CredentialOpensAllKeys {
+            name: "prometheus".into(),
+            doubt: Some("WHY".into()),
+            edit: AuthEdit::AddSectionWithPassword,
+            is_for_metrics: true,
+        },
         ConnectionObstacle::UsersChangedDuringRun,
         ConnectionObstacle::RestartOutsideLimit { host: "node02".into() },
         ConnectionObstacle::WatchesStayOpen { hosts: vec!["node02".into()], file: "prod.yaml".into() },

@@ -47,8 +47,11 @@ pub fn remedy(client: &Connected, inventory: &Inventory) -> String {
         _ => "its configuration",
     };
     let Connected { name, kind, .. } = client;
+    // The client has its credential already, so the flag accepts nothing new.
+    let needs_consent = kind == "prometheus" && inventory.users.auth_enabled.is_none();
+    let flag = if needs_consent { " --all-keys" } else { "" };
     format!(
-        "run `etcd-ha connect {kind} -i {} --name {name}`, and put the endpoints into {place}",
+        "run `etcd-ha connect {kind} -i {} --name {name}{flag}`, and put the endpoints into {place}",
         inventory.shell_path()
     )
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer};
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(in crate::inventory) struct Auth {
-    /// Whether etcd enforces its users' rights. Turning that off needs `--disable-auth`. Default: as it is.
+    /// Whether etcd enforces its users' rights. Turning that off needs `--disable-auth`. Default: as it is; `clients` needs this key unless authentication is on.
     pub enabled: Field<bool>,
     /// With `password`: the user as whom etcd-ha logs in, who needs the role root. Default: root.
     pub user: Field<String>,
@@ -66,6 +66,6 @@ pub(in crate::inventory) struct ClientEntry {
     pub scope: Field<String>,
     /// Patroni's `namespace`. Default: /service/.
     pub namespace: Field<String>,
-    /// Remove the user and its role. Deleting the entry removes nothing. Default: false.
+    /// Remove the user and its role. A deploy refuses an entry that is only deleted. Default: false.
     pub absent: Field<bool>,
 }

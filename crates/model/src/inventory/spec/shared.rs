@@ -21,10 +21,10 @@ pub struct SharedSpec {
     pub backup: BackupSpec,
     /// The keys for certificates that are issued later. They are only shown.
     pub pki: BTreeMap<String, String>,
-    /// A summary of each declared client. It is only shown: a host's record never decides a right.
+    /// A summary of each declared client. It can refuse a deploy, but a host's record never decides a right.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clients: BTreeMap<String, String>,
-    /// It is only shown, too.
+    /// It is only shown.
     #[serde(default, rename = "auth.enabled", skip_serializing_if = "Option::is_none")]
     pub auth_enabled: Option<bool>,
 }

@@ -2,12 +2,15 @@
 
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::ExitStatus;
-use diagnosis::refusal::ConnectionObstacle;
-use etcd::users::{AuthRequest, PasswordCheck, ROOT};
+use diagnosis::refusal::{AuthEdit, ConnectionObstacle};
+use etcd::users::{AuthRequest, PasswordCheck, ROOT, UserTable};
 use hosts::fleet::users::{apply_user_plan, find_serving_host, survey_users};
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster};
-use model::users::{UserPlan, UserSurvey, plan_declared_users, plan_users};
+use model::users::{
+    UserPlan, UserSurvey, list_dropped_clients, list_recorded_entries, plan_declared_users, plan_users,
+};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApplyUsers {
@@ -33,6 +36,7 @@ impl ApplyUsers {
     /// # Errors
     /// The plan cannot work, or switches authentication without the user's consent.
     pub fn plan(&self, cluster: &Cluster<'_>, survey: &UserSurvey) -> Result<UserPlan, TaskError> {
+        require_rights_to_hold(cluster, Some(&survey.table))?;
         require_settable_passwords(survey)?;
         let plan = plan_users(cluster, survey, &self.limit);
         if plan.has_request(AuthRequest::DisableAuth) && !self.may_disable_auth {
@@ -46,6 +50,23 @@ impl ApplyUsers {
         }
         Ok(plan)
     }
+}
+
+/// Refuses an inventory that promises less access than clients would have: it has lost an entry of `clients`, or nothing enforces
+/// its entries. `table` is `None` if etcd's users cannot be read.
+pub(crate) fn require_rights_to_hold(cluster: &Cluster<'_>, table: Option<&UserTable>) -> Result<(), TaskError> {
+    let inventory = cluster.inventory;
+    let is_auth_on = table.is_some_and(|table| table.is_auth_enabled);
+    let needs_auth_key = !is_auth_on && inventory.users.auth_enabled.is_none();
+    let clients = list_dropped_clients(inventory, table, &list_recorded_entries(cluster));
+    if !clients.is_empty() {
+        let further_edit = if needs_auth_key { Some(AuthEdit::of(inventory)) } else { None };
+        return Err(TaskError::refused(ConnectionObstacle::ClientsDropped { clients, further_edit }));
+    }
+    if needs_auth_key && !inventory.users.clients.is_empty() {
+        return Err(TaskError::refused(ConnectionObstacle::RightsUnenforced { edit: AuthEdit::of(inventory) }));
+    }
+    Ok(())
 }
 
 /// Refuses a declared password for a user who can never have one. Only deleting the user helps, and that interrupts its client.
@@ -83,7 +104,7 @@ async fn require_survey(fleet: &Fleet, survey: Option<UserSurvey>) -> Result<Use
 async fn verify_users(fleet: &Fleet) -> Result<(), TaskError> {
     let survey = require_survey(fleet, survey_users(fleet).await?).await?;
     require_settable_passwords(&survey)?;
-    let remaining_changes = plan_declared_users(&fleet.inventory, &survey).lines;
+    let remaining_changes = plan_declared_users(&fleet.inventory, &survey, &BTreeSet::new()).lines;
     if remaining_changes.is_empty() {
         return Ok(());
     }
