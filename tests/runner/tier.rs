@@ -30,6 +30,7 @@ const CI: &[&str] = &[
     "copies::a_password",
     "copies::an_old_copy",
     "ctl::",
+    "declared_rights::",
     "explain::damaged_files",
     "failed_restore::only_an_undo",
     "failed_restore::the_old_members",

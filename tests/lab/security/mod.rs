@@ -2,6 +2,7 @@
 
 pub mod certs;
 pub mod copies;
+pub mod declared_rights;
 pub mod rights;
 pub mod rotation;
 pub mod secrets;
