@@ -290,14 +290,16 @@
 
 - keys: [clients]
   treatment: applied
-  does: Users and rights change last, without a restart. Only `absent` removes a user. `rollback` changes none.
+  does: Users and rights change last. A lost right to read closes all client connections. Only `absent` removes a user, and a deleted entry is refused. `rollback` changes none.
   edits:
     - name: new-clients
+      # The inventory from before the edit is deployed again, and must not lack an entry then.
+      base: { clients: { web: { absent: true }, pg-main: { absent: true }, k8s: { absent: true, user: apiserver-etcd-client } } }
       edit:
         clients:
-          web: { write: [/web/], gateway: true, password: { file: password } }
-          pg-main: { kind: patroni, scope: main, password: { command: cat password } }
-          k8s: { kind: kubernetes, user: apiserver-etcd-client }
+          web: { absent: null, write: [/web/], gateway: true, password: { file: password } }
+          pg-main: { absent: null, kind: patroni, scope: main, password: { command: cat password } }
+          k8s: { absent: null, kind: kubernetes }
       restarts: false
       says: ["add the user `apiserver-etcd-client` with all rights", "may read and write the keys below /service/main/"]
     - name: fewer-rights
@@ -305,6 +307,21 @@
       edit: { clients: { shop: { write: [/shop/], read: [/shared/] }, old: { absent: true } } }
       restarts: false
       says: [loses the right to write the keys below /shared/, "delete the user `old`"]
+    - name: deleted-client
+      base: { clients: { shop: { write: [/shop/] }, old: { read: [/] } } }
+      edit: { clients: { old: null } }
+      outcome: refused
+      says: ["old: { absent: true }"]
+    - name: deleted-clients
+      base: { clients: { shop: { write: [/shop/] } } }
+      edit: { clients: null }
+      outcome: refused
+      says: ["shop: { absent: true }"]
+    - name: deleted-password
+      base: { clients: { shop: { write: [/shop/], password: { file: password } } } }
+      edit: { clients: { shop: { password: null } } }
+      restarts: false
+      says: ["replace the password of `shop`"]
 
 - keys: [auth.enabled]
   treatment: applied

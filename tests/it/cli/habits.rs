@@ -138,9 +138,9 @@ fn dry_runs_write_no_file_and_print_json_or_a_warning() {
         "certs export --dry-run",
         "certs encrypt-ca --dry-run",
         "connect kubeadm --dry-run --role",
-        "connect patroni --dry-run --role",
-        "connect prometheus --dry-run",
-        "connect client --dry-run --name app --prefix /app/",
+        "connect patroni --dry-run --role --all-keys",
+        "connect prometheus --dry-run --all-keys",
+        "connect client --dry-run --name app --prefix /app/ --all-keys",
         "exec --dry-run -- true",
         "etcdctl --dry-run del key",
     ] {

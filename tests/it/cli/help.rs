@@ -124,7 +124,7 @@ fn configurations_of_clients() {
     assert_eq!(desk.run("connect kubeadm").status, 1);
     desk.make_certificates();
     for (client, certificate) in
-        [("kubeadm", "apiserver-etcd-client"), ("patroni", "patroni"), ("prometheus", "prometheus")]
+        [("kubeadm", "apiserver-etcd-client"), ("patroni", "patroni"), ("prometheus --all-keys", "prometheus")]
     {
         let first = desk.run(&format!("connect {client}"));
         assert_eq!(first.status, 0, "{first:?}");

@@ -112,7 +112,7 @@ pub fn a_prefix_that_c458ed77_granted_is_replaced() {
     run_released(&site, "c458ed77", "deploy");
     run_released(&site, "c458ed77", "connect client --name shop --prefix /old/");
     site.run_with("etcdctl -i lab.yaml role grant-permission shop read /shared/ --prefix").exits(0);
-    site.run("connect client --name shop --prefix /new/").exits(0).says(&["loses", "/old/"]);
+    site.run("connect client --name shop --prefix /new/ --all-keys").exits(0).says(&["loses", "/old/"]);
     site.run_with("etcdctl -i lab.yaml role get shop").says(&["/shared/", "/new/"]).never_says(&["/old/"]);
 }
 

@@ -137,7 +137,7 @@ fn enable_authentication_under_patroni(site: Site) {
 
     // The refusal says how to get a certificate that Patroni can use with authentication.
     let refused = site
-        .run("connect patroni --role")
+        .run("connect patroni --role --all-keys")
         .exits(4)
         .says(&["the certificate of `patroni` has the common name `patroni`"]);
     let line = refused
@@ -152,13 +152,13 @@ fn enable_authentication_under_patroni(site: Site) {
     site.run("restart").exits(0);
 
     site.run("certs issue --name app1").exits(0);
-    let made = site.run("connect patroni --role").exits(0).says(&[
+    let made = site.run("connect patroni --role --all-keys").exits(0).says(&[
         "etcd has the user `patroni`, who may read and write the keys below /service/",
         "since they have no user: `app1`\n",
     ]);
     assert_eq!(made.stderr.contains("needs Patroni 4.1.1"), site.version != "3.5.16", "{made:?}");
     // Fewer rights replace the former ones.
-    site.run("connect patroni --role --scope main").exits(0).says(&["the keys below /service/main/\n"]);
+    site.run("connect patroni --role --scope main --all-keys").exits(0).says(&["the keys below /service/main/\n"]);
     let rights = site.run_with("etcdctl -i lab.yaml role get patroni").exits(0).stdout;
     assert!(rights.contains("[/service/main/, ") && !rights.contains("[/service/, "), "{rights}");
     let file = site.path("lab.pki/clients/patroni.yaml");
@@ -244,7 +244,7 @@ pub fn patroni_with_a_password_has_a_primary_after_a_restore() {
 pub fn prometheus_has_data_for_the_dashboard() {
     let site = Site::up_from(3, "clients").with_release();
     alerts::deploy_with_metrics(&site);
-    let section = site.run("connect prometheus").exits(0).stdout;
+    let section = site.run("connect prometheus --all-keys").exits(0).stdout;
     copy_files(&site, 1, &section, "prometheus");
     let rules = site.run("connect prometheus --rules").exits(0).stdout;
     write(&site, 1, "/etc/prometheus/etcd.rules.yml", &rules, "prometheus");

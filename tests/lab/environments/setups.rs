@@ -88,7 +88,7 @@ pub fn a_company_hands_out_certificates_but_no_ca_key() {
     run("check --no-disk");
     run("deploy").is_healthy(2);
     run("connect patroni").says(&["node02.corp.test", "order a certificate", "clients/patroni.pem"]);
-    run("connect client --name app --prefix /app/").says(&["the common name `app`"]);
+    run("connect client --name app --prefix /app/ --all-keys").says(&["the common name `app`"]);
     order(&site, "app", "-addext extendedKeyUsage=clientAuth");
     shell(&site.path("corp"), &format!("cp app*.pem '{}/node01/m/srv'", site.lab.folder().display()));
     let client = |host: usize, words: &str| {
@@ -129,7 +129,7 @@ pub fn a_company_hands_out_certificates_but_no_ca_key() {
         "cp root.pem ../lab.pki/ca.pem; cp admin*.pem ../lab.pki; install -Dm600 -t ../lab.pki/clients app*.pem",
     );
     run("connect shell").says(&["ETCDCTL_CERT"]);
-    run("connect client --name app --prefix /app/").never_says(&["order a certificate"]);
+    run("connect client --name app --prefix /app/ --all-keys").never_says(&["order a certificate"]);
     run("certs verify");
     run("deploy").is_unchanged(3);
 }

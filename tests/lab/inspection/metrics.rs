@@ -63,7 +63,7 @@ pub fn metrics_are_served_only_if_configured() {
         assert!(!over_tls(&site, host, false).contains("etcd_"), "node0{host}: anybody may read");
     }
     let target = format!("      - targets: [\"{}:2381\"]\n", site.lab.address(2));
-    site.run("connect prometheus").exits(0).says(&[&target, "    scheme: https\n"]);
+    site.run("connect prometheus --all-keys").exits(0).says(&[&target, "    scheme: https\n"]);
 
     inventory.etcd = "metrics: { scheme: http }".to_owned();
     site.write(&inventory);

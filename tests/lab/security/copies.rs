@@ -52,7 +52,7 @@ pub fn a_password_is_enough_for_every_command() {
         ..site.inventory(1..=3)
     });
     site.run("deploy").exits(0);
-    let connect = || site.run("connect client --name shop --prefix /shop/").exits(0);
+    let connect = || site.run("connect client --name shop --prefix /shop/ --all-keys").exits(0);
     connect().says(&["lab.pki/clients/shop.yaml", "a password of its own", CHANGED]).never_says(&["auth enable"]);
     save(&site, "before");
     site.write_file("password", "first\n");
@@ -107,14 +107,18 @@ pub fn any_client_gets_a_user_for_its_keys() {
     site.write(&Inventory { sections: "tls: { clients: both }\n".into(), ..site.inventory(1..=1) });
     site.run("deploy").exits(0);
     site.run("connect kubeadm --name k --role").exits(0);
-    site.run("connect client --name k --prefix /k/").exits(4).says(&["may do everything"]);
-    site.run("connect client --name app --prefix /app/ --frozen-pki").exits(4).says(&["would change the PKI folder"]);
-    site.run("connect client --name app --prefix /app/")
+    site.run("connect client --name k --prefix /k/ --all-keys").exits(4).says(&["may do everything"]);
+    site.run("connect client --name app --prefix /app/ --frozen-pki --all-keys")
+        .exits(4)
+        .says(&["would change the PKI folder"]);
+    site.run("connect client --name app --prefix /app/ --all-keys")
         .exits(0)
         .says(&["cert: /etc/app/etcd/cert.pem", "auth enable"]);
-    site.run("connect client --name app --prefix /app/ --gateway").exits(4).says(&["--cn ''"]);
-    site.run("connect client --name apisix --prefix /apisix/ --gateway").exits(0);
-    site.run("connect client --name apisix --prefix /apisix/ --gateway --frozen-pki").exits(0).never_says(&[CHANGED]);
+    site.run("connect client --name app --prefix /app/ --gateway --all-keys").exits(4).says(&["--cn ''"]);
+    site.run("connect client --name apisix --prefix /apisix/ --gateway --all-keys").exits(0);
+    site.run("connect client --name apisix --prefix /apisix/ --gateway --frozen-pki --all-keys")
+        .exits(0)
+        .never_says(&[CHANGED]);
     site.run_with("etcdctl -i lab.yaml auth enable").exits(0);
     site.run_with("etcdctl -i lab.yaml --client app put /app/a 1").exits(0);
     site.run_with("etcdctl -i lab.yaml --client app put /apisix/a 1").exits(1).says(&["permission denied"]);

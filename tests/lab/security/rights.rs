@@ -12,7 +12,7 @@ pub fn connect_keeps_the_rights_that_others_granted() {
     let may = |words: &str| etcdctl(&format!("--client shop {words}")).exits(0);
     let may_not = |words: &str| etcdctl(&format!("--client shop {words}")).exits(1).says(&["permission denied"]);
     let connect = |flags: &str| site.run(&format!("connect client --name shop {flags}")).exits(0);
-    connect("--prefix /shop/");
+    connect("--prefix /shop/ --all-keys");
     etcdctl("auth enable").exits(0);
     for grant in ["read /shared/", "read /shared/ --prefix", "readwrite /queue/ --prefix"] {
         etcdctl(&format!("role grant-permission shop {grant}")).exits(0);

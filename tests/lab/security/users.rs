@@ -105,12 +105,13 @@ pub fn declared_rights_outlast_a_rollback_and_return_after_a_restore() {
     site.run("deploy").exits(0);
     assert!(may_write(&site, "shop", None, "/new/x") && !may_write(&site, "web", Some("first: #1"), "/web/x"));
 
-    write_sections(&site, 1, SCHEDULE);
+    let shop = "clients: { shop: { write: /new/ } }\n";
+    write_sections(&site, 1, &format!("{SCHEDULE}{shop}"));
     site.run("deploy --disable-auth").exits(0);
-    write_sections(&site, 1, "auth: { enabled: false }\n");
+    write_sections(&site, 1, &format!("auth: {{ enabled: false }}\n{shop}"));
     site.run("deploy --cut-off-clients").exits(4).says(&["--disable-auth", "nothing was changed"]);
     assert!(may_write(&site, "shop", None, "/new/x") && !may_write(&site, "shop", None, "/web/x"));
-    site.run("deploy --disable-auth").exits(0).says(&["users that `clients` lacks: `shop`"]);
+    site.run("deploy --disable-auth").exits(0);
     assert!(may_write(&site, "shop", None, "/web/x"));
 }
 
@@ -118,7 +119,7 @@ pub fn backups_go_on_after_connect_and_auth_enable() {
     let site = Site::up(4).with_release();
     write_sections(&site, 3, SCHEDULE);
     site.run("deploy").exits(0);
-    site.run("connect client --name backup --prefix /mine/").exits(0);
+    site.run("connect client --name backup --prefix /mine/ --all-keys").exits(0);
     site.run_with("etcdctl -i lab.yaml auth enable").exits(0);
     assert_backups_work(&site, &[1, 2, 3]);
     assert!(may_write(&site, "backup", None, "/mine/x") && !may_write(&site, "backup", None, "/other"));

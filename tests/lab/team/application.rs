@@ -21,7 +21,7 @@ pub struct Application<'a> {
 impl<'a> Application<'a> {
     /// Has a colleague create the client's certificate and user, and copies the files.
     pub fn set_up(site: &'a Site, colleague: &Colleague<'_>, name: &'static str) -> Self {
-        colleague.run(&format!("connect client --name {name} --prefix {name}/")).exits(0);
+        colleague.run(&format!("connect client --name {name} --prefix {name}/ --all-keys")).exits(0);
         Self::copy_files(site, colleague, name, "lab-ca.pem")
     }
 

@@ -182,7 +182,7 @@ impl<'a> Team<'a> {
             Change::ReplaceHost => self.replace_last_host(),
             Change::Renew => self.run("certs renew"),
             Change::Issue => self.add_client("certs issue", step),
-            Change::Connect => self.add_client("connect client --prefix apps/", step),
+            Change::Connect => self.add_client("connect client --prefix apps/ --all-keys", step),
             Change::Revoke => {
                 let client = self.revocable_clients.remove(0);
                 self.run(&format!("certs revoke {client}"));

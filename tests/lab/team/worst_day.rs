@@ -33,7 +33,7 @@ backup:
     )
 }
 
-/// Opens a watch as `audit`, takes its right away, and runs the command that the deploy prints.
+/// Opens a watch as `audit`, and takes its right away.
 fn end_watch_of_audit(
     site: &Site,
     colleague: &Colleague<'_>,
@@ -58,12 +58,8 @@ fn end_watch_of_audit(
     };
     assert!(receives_next_write());
     site.write(narrower);
-    colleague.run("plan").exits(0).says(&["loses the right to read all keys", "etcd-ha restart"]);
-    let deploy = colleague.run("deploy --yes").exits(0);
-    assert!(receives_next_write(), "etcd has ended the watch by itself");
-    let advice = deploy.line_with("ends such watches");
-    let command = advice.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();
-    colleague.run(&format!("{command} --yes")).exits(0);
+    colleague.run("plan").exits(0).says(&["loses the right to read all keys", "close the clients' connections"]);
+    colleague.run("deploy --yes").exits(0);
     assert!(!receives_next_write());
 }
 

@@ -23,7 +23,9 @@ fn can_read(life: &Life, name: &str) -> bool {
 }
 
 pub fn connect(life: &Life) {
-    for (client, flags) in [("kubeadm", "--role"), ("patroni", ""), ("prometheus", ""), ("client", "--prefix /app/")] {
+    for (client, flags) in
+        [("kubeadm", "--role"), ("patroni", ""), ("prometheus", "--all-keys"), ("client", "--prefix /app/ --all-keys")]
+    {
         life.run(&format!("connect {client} --name {client} {flags}")).says(&[&life.site.lab.name(3)]);
         assert!(is_admitted(life, client), "{client}");
     }

@@ -42,6 +42,23 @@ fn assert_no_surprise(before: &BTreeSet<Use>, after: &BTreeSet<Use>, effects: &[
 impl Stage<'_> {
     /// Makes these edits at once, and takes them back.
     pub fn play(&self, edits: &[&Edit]) -> Outcome {
+        let outcome = self.play_on_base(edits);
+        self.remove_declared_users();
+        outcome
+    }
+
+    /// The next edit begins with an inventory that lacks these clients, which a deploy refuses while their users exist.
+    fn remove_declared_users(&self) {
+        let mut inventory: Value = serde_json::from_slice(&fs::read(self.site.path("lab.yaml")).unwrap()).unwrap();
+        let Some(clients) = inventory.get_mut("clients").and_then(Value::as_object_mut) else { return };
+        for entry in clients.values_mut() {
+            entry["absent"] = true.into();
+        }
+        self.site.write_file("lab.yaml", &inventory.to_string());
+        self.site.run("deploy").exits(0);
+    }
+
+    fn play_on_base(&self, edits: &[&Edit]) -> Outcome {
         let site = self.site;
         let bases: Vec<&Value> = edits.iter().map(|edit| &edit.base).collect();
         let old = self.inventory(&bases);

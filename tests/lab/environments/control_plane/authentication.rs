@@ -19,8 +19,11 @@ pub fn declared_clients_and_backups_work_while_authentication_is_turned_on() {
     require_micromamba();
     let site = Site::up_from(4, "clients").with_release();
     install_newest_patroni(&site);
-    site.write(&Inventory { sections: format!("{SCHEDULE}{CLIENTS}"), ..inventory(&site, &[1, 2, 3]) });
-    site.run("deploy").exits(0).says(&["authentication is off"]);
+    site.write(&Inventory {
+        sections: format!("{SCHEDULE}auth: {{ enabled: false }}\n{CLIENTS}"),
+        ..inventory(&site, &[1, 2, 3])
+    });
+    site.run("deploy").exits(0);
     site.run("connect patroni --name pg-main").exits(0);
     let section = fs::read_to_string(site.path("lab.pki/clients/pg-main.yaml")).unwrap();
     copy_files(&site, 1, &section, "postgres");
@@ -30,7 +33,7 @@ pub fn declared_clients_and_backups_work_while_authentication_is_turned_on() {
     kubernetes.assert_works("before");
     site.run("certs issue --name forgotten").exits(0);
 
-    edit(&site, "hosts:\n", "auth: { enabled: true }\nhosts:\n");
+    edit(&site, "enabled: false", "enabled: true");
     site.run("deploy").exits(4).says(&[&site.lab.address(4), "certificate: forgotten\n", "nothing was changed"]);
     site.run("deploy --cut-off-clients").exits(0).is_healthy(3);
     site.run_with("etcdctl -i lab.yaml --client forgotten get /registry/").exits(1).says(&["permission denied"]);
