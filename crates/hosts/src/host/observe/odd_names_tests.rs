@@ -25,7 +25,7 @@ fn run(shell: &str, folder: &Path, script: &str) -> Result<String, String> {
 #[test]
 fn odd_names_are_neither_evaluated_nor_read_as_facts() {
     let parameters = "DATA=data SNAP=data/member/snap WAL=data/member/wal FOLDER=data/member/wal CONFIG=conf INSTALL=opt BIN=bin UNIT=none UNIT_FILE=none SPEC_FILE=none
-        MOST=9 SIZE=9 PART=0 COUNT=1 FILTER=cat MARK=m LAYOUT1_MARK=m TRASH=t OLD_DATA=z RESTORE_DATA=r PORTS= LINES_AT_MOST=1 BYTES_AT_MOST=1\n";
+        CONNECTION_MARK=none MOST=9 SIZE=9 PART=0 COUNT=1 FILTER=cat MARK=m LAYOUT1_MARK=m TRASH=t OLD_DATA=z RESTORE_DATA=r PORTS= LINES_AT_MOST=1 BYTES_AT_MOST=1\n";
     for name in ODD {
         let top = tempfile::tempdir().unwrap();
         let root = top.path();
