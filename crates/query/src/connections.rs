@@ -11,8 +11,8 @@ use model::users::{ClosingPlan, find_sign_of_outdated_rights};
 
 /// Has the hosts note that their members' client connections have to be closed. Returns `None` if no connection has to be.
 pub(crate) async fn mark_connections(fleet: &Fleet, takes_access: bool) -> Result<Option<ClosingPlan>, TaskError> {
-    let cluster = fleet.observe(None, Needs::default(), None).await?;
-    let Some(closing) = ClosingPlan::of(&cluster, takes_access) else { return Ok(None) };
+    let cluster = fleet.observe(None, Needs { members: true, ..Needs::default() }, None).await?;
+    let Some(closing) = ClosingPlan::of(&cluster, takes_access, &[]) else { return Ok(None) };
     let has_unmarked_host = !closing.unreached_hosts.is_empty();
     for (host, facts) in cluster.observed() {
         if closing.sets_marks && closing.reached_hosts.contains(&host.name) && facts.has_wal() {

@@ -136,7 +136,7 @@ pub fn no_credential_and_no_entry_promises_a_limit_that_does_not_hold() {
 }
 
 pub fn a_right_that_is_taken_ends_its_watches() {
-    let clients = "clients:\n  shop: { read: [/a/, /b/, /c/, /d/, /kept/] }\n";
+    let clients = "clients:\n  shop: { read: [/a/, /b/, /c/, /d/, /e/, /kept/] }\n";
     let stage = Stage::up(3, &format!("auth: {{ enabled: true }}\n{clients}"));
     let site = &stage.site;
     site.run("deploy").exits(0);
@@ -194,6 +194,18 @@ pub fn a_right_that_is_taken_ends_its_watches() {
     site.run("deploy").exits(0);
     eventually("the watch there ends", PATIENCE, || third.has_printed("permission denied"));
     site.run("plan --detailed-exitcode").exits(0);
+
+    // The same goes for a member that the inventory lacks.
+    let [first, third] = [1, 3].map(|host| stage.watch("shop", host, "/e/x"));
+    edit(site, "/e/, ", "");
+    let whole_inventory = fs::read_to_string(site.path("lab.yaml")).unwrap();
+    let other_lines: Vec<&str> = whole_inventory.lines().filter(|line| !line.contains("node03")).collect();
+    site.write_file("lab.yaml", &other_lines.join("\n"));
+    site.run("deploy").exits(3).says(&["cannot close the connections on node03"]);
+    stage.assert_ended("/e/x", &[first]);
+    site.write_file("lab.yaml", &whole_inventory);
+    site.run("deploy").exits(0);
+    eventually("the watch there ends", PATIENCE, || third.has_printed("permission denied"));
     assert!(stage.may("admin", "put /kept/x still-served"));
     eventually("the bystander's watch goes on", PATIENCE, || bystander.has_printed("still-served"));
 

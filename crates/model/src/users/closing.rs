@@ -10,7 +10,8 @@ use crate::inventory::Host;
 pub struct ClosingPlan {
     /// The hosts that the run can change.
     pub reached_hosts: Vec<String>,
-    /// The other hosts that may have a member. The reached ones note that, so that a later run makes up for it.
+    /// The other hosts that may have a member, those outside of the inventory among them. The reached ones note that, so that a
+    /// later run makes up for it.
     pub unreached_hosts: Vec<String>,
     /// Whether the reached hosts get marks. If not, the run only acts on the marks that they have.
     pub sets_marks: bool,
@@ -18,8 +19,9 @@ pub struct ClosingPlan {
 
 impl ClosingPlan {
     /// `None` if no connection has to be closed. `takes_access` says whether the run is going to take a right or a password away.
+    /// The run removes the `leaving_members` before that.
     #[must_use]
-    pub fn of(cluster: &Cluster<'_>, takes_access: bool) -> Option<Self> {
+    pub fn of(cluster: &Cluster<'_>, takes_access: bool, leaving_members: &[&str]) -> Option<Self> {
         let mut plan = Self { reached_hosts: Vec::new(), unreached_hosts: Vec::new(), sets_marks: takes_access };
         let mut has_mark = false;
         let mut has_missed_host = false;
@@ -31,6 +33,11 @@ impl ClosingPlan {
         for host in &cluster.inventory.hosts {
             if !plan.reached_hosts.contains(&host.name) && !cluster.is_pending(host) {
                 plan.unreached_hosts.push(host.name.clone());
+            }
+        }
+        for outsider in cluster.members.iter().flat_map(|members| members.unknown_hosts()) {
+            if outsider.serves && !leaving_members.contains(&outsider.name.as_str()) {
+                plan.unreached_hosts.push(outsider.name);
             }
         }
         if has_missed_host && plan.unreached_hosts.is_empty() {

@@ -18,7 +18,7 @@ pub(super) fn close_connections_after(pass: &mut Pass, closing: &ClosingPlan, li
     plays.push(build_play("Close the clients' connections", HostTaskKind::CloseConnections(task), closing));
     for host in &closing.unreached_hosts {
         pass.warnings.push(format!(
-            "`{host}` cannot be reached; if its member runs, open watches there keep their old rights until a deploy reaches it"
+            "`{host}` does not answer, or is not in the inventory; if its member runs, open watches there keep their old rights until a deploy reaches it"
         ));
     }
 }

@@ -50,8 +50,12 @@ pub(super) fn add_pass_for_users(
             pass.playbook = Playbook::of_task(APPLY_USERS, ControllerTaskKind::ApplyUsers(task));
         }
     }
-    if let Some(closing) = ClosingPlan::of(cluster, takes_access) {
+    let mut hosts_with_open_watches = Vec::new();
+    if let Some(closing) = ClosingPlan::of(cluster, takes_access, &list_leaving_members(passes)) {
         close_connections_after(&mut pass, &closing, &request.limit);
+        if closing.sets_marks {
+            hosts_with_open_watches = closing.unreached_hosts;
+        }
     }
     if pass.playbook.plays.is_empty() {
         return Ok(());
@@ -68,8 +72,21 @@ pub(super) fn add_pass_for_users(
         let hosts = blocking_hosts.join(", ");
         let prevented_work = format!("{hosts} cannot be reached, so this run applies only users and rights");
         passes.push(plan_report_of_prevented_work(&request.inventory, cluster, prevented_work));
+    } else if !hosts_with_open_watches.is_empty() {
+        let prevented_work = format!("this run cannot close the connections on {}", hosts_with_open_watches.join(", "));
+        passes.push(plan_report_of_prevented_work(&request.inventory, cluster, prevented_work));
     }
     Ok(())
+}
+
+fn list_leaving_members(passes: &[Pass]) -> Vec<&str> {
+    let mut members = Vec::new();
+    for pass in passes {
+        if let Step::Leave(member) = &pass.step {
+            members.push(member.as_str());
+        }
+    }
+    members
 }
 
 /// Whether the request applies the inventory. The user's own copy of the playbook `deploy` does that, too.
@@ -174,11 +191,8 @@ fn prepare_task(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -
 
 /// Returns the versions that the passes give to members, and the members that they remove.
 fn collect_planned_versions(passes: &[Pass]) -> PlannedVersions<'_> {
-    let mut planned = PlannedVersions::default();
+    let mut planned = PlannedVersions { leaving: list_leaving_members(passes), ..PlannedVersions::default() };
     for pass in passes {
-        if let Step::Leave(member) = &pass.step {
-            planned.leaving.push(member);
-        }
         if let Some(version) = pass.version() {
             planned.by_host.extend(pass.hosts_within_limit().map(|host| (host, version)));
         }
