@@ -3,6 +3,7 @@
 pub mod certs;
 pub mod copies;
 pub mod peer_port;
+pub mod declared_rights;
 pub mod rights;
 pub mod rotation;
 pub mod secrets;
