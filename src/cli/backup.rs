@@ -30,7 +30,8 @@ const AUTH_IS_OFF: &str = "after a restore of this backup, every client can read
 /// Take a verified backup, or look into backups.
 ///
 /// The backup comes from a follower, and two other members confirm its data. It goes to the inventory's `backup.targets` or, without
-/// any, into the current folder. After that, old backups are deleted as by `backup prune`.
+/// any, into the folder `CLUSTER.backups` beside the inventory, which git ignores. After that, old backups are deleted as by
+/// `backup prune`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(super) struct Backup {
@@ -121,7 +122,7 @@ impl Backup {
             let allows_unconfirmed = self.unconfirmed || self.without_auth;
             let options = SourceOptions { from: self.from.as_deref(), allows_unconfirmed };
             if is_plain {
-                stored::warn_of_work_trees(context, &targets);
+                stored::warn_of_work_trees(context, &targets, backups.catalog.places.default_folder());
             }
             if self.without_auth {
                 context.output.warn(AUTH_IS_OFF);

@@ -1,7 +1,10 @@
 //! Reads local files with a size limit and a time limit. The file may be a pipe or a device.
 
+mod ignored_folder;
 #[cfg(test)]
 mod tests;
+
+pub use ignored_folder::create_ignored_folder;
 
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions};

@@ -60,7 +60,7 @@ impl Rewind {
                 context.output.warn(&line(&error));
             }
             if is_plain {
-                stored::warn_of_work_trees(context, &targets);
+                stored::warn_of_work_trees(context, &targets, backups.catalog.places.default_folder());
             }
             let (mut exit, mut first) = (ExitStatus::Done, None);
             let mut copies = backups.store_backup(&snapshot, &targets).await?;

@@ -22,7 +22,7 @@ use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
 pub(super) struct List {
-    /// Where to look. The default is the inventory's targets or the current folder, the members' folders, and the snapshots of other commands.
+    /// Where to look. The default is the inventory's targets or `CLUSTER.backups`, the members' folders, and the snapshots of other commands.
     #[arg(value_name = "TARGET", value_parser = place)]
     places: Vec<Place>,
     #[command(flatten)]
@@ -110,9 +110,10 @@ pub(super) async fn may_delete(context: &Context, backups: impl IntoIterator<Ite
     lines.is_empty() || agrees_to(&context.output, &plan).await
 }
 
-/// Warns before a backup that is not encrypted goes to these places.
-pub(super) fn warn_of_work_trees(context: &Context, places: &[Place]) {
-    for folder in places.iter().filter_map(work_tree) {
+/// Warns before a backup that is not encrypted goes to places that the user has named. git ignores the `default_folder`.
+pub(super) fn warn_of_work_trees(context: &Context, places: &[Place], default_folder: PathBuf) {
+    let ignored = Place::Folder(default_folder);
+    for folder in places.iter().filter(|place| **place != ignored).filter_map(work_tree) {
         context.output.warn(&format!(
             "the backup has all secrets of the cluster, and goes into the git work tree `{}`; keep it out of commits, \
              or name another place with `--to`",

@@ -2,12 +2,13 @@
 
 use crate::cli::certs::export_password::ExportPassword;
 use crate::cli::context::Context;
-use crate::cli::failure::usage;
+use crate::cli::failure::{IoFailure, usage};
 use crate::cli::flags::change::{ChangeFlags, would};
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
+use common::files::create_ignored_folder;
 use etcd_ha::inventory::Inventory;
 use pki::{ClientCertificate, ClientName, PkiError};
 use serde_json::json;
@@ -25,7 +26,8 @@ pub(super) struct Export {
     /// The format of the file.
     #[arg(long, value_enum, default_value_t = Format::Pem)]
     format: Format,
-    /// The file to write; `-` is stdout. The default is NAME.pem or NAME.p12 in the current directory.
+    /// The file to write; `-` is stdout. The default is NAME.pem or NAME.p12 in the folder `CLUSTER.exports` beside the inventory,
+    /// which git ignores.
     #[arg(long, value_name = "PATH")]
     to: Option<PathBuf>,
     /// Replace an existing file.
@@ -76,17 +78,18 @@ impl Export {
             Format::Pem => ("pem", "pem"),
             Format::Pkcs12 => ("pkcs12", "p12"),
         };
-        let to = self.to.unwrap_or_else(|| PathBuf::from(format!("{}.{suffix}", self.name)));
-        let to_stdout = to == Path::new("-");
+        let to_stdout = self.to.as_deref() == Some(Path::new("-"));
         if to_stdout && context.around.stdout_tty {
             let hint = "name a file with `--to`, or send the output into a file or a pipe";
             return Err(usage("a private key is not written to a terminal", hint));
         }
+        let inventory = self.target.load()?;
+        let default_folder = inventory.path.with_file_name(format!("{}.exports", inventory.cluster));
+        let to = self.to.clone().unwrap_or_else(|| default_folder.join(format!("{}.{suffix}", self.name)));
         // Before the user types a password.
         if !to_stdout && !self.force && to.symlink_metadata().is_ok() {
             return Err(exists(&to));
         }
-        let inventory = self.target.load()?;
         let client = client_certificate(context, &inventory, &self.name)?;
         if self.change.dry_run {
             return would(
@@ -101,6 +104,9 @@ impl Export {
         if to_stdout {
             context.output.pass(&bundle)?;
             return Ok(ExitStatus::Done);
+        }
+        if self.to.is_none() {
+            create_ignored_folder(&default_folder).map_err(|source| IoFailure::writing(&default_folder, source))?;
         }
         pki::write_private_file(&to, &bundle, self.force).map_err(|error| match error {
             PkiError::Write { path, source } if source.kind() == io::ErrorKind::AlreadyExists => exists(&path),

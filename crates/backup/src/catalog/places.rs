@@ -3,6 +3,7 @@
 use crate::workspace::StateFolder;
 use hosts::fleet::TaskError;
 use model::inventory::{Inventory, Place};
+use std::path::{Path, PathBuf};
 
 /// The places that follow from the inventory.
 #[derive(Clone, Copy)]
@@ -12,14 +13,27 @@ pub struct BackupPlaces<'a> {
 }
 
 impl BackupPlaces<'_> {
-    /// Where the controller stores a backup: at the inventory's targets or, without any, in the current folder.
+    /// Where the controller stores a backup: at the inventory's targets or, without any, in the default folder.
     #[must_use]
     pub fn targets(&self) -> Vec<Place> {
         let targets = &self.inventory.backup.targets;
         if targets.is_empty() {
-            return vec![Place::Folder(".".into())];
+            return vec![Place::Folder(self.default_folder())];
         }
         targets.iter().map(|target| target.place.clone()).collect()
+    }
+
+    /// The folder `CLUSTER.backups` beside the inventory. It gets a `.gitignore` before its first backup.
+    #[must_use]
+    pub fn default_folder(&self) -> PathBuf {
+        self.inventory.path.with_file_name(format!("{}.backups", self.inventory.cluster))
+    }
+
+    /// Where `etcd-ha backup` without `--to` has stored backups, also in earlier releases.
+    pub(crate) fn of_manual_backups(&self) -> Vec<Place> {
+        let mut places = self.targets();
+        places.extend(self.earlier_default_folders());
+        places
     }
 
     /// Where the controller stores a backup: at the places that the user names or, without any, at the targets.
@@ -42,11 +56,11 @@ impl BackupPlaces<'_> {
         places
     }
 
-    /// Where backups are looked for. Without targets, an earlier command may have run in the inventory's folder.
+    /// Where backups are looked for.
     #[must_use]
     pub fn searched(&self) -> Vec<Place> {
         let mut places = self.written();
-        places.extend(self.inventory_folder_to_search());
+        places.extend(self.earlier_default_folders());
         places
     }
 
@@ -60,25 +74,27 @@ impl BackupPlaces<'_> {
 
     /// Where a rewind may have stored its result.
     pub(super) fn of_rewound_backups(&self) -> Vec<Place> {
-        let mut places = self.targets();
-        places.extend(self.inventory_folder_to_search());
+        let mut places = self.of_manual_backups();
         places.push(self.folder.spare_place());
         places
     }
 
-    /// Returns the folder of the inventory file as a further place to search for backups. `None` if there is no use in that.
-    /// If the inventory names no targets, a backup goes to the folder in which the command runs, which is often the inventory's.
-    fn inventory_folder_to_search(&self) -> Option<Place> {
+    /// Without targets, earlier releases stored a backup in the folder in which the command ran, which is often the inventory's.
+    fn earlier_default_folders(&self) -> Vec<Place> {
         if !self.inventory.backup.targets.is_empty() {
-            return None;
+            return Vec::new();
         }
-        let folder = self.inventory.path.parent()?;
-        let is_current = folder.canonicalize().ok()? == std::env::current_dir().ok()?;
-        // The current folder is searched anyway, and an unreadable one would only make the search fail.
-        if is_current || folder.read_dir().is_err() {
-            return None;
+        let mut searched = Vec::from_iter(self.default_folder().canonicalize().ok());
+        let mut places = Vec::new();
+        for folder in [Path::new(".")].into_iter().chain(self.inventory.path.parent()) {
+            // An unreadable folder would only make the search fail.
+            let (Ok(canonical), Ok(_)) = (folder.canonicalize(), folder.read_dir()) else { continue };
+            if !searched.contains(&canonical) {
+                searched.push(canonical);
+                places.push(Place::Folder(folder.into()));
+            }
         }
-        Some(Place::Folder(folder.into()))
+        places
     }
 
     /// Parses the folder in the path or URL of a backup. `HOST:FOLDER` with a host of the inventory is that member's folder.

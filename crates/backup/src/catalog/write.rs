@@ -4,6 +4,8 @@ use super::Catalog;
 use super::store::Store;
 use super::stored::Stored;
 use crate::workspace::ByteProgress;
+use common::error::ExitStatus;
+use common::files::create_ignored_folder;
 use etcd::snapshot::manifest::{Manifest, manifest_name};
 use futures::future::join_all;
 use hosts::fleet::TaskError;
@@ -38,6 +40,17 @@ impl Store<'_> {
         let place = self.place.to_string();
         let shown_place = if place == "." { "the current folder" } else { &place };
         self.catalog.workspace.notifier.step(format!("copying the snapshot to {shown_place}"));
+        let default_folder = self.catalog.places.default_folder();
+        if self.place == Place::Folder(default_folder.clone()) {
+            create_ignored_folder(&default_folder).map_err(|error| {
+                let problem = format!("cannot write to `{place}`: {error}");
+                TaskError::problem(
+                    ExitStatus::Failed,
+                    problem,
+                    "name another place with `--to`, or in `backup.targets`",
+                )
+            })?;
+        }
         manifest.file = self.find_free_name(&manifest.file).await;
         self.put(&manifest.file, file, &(manifest.size, manifest.sha256.clone())).await?;
         self.write_manifest(&manifest).await?;

@@ -18,7 +18,7 @@ const STATUS_LIMIT: Duration = Duration::from_secs(1);
 /// Finds out when `etcd-ha backup` last stored a usable backup. Only the targets that answer at once count.
 #[boxed(?Send)]
 pub async fn find_time_of_last_manual_backup(catalog: &Catalog<'_>) -> Option<OffsetDateTime> {
-    let answers = catalog.sample_backups_with_timeout(&catalog.places.targets(), STATUS_LIMIT).await;
+    let answers = catalog.sample_backups_with_timeout(&catalog.places.of_manual_backups(), STATUS_LIMIT).await;
     let backups = answers.iter().flatten().flatten();
     let manual_backups =
         backups.filter(|backup| backup.entry().is_usable() && backup.kind() == Some(BackupKind::Manual));

@@ -287,7 +287,7 @@ pub(super) struct Paths {
 pub(super) struct Backup {
     /// When the members take backups by themselves, as a calendar expression of systemd: `hourly`, `*:0/15`. Default: never.
     pub(super) schedule: Field<String>,
-    /// Where backups go. Default for `etcd-ha backup`: the current folder.
+    /// Where backups go. Default for `etcd-ha backup`: the folder `CLUSTER.backups` beside the inventory.
     pub(super) targets: Field<Vec<Field<Target>>>,
     /// Which backups stay at each target when `etcd-ha backup prune` runs. Default: all, and the last 7 on each member.
     pub(super) keep: Field<Keep>,
