@@ -158,21 +158,23 @@ fn exports_a_private_pem_file() {
         return;
     }
     let desk = issued();
-    let wrote = "wrote app1.pem: certificate, key and CA of `app1`; its key is not encrypted\n";
+    let wrote = "wrote prod.exports/app1.pem: certificate, key and CA of `app1`; its key is not encrypted\n";
     assert_eq!(desk.run("certs export -i prod.yaml --name app1"), said(0, "", wrote));
-    assert_eq!(mode(&desk.path("app1.pem")), 0o600);
+    assert_eq!(mode(&desk.path("prod.exports/app1.pem")), 0o600);
     let parts =
         ["clients/app1.pem", "clients/app1-key.pem", "ca.pem"].map(|file| desk.read(&format!("prod.pki/{file}")));
-    assert_eq!(desk.read("app1.pem"), parts.concat());
-    sh(&desk, "sh", "openssl x509 -in app1.pem -noout && openssl pkey -in app1.pem -noout");
-    sh(&desk, "sh", "openssl pkcs12 -export -in app1.pem -out app1.p12 -passout pass:x && rm app1.p12");
+    assert_eq!(desk.read("prod.exports/app1.pem"), parts.concat());
+    assert_eq!(desk.read("prod.exports/.gitignore"), "*\n");
+    sh(&desk, "sh", "cd prod.exports; openssl x509 -in app1.pem -noout && openssl pkey -in app1.pem -noout");
+    sh(&desk, "sh", "openssl pkcs12 -export -in prod.exports/app1.pem -out app1.p12 -passout pass:x && rm app1.p12");
 
-    let exists = "error: `app1.pem` is there already\n\n\
+    let exists = "error: `prod.exports/app1.pem` is there already\n\n\
                   hint: nothing was overwritten; `--force` does so, `--to` names another file\n";
     assert_eq!(desk.run("certs export -i prod.yaml --name app1"), said(2, "", exists));
     assert_eq!(desk.run("certs export -i prod.yaml --name app1 --force"), said(0, "", wrote));
     // No temporary file is left.
-    assert_eq!(desk.names(), ["app1.pem", "prod.pki", "prod.yaml"]);
+    assert_eq!(desk.names(), ["prod.exports", "prod.pki", "prod.yaml"]);
+    assert_eq!(std::fs::read_dir(desk.path("prod.exports")).unwrap().count(), 2);
     assert_eq!(desk.run("certs export -i prod.yaml --name app1 --to -"), said(0, &parts.concat(), ""));
     let admin = ["admin.pem", "admin-key.pem", "ca.pem"].map(|file| desk.read(&format!("prod.pki/{file}")));
     assert_eq!(desk.run("certs export -i prod.yaml --to -"), said(0, &admin.concat(), ""));

@@ -47,7 +47,7 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
     assert!(answering(&site, "etcd-ha backup", "\n").1.contains("the old backups stay"));
     members.etcdctl(1, "put b 1");
     write("heartbeat-interval: 160");
-    let files = || shell(&site.path(""), "ls lab-*.db; cat lab.yaml lab.pki/clients/app.pem");
+    let files = || shell(&site.path(""), "ls lab.backups/lab-*.db; cat lab.yaml lab.pki/clients/app.pem");
     let before = (site.pids(), files(), members.etcdctl(1, "member list"));
     for (words, plan) in [
         ("rollback", "150ms → default"),
@@ -63,7 +63,7 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
         ("certs revoke app", "each member restarts once"),
         ("certs issue --name app --force", "replace"),
         ("backup prune", "This deletes"),
-        ("backup delete lab-*.db", "This deletes"),
+        ("backup delete lab.backups/lab-*.db", "This deletes"),
         ("restore latest", "1 revision will be lost"),
         ("destroy", "permanently"),
     ] {
@@ -84,7 +84,9 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
 
     let (code, screen) = answering(&site, "mkdir other; cd other; etcd-ha -i ../lab.yaml restore latest --dry-run", "");
     assert!(
-        code == Some(0) && screen.contains("Searched: `.`, `..`") && screen.contains("Cluster now: 2 keys"),
+        code == Some(0)
+            && screen.contains("Searched: `../lab.backups`, `.`, `..`")
+            && screen.contains("Cluster now: 2 keys"),
         "{screen}"
     );
     answering(&site, "etcd-ha deploy 2>&1 | tee log", "y\n");

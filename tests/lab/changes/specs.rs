@@ -105,7 +105,7 @@ pub fn the_advice_for_a_refused_key_works() {
     site.run("destroy --data --yes-destroy lab").exits(0);
     let sections = "service: etcd-main\npaths: { config: /etc/other }\n".to_owned();
     site.write(&Inventory { cluster: "other".to_owned(), sections, ..site.inventory(1..=1) });
-    site.run_printed_line("restore lab-*.db --other-cluster --yes-restore other").exits(0);
+    site.run_printed_line("restore lab.backups/lab-*.db --other-cluster --yes-restore other").exits(0);
     site.run_with("etcdctl -i lab.yaml get key").exits(0).says(&["kept"]);
 }
 

@@ -68,7 +68,7 @@ pub fn a_deleted_prefix_comes_back_without_preparation() {
     assert_eq!(site.run(&format!("backup diff {name}")).stdout, "deleted  app/1\ndeleted  app/2\nadded    later\n");
     site.run("backup list").exits(0).says(&["rewound: 3 keys"]);
     site.run("backup verify latest").exits(2).says(&["there is no backup"]);
-    site.run(&format!("backup put-back {} --prefix app/", name.trim_start_matches("./"))).exits(0);
+    site.run(&format!("backup put-back {} --prefix app/", name.trim_start_matches("lab.backups/"))).exits(0);
     assert_eq!(members.etcdctl(2, "get app/1 --print-value-only"), "one");
     let saved = files_below(&site.path("state/etcd-ha/lab/wal"));
     assert_eq!(
@@ -103,7 +103,7 @@ pub fn a_saved_log_keeps_its_base() {
     assert_eq!(value_in(&site, &rewind(&site, &accident), "key"), "lost");
 
     // Others prune without knowing the log.
-    shell(&site.path(""), "rm lab-*Z*");
+    shell(&site.path(""), "rm lab.backups/lab-*Z*");
     assert_eq!(value_in(&site, &rewind(&site, &accident), "key"), "lost");
 
     // The copy ends with its log.
@@ -241,7 +241,7 @@ pub fn a_time_is_reached_with_passwords_encryption_and_a_host_down() {
     assert_eq!(shell(&site.path(""), "grep -rl a-secret-value . || :"), "");
     site.lab.run(&["start", "node03"]);
     site.wait_until_healthy();
-    site.run("backup").exits(0).says(&["deleted ./lab-"]).never_says(&["rewound", "the last backup before"]);
+    site.run("backup").exits(0).says(&["deleted lab.backups/lab-"]).never_says(&["rewound", "the last backup before"]);
 
     site.run(&format!("restore {name} --yes-restore lab")).exits(0).is_healthy(3);
     assert_eq!(members.etcdctl(1, "--user root:first user list"), "app\nlate\nroot");

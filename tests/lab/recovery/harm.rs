@@ -128,7 +128,8 @@ pub fn every_command_takes_releases_from_the_variable() {
     site.run(&format!("check --no-disk --release {source}")).exits(0);
     site.run(&format!("deploy --release {source}")).exits(0);
     std::fs::create_dir(site.path(".git")).unwrap();
-    site.run("backup").exits(0).says(&["git work tree"]);
+    site.run("backup").exits(0).never_says(&["git work tree"]);
+    site.run("backup --to .").exits(0).says(&["git work tree"]);
     needs_variable("backup verify latest --drill");
 }
 

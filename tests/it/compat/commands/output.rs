@@ -83,19 +83,22 @@ fn openssl_reads_pkcs12_files() {
     }
     let home = Home::with_certificates();
     let ran = home.sh(r#"echo 'hunter 2' | "$0" certs export --format pkcs12 --export-pass-fd 0"#);
-    assert_eq!((ran.code, ran.stderr.as_str()), (0, "wrote admin.p12: certificate, key and CA of `admin`\n"));
-    assert_eq!(fs::metadata(home.path("admin.p12")).unwrap().permissions().mode() & 0o777, 0o600);
-    let read = "openssl pkcs12 -in admin.p12 -nodes -passin 'pass:hunter 2'";
+    assert_eq!(
+        (ran.code, ran.stderr.as_str()),
+        (0, "wrote prod.exports/admin.p12: certificate, key and CA of `admin`\n")
+    );
+    assert_eq!(fs::metadata(home.path("prod.exports/admin.p12")).unwrap().permissions().mode() & 0o777, 0o600);
+    let read = "openssl pkcs12 -in prod.exports/admin.p12 -nodes -passin 'pass:hunter 2'";
     assert_eq!(home.sh(read).stdout.matches("BEGIN CERTIFICATE").count(), 2);
     let key = home.sh(&format!("{read} -nocerts | openssl pkey")).stdout;
     assert_eq!(key, home.sh("openssl pkey -in prod.pki/admin-key.pem").stdout);
-    assert_ne!(home.sh("openssl pkcs12 -in admin.p12 -nodes -passin pass:").code, 0);
+    assert_ne!(home.sh("openssl pkcs12 -in prod.exports/admin.p12 -nodes -passin pass:").code, 0);
 
     let ran =
         home.sh(r#""$0" certs export --format pkcs12 --no-export-pass --to - | openssl pkcs12 -nodes -passin pass:"#);
     assert!(ran.stdout.contains("BEGIN PRIVATE KEY"), "{}", ran.stderr);
     for (flags, error) in [
-        ("--format pkcs12 --no-export-pass", "`admin.p12` is there already"),
+        ("--format pkcs12 --no-export-pass", "`prod.exports/admin.p12` is there already"),
         ("--format pkcs12 --force", "use `--export-pass-command`"),
         ("--format pkcs12 --force --export-pass-command true", "nothing came from `--export-pass-command`"),
         ("--no-export-pass", "a password needs `--format pkcs12`"),

@@ -9,7 +9,7 @@ use std::time::Duration;
 pub fn back_up(life: &Life) {
     life.etcdctl("put /saved/key old");
     life.run("backup").says(&["verified against"]);
-    life.run("backup list").says(&[shell(&life.site.path(""), "ls lab-*.db").trim()]);
+    life.run("backup list").says(&[shell(&life.site.path(""), "ls lab.backups/lab-*.db").trim()]);
     life.run("backup verify latest --drill").says(&["drill passed"]);
     life.etcdctl("put /saved/key new");
     assert_eq!(life.run("backup get latest /saved/key").stdout, "old");
@@ -48,7 +48,7 @@ pub fn undelete(life: &Life) {
 
 pub fn schedule(life: &Life) {
     let before = inventory(&life.site);
-    let files = || shell(&life.site.path(""), "ls lab-*.db || :");
+    let files = || shell(&life.site.path(""), "ls lab.backups/lab-*.db || :");
     (1..=3).for_each(|host| _ = life.host(host, "mkdir -p /srv/metrics"));
     (0..2).for_each(|_| drop(life.run("backup")));
     edit(
