@@ -23,6 +23,7 @@ mod evidence;
 mod facts;
 mod failed_steps;
 mod fault;
+mod firewalls;
 mod folder;
 mod found;
 mod fulfilled;

@@ -10,7 +10,8 @@ pub use process::ProcessFault;
 
 use crate::fitness::Objection;
 use crate::refusal::{
-    AdoptionObstacle, BackupObstacle, CertificateObstacle, ChangeObstacle, ConnectionObstacle, RestoreObstacle,
+    AdoptionObstacle, BackupObstacle, CertificateObstacle, ChangeObstacle, ConnectionObstacle, FirewallObstacle,
+    RestoreObstacle,
 };
 use common::text::{count, human_bytes};
 use etcd::api::CallError;
@@ -326,6 +327,8 @@ pub enum Cause {
     #[error("{0}")]
     ChangeObstacle(Box<ChangeObstacle>),
     #[error("{0}")]
+    FirewallObstacle(Box<FirewallObstacle>),
+    #[error("{0}")]
     ConnectionObstacle(Box<ConnectionObstacle>),
     #[error("{0}")]
     CertificateObstacle(Box<CertificateObstacle>),
@@ -491,6 +494,7 @@ impl Cause {
             | Self::Unsupported(_)
             | Self::Obstacle(_)
             | Self::ChangeObstacle(_)
+            | Self::FirewallObstacle(_)
             | Self::ConnectionObstacle(_)
             | Self::CertificateObstacle(_)
             | Self::RestoreObstacle(_)

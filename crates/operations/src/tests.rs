@@ -1,8 +1,10 @@
 //! The passes of each intent, as tables.
 
 mod adopted;
+mod client_networks;
 mod copies;
 mod own_writes;
+mod record_gaps;
 mod refusals;
 mod releases;
 mod repairs;
@@ -93,6 +95,7 @@ fn decide_with(
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::OwnWrites(suspect) => evidence.own_writes.push((*suspect, own_writes.clone())),
             Need::FailedDeploys => evidence.failed_deploys = Some([].into()),
+            Need::Firewalls => evidence.firewalls = Some(Default::default()),
             Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }

@@ -86,8 +86,8 @@ pub async fn check(
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();
                 let is_managed = fleet.inventory.firewall == Firewall::Manage;
-                let firewall = network::FirewallPlan { is_managed, opens_ports };
-                findings.extend(network::judge(host, &reached, &probes, firewall));
+                let plan = network::FirewallPlan { is_managed, opens_ports };
+                findings.extend(network::judge(host, &reached, &probes, plan));
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(rejected.iter().filter(|(own, _)| own.name == host.name).map(|(_, why)| why.finding()));
@@ -101,7 +101,10 @@ pub async fn check(
                 if let Some(problem) = firewall_problem.take() {
                     findings.push(CheckResult::new("firewall", Verdict::Warning, problem));
                 }
-                if is_managed && facts.firewall.program.is_none() {
+                if let Some(obstacle) = firewall.inspections.find_obstacle(cluster, host, &facts) {
+                    let failure = CheckResult::new("firewall", Verdict::Failed, obstacle.to_string());
+                    findings.push(CheckResult { hint: Some(obstacle.describe_fix()), ..failure });
+                } else if is_managed && facts.firewall.program.is_none() {
                     let text = "neither ufw nor firewalld is active, so `firewall: manage` limits no client";
                     findings.push(CheckResult::new("firewall", Verdict::Warning, text.to_owned()));
                 }

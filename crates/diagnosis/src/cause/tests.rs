@@ -162,6 +162,7 @@ fn examples() -> Vec<Cause> {
         Cause::Unsupported("etcd 3.5.1 is no intermediate version on the way to 3.6".into()),
         Cause::Obstacle(Obstacle::HasQuorum.into()),
         Cause::ChangeObstacle(ChangeObstacle::SizesUnknown.into()),
+        Cause::FirewallObstacle(FirewallObstacle::NoFirewall { host: "node02".into() }.into()),
         Cause::ConnectionObstacle(ConnectionObstacle::LosesLogin.into()),
         Cause::CertificateObstacle(CertificateObstacle::NoCaKey.into()),
         Cause::RestoreObstacle(RestoreObstacle::NoEarlierLog.into()),

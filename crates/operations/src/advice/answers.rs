@@ -54,6 +54,7 @@ pub(super) fn answer_need(
         // These take long, so assume that nothing stands in the way: no clients, no v2 keys, and an available release.
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.connections = Some(Default::default()),
+        Need::Firewalls => answers.firewalls = Some(Default::default()),
         Need::Users => answers.users = Some(None),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
         Need::Release(candidates) => answers.assume_preferred_release(candidates),

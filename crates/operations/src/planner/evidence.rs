@@ -11,7 +11,7 @@ pub use need::Need;
 pub use snapshot::{Origin, Snapshot};
 
 use super::pass::Step;
-use crate::tasks::ChangePki;
+use crate::tasks::{ChangePki, Inspections};
 use backup::{PutBack, Wanted};
 use etcd::api::Report;
 use etcd::snapshot::Auth;
@@ -89,6 +89,8 @@ pub struct Evidence {
     pub effort: Effort,
     /// When the deploys began that did not succeed, in milliseconds since the epoch.
     pub failed_deploys: Option<BTreeSet<i64>>,
+    /// The rules of the hosts' firewalls.
+    pub firewalls: Option<Inspections>,
     /// The user's answer to the offer of a takeover.
     pub takes_over: Option<bool>,
 }
@@ -99,6 +101,7 @@ impl Evidence {
         (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
         self.own_writes.clear();
         self.failed_deploys = None;
+        self.firewalls = None;
         self.users = None;
     }
 
@@ -138,6 +141,10 @@ impl Evidence {
 
     pub(crate) fn ask_for_failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
         or_ask(self.failed_deploys.as_ref(), || Need::FailedDeploys)
+    }
+
+    pub(crate) fn ask_for_firewall_rules(&self) -> Result<&Inspections, Halt> {
+        or_ask(self.firewalls.as_ref(), || Need::Firewalls)
     }
 
     /// Requires that observations include the PKI folder.

@@ -8,6 +8,7 @@ use super::deploy::new_cluster::announce_new_cluster;
 use super::deploy::{DeployOptions, plan_deploy};
 use super::evidence::{Evidence, Halt};
 use super::guards::adopted::check_request_on_adopted_cluster;
+use super::guards::client_networks::require_limit_of_clients;
 use super::guards::clients::{protect_clients_of_leaving_members, warn_of_patroni_before_upgrade};
 use super::guards::credentials::{
     keep_certificates_if_pki_is_unfit, refuse_change_of_frozen_pki, refuse_deploy_without_login,
@@ -115,6 +116,7 @@ fn plan_request(
 
     // Check what the passes would do.
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
+    require_limit_of_clients(request, cluster, evidence, &mut passes)?;
     note_unreached_hosts(cluster, evidence, &mut passes)?;
     protect_own_writes(request, cluster, evidence, &passes, remarks)?;
     protect_clients_of_leaving_members(request, cluster, evidence, &passes, remarks)?;

@@ -216,3 +216,14 @@ fn changes() {
     assert_complete(include_str!("../changes.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());
 }
+
+#[test]
+fn firewalls() {
+    let examples = [
+        FirewallObstacle::NoFirewall { host: "node02".into() },
+        FirewallObstacle::OffAfterBoot { host: "node02".into(), program: "firewalld" },
+        FirewallObstacle::OpenForAll { host: "node02".into(), port: 2379, setting: "SETTING".into() },
+    ];
+    assert_complete(include_str!("../firewalls.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}

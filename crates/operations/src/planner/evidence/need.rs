@@ -40,6 +40,8 @@ pub enum Need {
     NewerBackup(Box<Host>, Option<i64>),
     OwnWrites(Box<Suspect>),
     FailedDeploys,
+    /// The rules of the hosts' firewalls.
+    Firewalls,
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
 }

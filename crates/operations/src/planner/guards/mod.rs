@@ -2,6 +2,7 @@
 
 pub(crate) mod adopted;
 pub(crate) mod client_effects;
+pub(crate) mod client_networks;
 pub(crate) mod clients;
 pub(crate) mod credentials;
 pub(crate) mod edits;

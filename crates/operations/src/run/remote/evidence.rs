@@ -4,6 +4,7 @@ use super::Remote;
 use crate::engine::unless_stopped;
 use crate::planner::evidence::{Evidence, Need, Origin, Snapshot};
 use crate::run::existing;
+use crate::tasks::Firewall;
 use backup::choose::open_to_restore;
 use backup::put_back::plan_put_back;
 use backup::restore::{
@@ -106,6 +107,9 @@ impl Remote<'_> {
             }
             Need::FailedDeploys => {
                 evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
+            }
+            Need::Firewalls => {
+                evidence.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)
             }
             Need::Quorum => {
                 evidence.in_quorum = Some(find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache).await)

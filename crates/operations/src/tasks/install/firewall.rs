@@ -4,6 +4,7 @@ mod clients;
 mod inspection;
 
 pub use clients::Inspections;
+pub(crate) use clients::are_clients_limited;
 pub use inspection::Inspection;
 
 use crate::tasks::scripts::{FirewallScript, InspectFirewallScript, SetFirewallScript};
@@ -33,6 +34,9 @@ pub struct Firewall {
     /// Empty before [`Firewall::informed`].
     #[serde(skip)]
     pub inspections: Inspections,
+    /// Whether a port that stays open fails the run. The planner sets it for a deploy that limits the clients.
+    #[serde(skip)]
+    pub must_close: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -103,7 +107,7 @@ impl Firewall {
         let cluster = fleet.observe(None, self.needs(), None).await?;
         let hosts = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_some());
         let inspections = join_all(hosts.map(|(host, facts)| inspect(fleet, host, facts))).await;
-        Ok(Self { close: None, inspections: Inspections(inspections.into_iter().collect::<Result<_, _>>()?) })
+        Ok(Self { inspections: Inspections(inspections.into_iter().collect::<Result<_, _>>()?), ..self.clone() })
     }
 
     /// Sets the recorded rules for members and networks again. Returns whether any host has such a record.
@@ -229,13 +233,7 @@ impl ControllerTask for Firewall {
         if self.close.is_some() || !is_managed(cluster) {
             return Vec::new();
         }
-        let without = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_none());
-        without
-            .map(|(host, _)| {
-                format!("`firewall: manage` does nothing on `{}`, where neither firewalld nor ufw is on", host.name)
-            })
-            .chain(self.inspections.client_warnings(cluster))
-            .collect()
+        self.inspections.client_warnings(cluster)
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
@@ -246,7 +244,7 @@ impl ControllerTask for Firewall {
         for result in join_all(scripts).await {
             match result {
                 // An open port must not hold up the rest of a removal.
-                Err(error) if self.close.is_some() && !error.is_of_lock() => {
+                Err(error) if self.close.is_some() && !self.must_close && !error.is_of_lock() => {
                     fleet.warn("controller", format!("a port stays open: {}", line(&error)))
                 }
                 result => result?,

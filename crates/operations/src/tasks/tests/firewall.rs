@@ -109,8 +109,8 @@ fn a_limit_of_the_user_is_not_widened() {
     ] {
         scene.inventory.hosts[0].tls.clients = ClientSchemes::Both;
         let task = Firewall {
-            close: None,
             inspections: Inspections([(host.to_owned(), Inspection(inspection.to_owned()))].into()),
+            ..Firewall::default()
         };
         let cluster = scene.cluster();
         let recorded = cluster.observed().next().unwrap().1.firewall.open.clone();

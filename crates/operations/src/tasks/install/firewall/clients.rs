@@ -1,10 +1,12 @@
 //! Decides who may reach the ports for clients and metrics.
 
 use super::inspection::{Inspection, PortAccess};
+use diagnosis::refusal::FirewallObstacle;
 use model::cluster::Cluster;
-use model::cluster::firewall::{active_urls, urls};
+use model::cluster::firewall::{active_urls, is_managed, urls};
 use model::host::{HostFacts, OpenPort};
 use model::inventory::{ClientCertificates, ClientNetworks, Host, is_loopback};
+use report::one_line;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The client ports in the inventory, the member list and the active files.
@@ -33,6 +35,11 @@ fn networks(cluster: &Cluster<'_>) -> BTreeSet<String> {
             recorded.filter(|rule| rule.is_for_clients()).filter_map(|rule| rule.source.clone()).collect()
         }
     }
+}
+
+/// Whether only some networks are to reach the ports for clients and metrics.
+pub(crate) fn are_clients_limited(cluster: &Cluster<'_>) -> bool {
+    is_managed(cluster) && !networks(cluster).is_empty()
 }
 
 /// The rules for clients, without regard to those of the user. The `members` use each other's client ports for scheduled backups.
@@ -69,6 +76,28 @@ pub struct Inspections(pub BTreeMap<String, Inspection>);
 impl Inspections {
     pub(super) fn access(&self, host: &Host, port: u16) -> PortAccess {
         self.0.get(&host.name).map(|inspection| inspection.access(port)).unwrap_or_default()
+    }
+
+    /// Says why the host would serve clients outside of the listed networks, even with all rules of etcd-ha.
+    #[must_use]
+    pub fn find_obstacle(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Option<FirewallObstacle> {
+        let ports = &client_ports(cluster, host, facts) | &metrics_ports(host, facts);
+        if !are_clients_limited(cluster) || ports.is_empty() {
+            return None;
+        }
+        let name = host.name.clone();
+        let Some(program) = facts.firewall.program else { return Some(FirewallObstacle::NoFirewall { host: name }) };
+        let inspection = self.0.get(&host.name)?;
+        if inspection.is_off() {
+            return Some(FirewallObstacle::NoFirewall { host: name });
+        }
+        if inspection.is_off_after_boot() {
+            return Some(FirewallObstacle::OffAfterBoot { host: name, program });
+        }
+        ports.into_iter().find_map(|port| {
+            let setting = inspection.access(port).opening?;
+            Some(FirewallObstacle::OpenForAll { host: name.clone(), port, setting: one_line(&setting) })
+        })
     }
 
     /// The user's setting, with its host, that this rule would override. All members serve the same keys, so a limit that is effective
@@ -119,6 +148,14 @@ impl Inspections {
                 }
             }
             let has_firewall = facts.firewall.program.is_some();
+            // A deploy has refused this, but a rescue goes on.
+            if let Some(obstacle) = self.find_obstacle(cluster, host, facts) {
+                warnings.push(obstacle.to_string());
+            } else if !has_firewall {
+                warnings.push(format!(
+                    "`firewall: manage` does nothing on `{name}`, where neither firewalld nor ufw is on"
+                ));
+            }
             for port in &client_ports(cluster, host, facts) | &metrics_ports(host, facts) {
                 let access = self.access(host, port);
                 if let Some(zone) = &access.opened_blocklist
@@ -135,11 +172,7 @@ impl Inspections {
                     ));
                 }
                 let mut is_open = access.is_opened_by_user || !has_firewall;
-                if !networks.is_empty() && access.is_opened_by_user {
-                    warnings.push(format!(
-                        "a setting of yours keeps port {port} on `{name}` open for all, despite `client_networks`"
-                    ));
-                } else if networks.is_empty() && !is_open {
+                if networks.is_empty() && !is_open {
                     let limit = self.overridden_by(&OpenPort { port, source: None }, cluster, host, facts);
                     is_open = limit.is_none() || access.is_opened_by_us;
                     let state =

@@ -1,9 +1,15 @@
 # shellcheck shell=sh disable=SC2086
-# inputs: PROGRAM
+# inputs: ADDRESSES PROGRAM
 # Follows firewall.sh. Prints the rules of PROGRAM, and those of the RULES that it lacks now or would lack after a reboot.
 
 if [ "$PROGRAM" = ufw ]; then
   read_ufw
+  # ufw's files say that it is on, also after its rules were unloaded.
+  if ufw status | grep -qx 'Status: inactive'; then echo "off now"; fi
+  for name in $ADDRESSES; do
+    interfaces_of "$name" 2>/dev/null | sed 's/^/interface /'
+    resolve "$name" | sed 's/^/address /'
+  done
   # These lines have the ports of application profiles, too.
   sed -n 's/^### tuple ###/tuple/p' /etc/ufw/user*.rules
   sed -n 's/^-A ufw6*-[a-z]*-input /raw /p' /etc/ufw/before*.rules /etc/ufw/after*.rules
@@ -33,4 +39,5 @@ else
     if [ -n "$(missing_in_zones "$runtime" "$wanted"; missing_in_zones "$permanent" "$wanted")" ]; then echo "missing ${wanted%any}"; fi
   done
 fi
+case $(systemctl is-enabled "$PROGRAM.service" 2>/dev/null) in disabled|masked) echo "off after-boot";; esac
 echo "mark $mark"

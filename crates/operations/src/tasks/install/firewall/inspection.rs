@@ -3,6 +3,7 @@
 use data_encoding::HEXLOWER;
 use model::host::OpenPort;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 /// The longest chain of services that include each other. The limit ends cycles.
 const MAX_INCLUDES: usize = 8;
@@ -20,6 +21,8 @@ pub(super) struct PortAccess {
     pub limit: Option<String>,
     /// Whether a setting of the user admits everyone.
     pub is_opened_by_user: bool,
+    /// A setting of the user that admits every source at one of the member's addresses, so that no list of networks holds there.
+    pub opening: Option<String>,
     /// Whether a rule of etcd-ha admits everyone.
     pub is_opened_by_us: bool,
     /// Whether a rule of the user in ufw refuses everyone. Rules that are added later have no effect.
@@ -35,6 +38,17 @@ fn has_port(list: &str, port: u16) -> bool {
         let (first, last) = range.split_once([':', '-']).unwrap_or((&range, &range));
         matches!((first.parse::<u16>(), last.parse::<u16>()), (Ok(first), Ok(last)) if (first..=last).contains(&port))
     })
+}
+
+/// Whether `network`, which may be a single address, has the address.
+fn is_within(address: IpAddr, network: &str) -> bool {
+    let (first, length) = network.split_once('/').unwrap_or((network, "128"));
+    let Ok(length) = length.parse::<u32>() else { return false };
+    match (address, first.parse()) {
+        (IpAddr::V4(own), Ok(IpAddr::V4(first))) => (own.to_bits() ^ first.to_bits()).leading_zeros() >= length.min(32),
+        (IpAddr::V6(own), Ok(IpAddr::V6(first))) => (own.to_bits() ^ first.to_bits()).leading_zeros() >= length,
+        _ => false,
+    }
 }
 
 /// The value after ` NAME=` in a rich rule or an XML tag.
@@ -69,6 +83,25 @@ impl Inspection {
         self.lines("shared-boot-zone")
     }
 
+    /// Whether the firewall's rules are not loaded, although its files say so.
+    pub(super) fn is_off(&self) -> bool {
+        self.lines("off").any(|when| when == "now")
+    }
+
+    pub(super) fn is_off_after_boot(&self) -> bool {
+        self.lines("off").any(|when| when == "after-boot")
+    }
+
+    /// Whether a rule of ufw with this direction and destination applies to one of the member's addresses.
+    fn applies_to_member(&self, direction: &str, destination: &str) -> bool {
+        let is_at_interface = match direction.strip_prefix("in_") {
+            Some(interface) => self.lines("interface").any(|own| own == interface),
+            None => true,
+        };
+        let mut addresses = self.lines("address").filter_map(|address| address.parse().ok());
+        is_at_interface && (destination.ends_with("/0") || addresses.any(|own| is_within(own, destination)))
+    }
+
     /// Notes that the missing rules were added.
     pub(super) fn forget_missing(&mut self) {
         self.0 = self.0.lines().filter(|line| !line.starts_with("missing ")).collect::<Vec<_>>().join("\n");
@@ -87,6 +120,8 @@ impl Inspection {
         let comment = HEXLOWER.encode(mark.as_bytes());
         // The sources of our rules for everyone so far: one for each address family.
         let mut opened = BTreeSet::new();
+        // The same for the user's refusals of everyone.
+        let mut refused = BTreeSet::new();
         for line in self.lines("tuple") {
             let (rule, own_comment) = line.split_once(" comment=").unwrap_or((line, ""));
             let words: Vec<&str> = rule.split(' ').collect();
@@ -98,6 +133,15 @@ impl Inspection {
             let is_for_all = from.ends_with("/0") && to.ends_with("/0") && from_port == "any" && direction == "in";
             let admits = action.starts_with("allow") || action.starts_with("limit");
             access.is_refused |= !admits && is_for_all;
+            if !admits && is_for_all {
+                refused.insert(from);
+            }
+            let direction_in_words = direction.replacen('_', " on ", 1);
+            let setting = format!("{action} {direction_in_words} from {from} to {to} port {ports}");
+            let admits_every_source = admits && from.ends_with("/0") && !refused.contains(from);
+            if admits_every_source && own_comment != comment && self.applies_to_member(direction, to) {
+                access.opening.get_or_insert(setting.clone());
+            }
             // The first rule that matches decides, and ours are appended.
             let is_overridden = opened.contains(if from.contains(':') { "::/0" } else { "0.0.0.0/0" });
             if own_comment == comment {
@@ -105,16 +149,23 @@ impl Inspection {
             } else if admits && is_for_all {
                 access.is_opened_by_user = true;
             } else if admits || is_for_all || is_overridden {
-                let direction = direction.replacen('_', " on ", 1);
-                access.limit.get_or_insert(format!("{action} {direction} from {from} to {to} port {ports}"));
+                access.limit.get_or_insert(setting);
             }
         }
         access.is_opened_by_us |= !opened.is_empty();
-        access.is_opened_by_user |= !access.is_refused && self.lines("default").any(|policy| policy.contains("ACCEPT"));
+        if !access.is_refused && self.lines("default").any(|policy| policy.contains("ACCEPT")) {
+            access.is_opened_by_user = true;
+            access.opening.get_or_insert("default allow incoming".to_owned());
+        }
         for rule in self.lines("raw").filter(|rule| rule.contains("-p tcp")) {
             let ports = rule.split_whitespace().skip_while(|word| !word.starts_with("--dport")).nth(1);
             if ports.is_some_and(|ports| has_port(ports, port)) {
                 access.limit.get_or_insert(rule.to_owned());
+                let is_for_some =
+                    rule.split_whitespace().any(|word| ["-s", "--source", "-i", "--match-set"].contains(&word));
+                if rule.contains("-j ACCEPT") && !is_for_some {
+                    access.opening.get_or_insert(rule.to_owned());
+                }
             }
         }
     }
@@ -128,6 +179,9 @@ impl Inspection {
         let settings = self.lines("zone").filter_map(|line| line.split_once(' '));
         for (zone, setting) in settings.filter(|(zone, _)| own.contains(zone) || by_source.contains(zone)) {
             if !setting.starts_with(mark) {
+                if own.contains(zone) && admits_every_source(setting, port, &services) {
+                    access.opening.get_or_insert(format!("zone {zone}, {setting}"));
+                }
                 match effect(setting, port, &services) {
                     Effect::Admits => admitting.push((zone, setting)),
                     Effect::Limits => limits.push(format!("zone {zone}, {setting}")),
@@ -155,9 +209,18 @@ impl Inspection {
         for (policy, setting) in self.lines("policy").filter_map(|line| line.split_once(' ')) {
             if for_host.contains(policy) && effect(setting, port, &services) != Effect::None {
                 limits.push(format!("policy {policy}, {setting}"));
+                if self.is_policy_for_zones(policy, &own) && admits_every_source(setting, port, &services) {
+                    access.opening.get_or_insert(format!("policy {policy}, {setting}"));
+                }
             }
         }
         access.limit = access.limit.take().or(limits.into_iter().next());
+    }
+
+    /// Whether a policy of firewalld applies to what arrives in one of these zones.
+    fn is_policy_for_zones(&self, policy: &str, zones: &BTreeSet<&str>) -> bool {
+        let key = format!("policy {policy} ingress-zones:");
+        self.lines(&key).flat_map(str::split_whitespace).any(|zone| zone == "ANY" || zones.contains(zone))
     }
 
     /// The names of firewalld's services that have the port.
@@ -188,6 +251,16 @@ fn effect(setting: &str, port: u16, services: &BTreeSet<&str>) -> Effect {
     if admits { Effect::Admits } else { Effect::None }
 }
 
+/// Whether a setting of firewalld admits every source. A rich rule with only a family, a destination or a rate does so, too.
+fn admits_every_source(setting: &str, port: u16, services: &BTreeSet<&str>) -> bool {
+    let words: Vec<&str> = setting.split('"').step_by(2).flat_map(str::split_whitespace).collect();
+    match effect(setting, port, services) {
+        Effect::Admits => true,
+        Effect::Limits => words.contains(&"accept") && !words.contains(&"source"),
+        Effect::None => false,
+    }
+}
+
 fn effect_of_rich_rule(rule: &str, port: u16, services: &BTreeSet<&str>) -> Effect {
     // Every second part is a quoted value, such as the user's prefix for the log.
     let words: Vec<&str> = rule.split('"').step_by(2).flat_map(str::split_whitespace).collect();
@@ -209,77 +282,4 @@ fn effect_of_rich_rule(rule: &str, port: u16, services: &BTreeSet<&str>) -> Effe
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn verdict(text: &str) -> &'static str {
-        match Inspection(text.to_owned()).access(2379) {
-            PortAccess { limit: Some(_), .. } => "limited",
-            PortAccess { is_opened_by_user: true, .. } => "open",
-            PortAccess { opened_blocklist: Some(_), .. } => "blocklist",
-            _ => "",
-        }
-    }
-
-    #[test]
-    fn rules_of_ufw_limit_a_port() {
-        for (rules, want) in [
-            ("allow tcp 2379 ALL any 10.0.0.0/8 in", "limited"),
-            ("allow_log any 2379 ::/0 any fd00::/8 in comment=6162", "limited"),
-            ("allow tcp 80,2000:3000 ALL any 10.0.0.1 in", "limited"),
-            ("allow tcp 2379,2380 ALL any 10.0.0.0/8 My%20etcd - in", "limited"),
-            ("allow tcp 2379 ALL any ALL in_eth1", "limited"),
-            ("allow tcp 2379 10.0.0.5 any ALL in", "limited"),
-            ("allow any any ALL any 10.0.0.0/8 in", "limited"),
-            ("deny any 2379 ALL any ALL in", "limited"),
-            ("deny any any ALL any 10.0.0.9 in", ""),
-            ("allow tcp 2379 ALL any ALL in comment=6d\ntuple deny any any ALL any 10.0.0.9 in", "limited"),
-            ("allow tcp 2379 ALL any ALL in comment=6d\ntuple deny any any ::/0 any fd00::9 in", ""),
-            ("\nraw -p tcp -s 10.0.0.0/8 --dport 2379 -j ACCEPT", "limited"),
-            ("limit tcp 2379 ALL any ALL in", "open"),
-            ("\ndefault \"ACCEPT\"", "open"),
-            ("allow tcp 2379 ALL any 10.0.0.0/8 in comment=6d", ""),
-            ("allow tcp 12379 ALL any 10.0.0.0/8 in", ""),
-            ("allow udp 2379 ALL any 10.0.0.0/8 in", ""),
-            ("allow tcp 2379 10.0.0.0/8 any ALL out", ""),
-            ("route:allow any any ALL any 10.0.0.0/8 in", ""),
-            ("allow any any ALL any ALL in_lo", ""),
-        ] {
-            assert_eq!(verdict(&format!("mark m\ntuple {}", rules.replace("ALL", "0.0.0.0/0"))), want, "{rules}");
-        }
-    }
-
-    #[test]
-    fn settings_of_firewalld_limit_a_port() {
-        let host = "mark rule priority='12345'\ninterface-zone public\nsource-zone apps\n\
-                    service kube include service='etcd'\nservice etcd port protocol='tcp' port='2379'";
-        for (settings, want) in [
-            ("zone public rule SOURCE PORT accept", "limited"),
-            ("zone public rule source ipset='apps' service name='kube' accept", "limited"),
-            ("zone public rule SOURCE accept", "limited"),
-            ("zone public rule PORT accept limit value='1/m'", "limited"),
-            ("zone public rule PORT reject", "limited"),
-            ("zone public rule priority='32000' SOURCE drop", "limited"),
-            ("zone apps ports: 80/tcp 2379-2380/tcp", "limited"),
-            ("zone apps services: ssh etcd", "limited"),
-            ("zone apps target: ACCEPT", "limited"),
-            ("interface-zone internal\nzone internal ports: 2379/tcp", "limited"),
-            ("zone apps services: etcd\nzone public ports: 2379/tcp", "limited"),
-            ("closed-zone public", "limited"),
-            ("blocking-zone apps\nzone apps rule priority='12345' PORT accept", "blocklist"),
-            ("policy in egress-zones: HOST\npolicy in rule SOURCE PORT accept", "limited"),
-            ("zone public ports: 2379/tcp", "open"),
-            ("zone public rule SOURCE drop", ""),
-            ("zone public rule priority='32767' drop", ""),
-            ("zone public rule SOURCE PORT log prefix='we accept it'", ""),
-            ("zone public rule SOURCE service name='ssh' accept", ""),
-            ("zone public rule priority='12345' SOURCE PORT accept", ""),
-            ("zone docker target: ACCEPT", ""),
-        ] {
-            let lines = settings
-                .replace("SOURCE", "family='ipv4' source address='10.0.0.0/8'")
-                .replace("PORT", "port port='2379' protocol='tcp'");
-            assert_eq!(verdict(&format!("{host}\n{lines}").replace('\'', "\"")), want, "{settings}");
-        }
-    }
-}
+mod tests;
