@@ -22,6 +22,8 @@ pub struct SideRecords {
     saved_logs: Vec<Version>,
     /// The cluster and its minor version, for each backup from which rewinds can start.
     bases: Vec<(usize, u64)>,
+    /// The revocations that the hosts had when the backup job was last started.
+    revocations_in_backup: BTreeSet<String>,
     /// When the deploys began that the hosts know to have failed before any change.
     pub failed_deploys: BTreeSet<i64>,
     /// The number of steps that all runs have begun.
@@ -52,6 +54,7 @@ impl Sim<'_> {
             }
             SideStep::RecordFailedDeploy(_) => self.record_failed_deploy(),
             SideStep::TakeBase => self.take_base()?,
+            SideStep::StartBackupJob => self.start_backup_job(),
             // These only read, and the simulation prints no summary.
             SideStep::UpdatePkiFolder
             | SideStep::CheckHealth
@@ -149,6 +152,12 @@ impl Sim<'_> {
             site.side_records.failed_deploys.insert(unix_millis(self.begun));
             site.ledger.failed_early = true;
         }
+    }
+
+    fn start_backup_job(&self) {
+        let mut site = self.site.borrow_mut();
+        let files = self.places().filter_map(|(place, _)| site.machines[place].disk.files());
+        site.side_records.revocations_in_backup = files.flat_map(|files| files.revoked.clone()).collect();
     }
 
     fn take_base(&self) -> Result<(), TaskError> {

@@ -12,7 +12,7 @@ use hosts::fleet::{
 };
 use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;
-use model::host::{LockHolder, RunName, may_trust_unrecorded_certificates};
+use model::host::{LockHolder, RecordGap, RunName, find_record_gap};
 use model::inventory::Host;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,11 +59,12 @@ impl Hosts {
         !merge_pki_records(&self.fleet.inventory, &self.fleet.facts_cache).await.serials_of(name).is_empty()
     }
 
-    /// Whether the members may accept client certificates that no host has recorded.
-    pub async fn may_have_unrecorded_clients(&self) -> bool {
+    /// Why the members may accept client certificates that no host has recorded.
+    pub async fn find_record_gap(&self, is_dropping_old_ca: bool) -> Option<RecordGap> {
         self.observe_briefly().await;
         let facts = join_all(self.fleet.inventory.hosts.iter().map(|host| self.fleet.last_facts(host))).await;
-        may_trust_unrecorded_certificates(&facts.iter().filter_map(Option::as_deref).collect::<Vec<_>>())
+        let members: Vec<_> = facts.iter().filter_map(Option::as_deref).filter(|facts| facts.has_wal()).collect();
+        find_record_gap(&self.fleet.inventory, &members, is_dropping_old_ca)
     }
 
     /// The clients that `connect` has given endpoints, as far as the PKI folder and the hosts tell without a long wait.

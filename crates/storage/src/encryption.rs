@@ -9,7 +9,7 @@ use age::{DecryptError, Decryptor, Encryptor, IdentityFile};
 use common::storage::SecretSource;
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 
 /// Checks that the identity can decrypt what is encrypted for the recipients.
@@ -33,12 +33,26 @@ pub fn check_identity(identity: Option<&SecretSource>, recipients: &[String]) ->
 /// # Errors
 /// There is no valid recipient, or a file cannot be used.
 pub fn encrypt(recipients: &[String], from: &Path, to: &Path) -> Result<(), StorageError> {
+    encrypt_stream(recipients, File::open(from)?, File::create(to)?)
+}
+
+/// The same for bytes in memory.
+///
+/// # Errors
+/// There is no valid recipient.
+pub fn encrypt_bytes(recipients: &[String], plain: &[u8]) -> Result<Vec<u8>, StorageError> {
+    let mut encrypted = Vec::new();
+    encrypt_stream(recipients, plain, &mut encrypted)?;
+    Ok(encrypted)
+}
+
+fn encrypt_stream(recipients: &[String], mut from: impl Read, to: impl Write) -> Result<(), StorageError> {
     let keys: Result<Vec<Recipient>, _> = recipients.iter().map(|text| text.parse()).collect();
     let keys = keys.map_err(|error| StorageError::Settings(error.to_string()))?;
     let encryptor = Encryptor::with_recipients(keys.iter().map(|key| key as _));
     let encryptor = encryptor.map_err(|error| StorageError::Settings(error.to_string()))?;
-    let mut writer = encryptor.wrap_output(File::create(to)?)?;
-    io::copy(&mut File::open(from)?, &mut writer)?;
+    let mut writer = encryptor.wrap_output(to)?;
+    io::copy(&mut from, &mut writer)?;
     writer.finish()?;
     Ok(())
 }
@@ -56,14 +70,28 @@ pub fn read_private_key(identity: &SecretSource) -> Result<zeroize::Zeroizing<St
 /// # Errors
 /// No key fits, or the file is damaged.
 pub fn decrypt(identity: &SecretSource, from: &Path, to: &Path) -> Result<(), StorageError> {
+    decrypt_stream(&read_private_key(identity)?, BufReader::new(File::open(from)?), File::create(to)?)
+}
+
+/// The same for bytes in memory, with the result of [`read_private_key`].
+///
+/// # Errors
+/// No key fits, or the bytes are damaged.
+pub fn decrypt_bytes(private_key: &str, encrypted: &[u8]) -> Result<Vec<u8>, StorageError> {
+    let mut plain = Vec::new();
+    decrypt_stream(private_key, encrypted, &mut plain)?;
+    Ok(plain)
+}
+
+fn decrypt_stream(private_key: &str, from: impl BufRead, mut to: impl Write) -> Result<(), StorageError> {
     fn failed(error: impl Display) -> StorageError {
         StorageError::Decrypt(error.to_string())
     }
-    let keys = IdentityFile::from_buffer(read_private_key(identity)?.as_bytes()).map_err(failed)?;
+    let keys = IdentityFile::from_buffer(private_key.as_bytes()).map_err(failed)?;
     let keys = keys.into_identities().map_err(failed)?;
-    let decryptor = Decryptor::new_buffered(BufReader::new(File::open(from)?)).map_err(cause)?;
+    let decryptor = Decryptor::new_buffered(from).map_err(cause)?;
     let mut reader = decryptor.decrypt(keys.iter().map(|key| &**key as _)).map_err(cause)?;
-    io::copy(&mut reader, &mut File::create(to)?).map(drop).map_err(|error| cause(DecryptError::Io(error)))
+    io::copy(&mut reader, &mut to).map(drop).map_err(|error| cause(DecryptError::Io(error)))
 }
 
 /// Tells damage from a wrong key and from a full disk.

@@ -1,17 +1,15 @@
 //! `etcd-ha certs revoke`
 
 use super::change::Change;
-use crate::cli::backups::tell;
 use crate::cli::context::Context;
 use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::backup::Notice;
+use etcd_ha::diagnosis::refusal::{CertificateObstacle, Refusal};
 use etcd_ha::files::is_client_of_etcd_ha;
-use etcd_ha::host::LOST_CERTIFICATES;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::CertificateAction;
-use pki::{ClientName, PkiError};
+use pki::{ClientName, PkiError, Rotation, Stage};
 
 #[derive(Debug, Args)]
 pub(super) struct Revoke {
@@ -27,15 +25,17 @@ impl Revoke {
         match pki::require_known(&inventory.pki, &name) {
             // Another copy of the folder may have issued it.
             Err(error @ PkiError::NothingToRevoke { .. }) => {
+                let rotation = Rotation::read(&inventory.pki)?.map(|rotation| rotation.stage);
                 let answers = briefly(context, self.change.operation.query(), &inventory, async |hosts| {
-                    (hosts.know_client(&name).await, hosts.may_have_unrecorded_clients().await)
+                    (hosts.know_client(&name).await, hosts.find_record_gap(rotation == Some(Stage::Drop)).await)
                 });
-                let (is_recorded, is_record_lost) = answers.unwrap_or_default();
+                let (is_recorded, gap) = answers.unwrap_or_default();
                 if !is_recorded {
-                    if is_record_lost {
-                        tell(context, Notice::Warning(LOST_CERTIFICATES.to_owned()));
-                    }
-                    return Err(error.into());
+                    let Some(gap) = gap else { return Err(error.into()) };
+                    context.output.err(&Error::from(error).render());
+                    let (name, is_rotating, file) = (name.to_string(), rotation.is_some(), inventory.shell_path());
+                    let obstacle = CertificateObstacle::UnrecordedCertificates { name, gap, is_rotating, file };
+                    return Err(Refusal::from(obstacle).into());
                 }
             }
             known => known?,

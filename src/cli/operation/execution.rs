@@ -202,6 +202,13 @@ impl Execution<'_> {
         notes.extend(finished.folder_changes.iter().cloned());
         notes.extend(after_refusal(&finished.findings, &inventory.shell_path()));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
+        if let Some(shortfall) = outcome.passes.last().and_then(|planned| planned.pass.shortfall.as_ref()) {
+            notes.push(shortfall.reason());
+            notes.extend(shortfall.hint().map(|hint| format!("hint: {hint}")));
+            if matches!(exit, ExitStatus::Done | ExitStatus::Pending) {
+                exit = shortfall.exit;
+            }
+        }
         Conclusion { exit, message, notes }
     }
 

@@ -136,6 +136,23 @@ fn an_old_copy_of_the_folder_gets_the_revocations() {
 }
 
 #[test]
+fn a_revocation_starts_the_backup_job() {
+    let is_in_backup = |site: &Site| !site.side_records.revocations_in_backup.is_empty();
+    let revoke = Command::Certificates(CertificateAction::Revoke("app".parse().unwrap()));
+    play(&case_of(revoke, is_in_backup, "run `etcd-ha backup`, since the backups may lack"), async |_| {});
+}
+
+#[test]
+fn a_deploy_that_brings_a_revocation_starts_the_backup_job() {
+    let is_in_backup = |site: &Site| !site.side_records.revocations_in_backup.is_empty();
+    let case =
+        case_of(Command::Deploy { prune: false }, is_in_backup, "run `etcd-ha backup`, since the backups may lack");
+    play(&Case { is_left_after_kill: false, ..case }, async |sequence| {
+        sequence.site.borrow_mut().folder = Folder::Revoked;
+    });
+}
+
+#[test]
 fn an_upgrade_saves_the_log_before_it_and_takes_a_base_after_it() {
     let upgrade = || Command::Upgrade("3.6.14".to_owned());
     let has_log = |site: &Site| site.side_records.saved_logs.iter().map(|version| version.minor).eq([5]);

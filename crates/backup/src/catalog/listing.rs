@@ -197,9 +197,9 @@ struct Manifests {
 }
 
 /// Reads and parses the manifests with these names. A damaged one is skipped, and one of a newer release is only noted as such.
-async fn read_manifests(store: &Store<'_>, names: &[String]) -> Result<Manifests, TaskError> {
+async fn read_manifests(store: &Store<'_>, names: &[String], files: &FileSizes) -> Result<Manifests, TaskError> {
     let mut manifests = Manifests::default();
-    for (name, json) in names.iter().zip(store.read(names).await?) {
+    for (name, json) in names.iter().zip(store.read(names, files).await?) {
         match Manifest::parse(&store.place, name, &json) {
             Ok(Some(manifest)) => {
                 manifests.by_backup_file.insert(manifest.file.clone(), manifest);
@@ -248,7 +248,7 @@ async fn attach_manifests(
     is_selected: impl Fn(&str) -> bool,
 ) -> Result<Vec<Stored>, TaskError> {
     let manifest_names = select_manifest_names(&files, &is_selected);
-    let mut manifests = read_manifests(store, &manifest_names).await?;
+    let mut manifests = read_manifests(store, &manifest_names, &files).await?;
     apply_marker_files(&mut manifests, &files);
     add_missing_backups(&mut files, &manifests);
     files.retain(|file, _size| is_selected(file));

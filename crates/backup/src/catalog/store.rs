@@ -8,7 +8,7 @@ use super::Catalog;
 use crate::workspace::during;
 use common::boxed;
 use common::error::line;
-use etcd::snapshot::SnapshotStore;
+use etcd::snapshot::{SnapshotStore, manifest};
 use hosts::fleet::{TaskError, blocking};
 use hosts::host::{Connection, Script};
 use model::inventory::{Become, Host, Place};
@@ -26,8 +26,6 @@ use tokio::sync::{Mutex, mpsc};
 
 /// The pauses before further attempts of a transfer, in seconds. A server has a minute to restart.
 const RETRIES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
-/// The maximum size of a manifest in bytes. Earlier releases have written more than they could read, if many certificates were revoked.
-const MAX_MANIFEST: u64 = 16 << 10;
 
 pub(crate) struct Store<'a> {
     pub(super) catalog: Catalog<'a>,
@@ -149,17 +147,22 @@ impl<'a> Store<'a> {
     }
 
     /// The contents of manifests, in the same order. One that cannot be read is empty, and does not hide the others.
+    /// `sizes` is the listing that has the names.
     #[boxed(?Send)]
-    pub async fn read(&self, names: &[String]) -> Result<Vec<Vec<u8>>, TaskError> {
+    pub async fn read<'n>(
+        &self,
+        names: &'n [String],
+        sizes: &'n BTreeMap<String, u64>,
+    ) -> Result<Vec<Vec<u8>>, TaskError> {
         let read = self.attempt("read from", &RETRIES, async |access| {
             let names = names.to_vec();
             match access {
                 Access::Folder(folder) => {
-                    let head = move |name: &String| Ok(folder.head(name, MAX_MANIFEST)?);
+                    let head = move |name: &String| Ok(folder.head(name, manifest::MAX_SIZE)?);
                     run_on_blocking_thread(move || Ok(names.iter().map(head).collect())).await
                 }
-                Access::Shell(connection, folder) => shell::heads(&connection, &folder, &names, MAX_MANIFEST).await,
-                Access::S3(bucket) => Ok(bucket.heads(&names, MAX_MANIFEST).await?),
+                Access::Shell(connection, folder) => shell::read_manifests(&connection, &folder, &names, sizes).await,
+                Access::S3(bucket) => Ok(bucket.heads(&names, manifest::MAX_SIZE).await?),
             }
         });
         let heads: Vec<Result<Vec<u8>, StorageError>> = read.await?;

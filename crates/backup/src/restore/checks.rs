@@ -12,9 +12,7 @@ use common::error::line;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::snapshot::manifest::{Manifest, Proof};
-use hosts::fleet::{
-    Connections, FactsCache, Fleet, MemberClients, MemberCredentials, TaskError, has_certificates_on_hosts,
-};
+use hosts::fleet::{Connections, FactsCache, Fleet, MemberClients, MemberCredentials, TaskError};
 use model::cluster::bootstrap::Found;
 use model::cluster::health::MemberHealth;
 use model::desired::config::{has_place_of, peer_url};
@@ -44,39 +42,6 @@ pub async fn explain_foreign_backup(
 ) -> Result<Option<String>, TaskError> {
     let own_cas = credentials.all_ca_digests().await?;
     Ok(foreign(backup.manifest.as_ref(), backup.peer_urls(), inventory, &own_cas))
-}
-
-/// Returns the manifest of the `restored` backup. If the hosts have lost their certificates, adds manifests of the cluster's
-/// later backups: these are then the only record of certificates that were revoked since, and of a new CA.
-pub async fn collect_manifests_since(
-    inventory: &Inventory,
-    facts_cache: &FactsCache,
-    catalog: &Catalog<'_>,
-    restored: &Manifest,
-) -> Vec<Manifest> {
-    let mut manifests = vec![restored.clone()];
-    if !are_certificates_lost(inventory, facts_cache).await {
-        return manifests;
-    }
-    let places = catalog.discover_places().await;
-    for backup in catalog.list(&places, BackupFilter::NewestAndSomeOlder).await.backups {
-        let Some(manifest) = backup.manifest else { continue };
-        if is_same_cluster(&manifest, restored) && manifest.taken > restored.taken {
-            manifests.push(manifest);
-        }
-    }
-    manifests
-}
-
-/// Whether the cluster uses TLS, but no certificates are found on its hosts.
-async fn are_certificates_lost(inventory: &Inventory, facts_cache: &FactsCache) -> bool {
-    inventory.serves_https() && !has_certificates_on_hosts(inventory, facts_cache).await
-}
-
-/// Whether two backups are of the same cluster. Besides the name, either the ID or the CA has to match: a restore changes the ID,
-/// and a rotation changes the CA.
-fn is_same_cluster(one: &Manifest, other: &Manifest) -> bool {
-    one.cluster == other.cluster && (one.cluster_id == other.cluster_id || one.ca == other.ca)
 }
 
 /// Reads the users and roles of the running cluster. `None` if no member is known to serve or, with a warning, if a call fails.

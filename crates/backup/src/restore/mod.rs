@@ -1,14 +1,14 @@
 //! The data with which a restore begins, and the facts for the decision about it.
 
+pub(crate) mod certificates;
 mod checks;
 mod own_writes;
 mod stakes;
 mod survivor;
 mod upload;
 
-pub use checks::{
-    collect_manifests_since, describe_newer_backup, explain_foreign_backup, read_live_auth, refuse_damaged_backup,
-};
+pub use certificates::{CertificatesOfBackups, take_certificates_from_backups};
+pub use checks::{describe_newer_backup, explain_foreign_backup, read_live_auth, refuse_damaged_backup};
 pub use own_writes::OwnWritesCheck;
 pub use stakes::Stakes;
 pub use survivor::{delete_working_copies, salvage_data_before_restore, salvage_survivor};

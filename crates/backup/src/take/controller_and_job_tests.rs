@@ -3,13 +3,14 @@
 use super::encode::encode_backup;
 use crate::catalog::Stored;
 use crate::catalog::name::{BackupName, name_manual_backup};
+use crate::restore::certificates::read_records;
 use crate::retention::rules::predict_expired;
 use crate::snapshot::unpack::open_compressed;
 use crate::snapshot::{LocalFile, open_snapshot};
 use crate::testing::{history, minute};
 use crate::workspace::Workspace;
 use common::testing::{SHELLS, run_in, shells};
-use etcd::snapshot::manifest::{Manifest, Proof, manifest_name};
+use etcd::snapshot::manifest::{Manifest, manifest_name};
 use etcd::snapshot::timestamp;
 use hosts::fleet::TaskError;
 use model::desired::sha256;
@@ -17,6 +18,7 @@ use model::inventory::{Inventory, Retention};
 use model::scripts::BackupJobScript;
 use std::fs;
 use std::path::Path;
+use storage::SecretSource;
 
 const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../etcd/src/snapshot/etcd-3.5.16.db");
 /// Names may contain what looks like an extension.
@@ -66,7 +68,7 @@ fn run_at(shell: &str, folder: &Path, script: &str) {
 fn run_job(shell: &str, home: &Path, script: &str) {
     let (_main_part, functions) = BackupJobScript::DEFINITION.parts.split_last().unwrap();
     let set_up = format!(
-        r#"CLUSTER={CLUSTER} MEMBER=a FOLDER=$PWD/backups JOB=$PWD ACTIVE=$PWD DATABASE='{SNAPSHOT}' TARGETS=
+        r#"CLUSTER={CLUSTER} MEMBER=a FOLDER=$PWD/backups JOB=$PWD ACTIVE=$PWD PKI_RECORD=$PWD/pki-record DATABASE='{SNAPSHOT}' TARGETS=
         cluster_id=c1 own= same=1 endpoints=
         fail() {{ echo "$1" >&2; exit 1; }}; sync() {{ :; }}; compare() {{ :; }}; plan_space() {{ surplus=; }}
         count_keys() {{ printf '"Revision" : 7\n"Count" : 3\n'; }}
@@ -85,8 +87,10 @@ async fn take_by_controller(home: &Path, encoding: &Encoding) -> Manifest {
     let snapshot =
         open_snapshot(workspace.notifier, String::new(), LocalFile::permanent(SNAPSHOT.into())).await.unwrap();
     let manifest = Manifest::new(name_manual_backup(CLUSTER, minute(0)), CLUSTER, "c1".into(), "a", &snapshot.contents);
-    let backup =
-        encode_backup(&settings, &workspace, &snapshot, Manifest { taken: minute(0), ..manifest }).await.unwrap();
+    let encode_file = |name| data_encoding::BASE64.encode(&fs::read(home.join(name)).unwrap_or_default());
+    let (revoked, pki_record) = (encode_file("ssl/crl.der"), encode_file("pki-record"));
+    let manifest = Manifest { taken: minute(0), revoked, pki_record, ..manifest };
+    let backup = encode_backup(&settings, &workspace, &snapshot, manifest).await.unwrap();
     let folder = home.join("backups");
     fs::create_dir(&folder).unwrap();
     fs::copy(&backup.file.path, folder.join(&backup.manifest.file)).unwrap();
@@ -135,36 +139,38 @@ async fn both_write_the_same_names_manifests_and_files() {
 }
 
 #[tokio::test]
-async fn earlier_releases_can_read_a_manifest_however_many_certificates_are_revoked() {
-    const READ_BY_EARLIER_RELEASES: usize = 4096;
-    // A list has about 350 bytes, and 35 more for each certificate.
-    for revoked in [0, 20, 54, 55, 64, 70, 2000] {
-        let list = vec![7; 350 + 35 * revoked];
+async fn both_carry_all_revocations_and_the_record() {
+    for (certificates, encoding) in [(0, 0), (0, 3), (1, 2), (55, 0), (2000, 1), (2000, 3)] {
+        let encoding = &ENCODINGS[encoding];
+        if encoding.encrypt && !common::testing::installed("age") {
+            continue;
+        }
         let home = tempfile::tempdir().unwrap();
-        let mut of_controller = take_by_controller(home.path(), &ENCODINGS[1]).await;
-        of_controller.revoked = data_encoding::BASE64.encode(&list);
-        let mut texts = vec![of_controller.to_json()];
-        fs::create_dir(home.path().join("ssl")).unwrap();
-        fs::write(home.path().join("ssl/crl.der"), &list).unwrap();
+        let home = home.path();
+        if encoding.encrypt {
+            run_at("sh", home, "age-keygen -o key; age-keygen -y key >recipients");
+        }
+        // A list has about 350 bytes, and 35 more for each certificate.
+        let list = vec![7; 350 + 35 * certificates];
+        let record: String = (0..certificates).map(|number| format!("issued app {number:032x}\n")).collect();
+        fs::create_dir(home.join("ssl")).unwrap();
+        fs::write(home.join("ssl/crl.der"), &list).unwrap();
+        fs::write(home.join("pki-record"), &record).unwrap();
+        let mut texts = vec![take_by_controller(home, encoding).await.to_json()];
         for shell in shells(&SHELLS) {
-            fs::remove_dir_all(home.path().join("backups")).unwrap();
-            run_job(shell, home.path(), "COMPRESS=true; take; cp \"$name.json\" ../of-job");
-            texts.push(fs::read_to_string(home.path().join("of-job")).unwrap());
+            fs::remove_dir_all(home.join("backups")).unwrap();
+            // The rotation reads the long manifest again.
+            let script = "COMPRESS=true KEEP=1; take; rotate; is_intact \"$(backups)\"; cp \"$name.json\" ../of-job";
+            run_job(shell, home, script);
+            texts.push(fs::read_to_string(home.join("of-job")).unwrap());
         }
         for text in texts {
-            let mut manifest: Manifest = serde_json::from_str(&text).unwrap();
-            assert!(text.len() <= READ_BY_EARLIER_RELEASES, "{revoked}: {text}");
-            assert_eq!(manifest.revocation_list() == list, !manifest.revoked_omitted, "{revoked}: {text}");
-            assert!(revoked > 54 || !manifest.revoked_omitted, "{revoked}: {text}");
-            let confirmed_by = vec!["a-host-with-a-long-name.example.org".to_owned(); 5];
-            manifest.set_proof(Proof::Verified {
-                revision: i64::MAX,
-                compacted: i64::MAX,
-                hash: 1,
-                keys: 1,
-                confirmed_by,
-            });
-            assert!(manifest.to_json().len() <= READ_BY_EARLIER_RELEASES, "{revoked}: {manifest:?}");
+            let manifest: Manifest = serde_json::from_str(&text).unwrap();
+            assert_eq!(manifest.revocation_list(), list);
+            assert!(!encoding.encrypt || manifest.pki_record.is_empty(), "{text}");
+            let key = SecretSource::File(home.join("key"));
+            let read = read_records(&[manifest], Some(&key), Workspace::in_folder(home).notifier).await;
+            assert_eq!(read.lines_beyond(&pki::Record::default()), record);
         }
     }
 }

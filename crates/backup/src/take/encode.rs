@@ -4,7 +4,7 @@ use crate::snapshot::{LocalFile, Opened};
 use crate::workspace::Workspace;
 use etcd::snapshot::manifest::{COMPRESSED, ENCRYPTED, Manifest};
 use etcd::snapshot::{Reader, gzip, measure};
-use hosts::fleet::{TaskError, blocking, encrypt_backup_file};
+use hosts::fleet::{TaskError, blocking, encrypt_backup_file, encrypt_record_in_manifest};
 use model::inventory::BackupSettings;
 
 /// A file as it will be stored, and the manifest with its name, size and digest.
@@ -69,6 +69,7 @@ async fn encrypt_backup(
     let with_progress_bar = workspace.notifier.show_writing("encrypting", encrypted.path(), manifest.size, encrypting);
     (manifest.size, manifest.sha256) = with_progress_bar.await?;
     manifest.file += ENCRYPTED;
+    encrypt_record_in_manifest(settings, manifest)?;
     backup.file = LocalFile::temporary(encrypted);
     Ok(())
 }

@@ -6,12 +6,12 @@ use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use common::boxed;
 use etcd::snapshot::manifest::{Manifest, Proof};
-use hosts::fleet::{Fleet, TaskError, find_longest_revocation_list};
+use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest};
 use model::inventory::{Host, Place};
 use time::OffsetDateTime;
 
 /// Makes the manifest of a snapshot that was just taken from `host`: the description that is stored beside the backup.
-/// It has the CA's digest and the revoked certificates, since a restore may find no host that knows them.
+/// It has the CA's digest, and the issued and the revoked certificates, since a restore may find no host that knows them.
 pub(crate) async fn make_manifest(
     fleet: &Fleet,
     snapshot: &Opened,
@@ -22,15 +22,16 @@ pub(crate) async fn make_manifest(
     let cluster = &fleet.inventory.cluster;
     let taken = OffsetDateTime::now_utc();
     let file = name_manual_backup(cluster, taken);
-    Ok(Manifest {
+    let mut manifest = Manifest {
         ca: Some(fleet.credentials.current_ca_digest().await?),
-        revoked: find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await,
         taken,
         proof,
         revision: Some(snapshot.contents.newest),
         keys: Some(snapshot.keys.count()),
         ..Manifest::new(file, cluster, cluster_id, &host.name, &snapshot.contents)
-    })
+    };
+    add_certificates_to_manifest(fleet, host, &mut manifest).await;
+    Ok(manifest)
 }
 
 /// Stores a new snapshot at each place, compressed and encrypted if the inventory says so. Returns the result for each place: a failure at one

@@ -31,7 +31,7 @@ pub(crate) struct ByteProgress {
 /// Sends messages and progress to the user.
 #[derive(Clone, Copy)]
 pub struct Notifier<'a> {
-    pub(super) tell: &'a dyn Fn(Notice),
+    pub(crate) tell: &'a dyn Fn(Notice),
 }
 
 /// Removes the progress bar when a step ends, also by Ctrl-C.

@@ -5,7 +5,8 @@ use super::steps::Refusal;
 use crate::cause::Cause;
 use crate::command::Command;
 use common::error::Explain as _;
-use pki::PkiError;
+use model::host::RecordGap;
+use pki::{PkiError, Stage};
 use std::path::PathBuf;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,6 +57,8 @@ pub enum CertificateObstacle {
                  enabled, etcd refuses it to clients of its HTTP gateway"
     )]
     GatewayRefusesName { name: String, common_name: String },
+    #[error("earlier certificates of `{name}` may still work, since {gap}")]
+    UnrecordedCertificates { name: String, gap: RecordGap, is_rotating: bool, file: String },
 }
 
 impl From<CertificateObstacle> for Refusal {
@@ -133,6 +136,14 @@ impl From<CertificateObstacle> for Refusal {
             }
             CertificateObstacle::ClientRevoked { name, file } => refusal
                 .text(Also, format!("`etcd-ha certs issue -i {file} --name {name} --force` lets the client back in")),
+            CertificateObstacle::UnrecordedCertificates { is_rotating, file, .. } => {
+                let refusal = Self { file: Some(file), ..refusal };
+                if is_rotating {
+                    return refusal.command(Command::Rotate(Stage::Switch), " locks out all certificates of the old CA");
+                }
+                let effect = " begins the change to a new CA, and its `--finish` locks out all certificates of this one";
+                refusal.command(Command::Rotate(Stage::Trust), effect)
+            }
             CertificateObstacle::GatewayRefusesName { name, .. } => refusal.text(
                 Also,
                 format!(

@@ -14,8 +14,8 @@ pub const ENCRYPTED: &str = ".age";
 /// What follows `.db` in the names of compressed snapshots.
 pub const COMPRESSED: &str = ".gz";
 
-/// The number of bytes that earlier releases read of a manifest. A longer one is damaged to them.
-pub const MAX_SIZE: usize = 4096;
+/// The number of bytes that are read of a manifest. That is more than the revocations and the record that a host can report.
+pub const MAX_SIZE: u64 = 16 << 20;
 
 /// Whether a file has the name of a compressed snapshot, encrypted or not.
 #[must_use]
@@ -50,9 +50,15 @@ pub struct Manifest {
     /// The members' revocation list, in base64.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub revoked: String,
-    /// Whether the list is left out, since it does not fit into [`MAX_SIZE`].
+    /// Whether an earlier release has left the list out, as it did with more than about 50 revocations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revoked_omitted: bool,
+    /// The hosts' record of issued certificates, in base64. Empty if the backup is encrypted, or from an earlier release.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub pki_record: String,
+    /// The same record as a file of age, in base64, if the backup is encrypted.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub encrypted_pki_record: String,
     /// The member that it was taken from.
     pub member: String,
     #[serde(with = "time::serde::rfc3339")]
@@ -116,6 +122,8 @@ impl Manifest {
             ca: None,
             revoked: String::new(),
             revoked_omitted: false,
+            pki_record: String::new(),
+            encrypted_pki_record: String::new(),
             member: member.to_owned(),
             taken: OffsetDateTime::now_utc(),
             size: contents.size,
@@ -158,17 +166,9 @@ impl Manifest {
         Ok(serde_json::from_value(json.into()).ok().filter(|manifest: &Self| manifest_name(&manifest.file) == name))
     }
 
-    /// The text of the file, without the fields that have no value, and without a revocation list that does not fit.
+    /// The text of the file, without the fields that have no value.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let text = self.to_whole_json();
-        if text.len() <= MAX_SIZE || self.revoked.is_empty() {
-            return text;
-        }
-        Self { revoked: String::new(), revoked_omitted: true, ..self.clone() }.to_whole_json()
-    }
-
-    fn to_whole_json(&self) -> String {
         let mut json = json!(self);
         if let Some(fields) = json.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
@@ -178,7 +178,8 @@ impl Manifest {
     }
 
     /// Whether a run took the snapshot, so that it is no backup.
-    pub(super) fn is_of_run(&self) -> bool {
+    #[must_use]
+    pub fn is_of_run(&self) -> bool {
         self.etcd_ha.is_some()
     }
 

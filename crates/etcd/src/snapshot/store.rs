@@ -6,7 +6,7 @@ use super::contents::{Checksum, Contents, SnapshotError, measure, read};
 use super::history::{Condition, Entry, Step, breaks, next_step};
 use super::indexed::walk_and_index;
 use super::keyspace::Keyspace;
-use super::manifest::{Manifest, manifest_name};
+use super::manifest::{MAX_SIZE, Manifest, manifest_name};
 use super::reader::Reader;
 use super::writeback::Writeback;
 use crate::scratch::Scratch;
@@ -24,8 +24,6 @@ use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
 
 const MAX_SNAPSHOTS: usize = 5;
-/// The maximum size of a manifest in bytes.
-const MAX_MANIFEST: u64 = 1 << 20;
 /// The number of bytes between two reports of progress.
 /// Each piece is synced. One sync of a whole file would hold up the writes of a member on the same disk.
 const COPIED_AT_ONCE: u64 = 16 << 20;
@@ -221,8 +219,7 @@ impl SnapshotStore {
     pub fn list(&self) -> Result<Vec<Manifest>, SnapshotError> {
         let described = |(file, size): (String, u64)| {
             let name = manifest_name(&file);
-            let manifest =
-                Manifest::parse(self.folder.display(), &name, &self.head(&name, MAX_MANIFEST).ok()?).ok()??;
+            let manifest = Manifest::parse(self.folder.display(), &name, &self.head(&name, MAX_SIZE).ok()?).ok()??;
             let matches = manifest.file == file && manifest.size == size && !self.path(&file).is_symlink();
             (matches && manifest.is_of_run() && manifest.from.is_some() && manifest.to.is_some()).then_some(manifest)
         };

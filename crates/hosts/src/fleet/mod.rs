@@ -22,10 +22,11 @@ pub mod users;
 pub use certificates::access::{MemberCredentials, admin_access};
 pub use certificates::credentials_input;
 pub use certificates::found_certificates::renew_adopted_certificates;
+pub use certificates::in_manifest::{add_certificates_to_manifest, encrypt_record_in_manifest};
 pub use certificates::local_pki::summarize_pki;
 pub use certificates::pki_record::{
-    PkiRecordScope, find_longest_revocation_list, has_certificates_on_hosts, is_pki_older_than_backup,
-    list_recorded_clients, merge_pki_records, update_pki_records,
+    PkiRecordScope, has_certificates_on_hosts, is_pki_older_than_backup, list_recorded_clients, merge_pki_records,
+    update_pki_records,
 };
 pub use connections::Connections;
 pub use connections::boot::{reboot_controller_if_requested, wait_for_boot};

@@ -71,6 +71,7 @@ impl BackupJob {
             metrics: &metrics.as_deref().unwrap_or_default(),
             keep: &settings.keep.unwrap_or_default().last,
             compress: &settings.compress,
+            pki_record: &format!("{}/pki-record", host.paths.config),
             targets: &self.senders.keys().map(|number| format!("{number} ")).collect::<String>(),
         };
         let senders: String = self.senders.values().map(String::as_str).collect();

@@ -17,6 +17,7 @@ mod layout;
 mod lock_holder;
 mod other_host;
 mod pod;
+mod record_gap;
 mod remembered;
 mod resources;
 mod restore;
@@ -49,9 +50,8 @@ pub use layout::{
 pub use lock_holder::{LockHolder, RunName};
 pub use other_host::OtherHost;
 pub use pod::{API_SERVER, ApiServer, Manifest, StaticPod, build_pod_program_functions};
-pub use remembered::{
-    LOST_CERTIFICATES, LeftV2Keys, Logins, Remembered, has_lost_certificates, may_trust_unrecorded_certificates,
-};
+pub use record_gap::{RecordGap, find_record_gap};
+pub use remembered::{LeftV2Keys, Logins, Remembered, has_lost_certificates};
 pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage, UnreadRestore};
 pub use script::{ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, RECEIVE, SYNC, enter_own, run_own};

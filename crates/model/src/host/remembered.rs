@@ -52,22 +52,15 @@ impl Remembered {
     }
 }
 
-/// The warning of a restore that loses the record of issued certificates, and of each revocation afterwards.
-pub const LOST_CERTIFICATES: &str = "the record of issued certificates was lost with the former hosts, so earlier certificates may \
-    still work in spite of a revocation; `etcd-ha certs rotate-ca` locks all of them out";
+/// The warning of a restore that loses the record of issued certificates, except for what the backups have of it.
+const LOST_CERTIFICATES: &str = "the former hosts may have known certificates that no backup has, so `certs revoke` cannot be \
+    complete until `etcd-ha certs rotate-ca` has replaced the CA";
 
 /// Whether the host knows that a restore has lost the record of issued certificates.
 #[must_use]
 pub fn has_lost_certificates(facts: &HostFacts) -> bool {
     let mut restores = facts.restores.last.iter().chain(&facts.restores.previous);
     facts.tls.pki_record.has_loss() || restores.any(|restore| restore.record.former.remembered.lost_certificates)
-}
-
-/// Whether the members on these hosts may accept certificates that no record has: one was lost, and the CA is still the same.
-#[must_use]
-pub fn may_trust_unrecorded_certificates(hosts: &[&HostFacts]) -> bool {
-    let has_rotated = |facts: &&HostFacts| facts.tls.pki_record.has_finished_rotation();
-    hosts.iter().any(|facts| has_lost_certificates(facts)) && !hosts.iter().any(has_rotated)
 }
 
 /// The known clients that log in with a password. There may be others.

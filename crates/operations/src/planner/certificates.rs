@@ -8,7 +8,7 @@ mod rotation;
 use self::checks::{
     check_pki_folder_for_action, is_blocked_by_expiry, require_pki_folder_of_members, require_settled_cluster,
 };
-use self::recorded_clients::{has_unrecorded_clients, protect_clients_of_other_folders};
+use self::recorded_clients::{explain_incomplete_revocation, protect_clients_of_other_folders};
 use self::rollout::{Rollout, build_rollout_inventory, plan_pki_change_or_rollout, plan_rollout};
 use self::rotation::{
     announce_outage_of_rotation, plan_abort_of_rotation, plan_finish_of_rotation, plan_start_of_rotation,
@@ -27,7 +27,6 @@ use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::is_renewable;
 use model::cluster::Cluster;
-use model::host::LOST_CERTIFICATES;
 use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{PkiError, Stage};
 use std::sync::Arc;
@@ -244,13 +243,7 @@ fn plan_revocation(
     require_effective_revocation(&rollout.inventory.hosts, remarks)?;
     require_pki_folder_of_members(cluster, evidence)?;
     let mut pass = plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::Revoke(client.clone()))?;
-    if has_unrecorded_clients(cluster) {
-        remarks.push(Remark::Warning(LOST_CERTIFICATES.to_owned()));
-        // The result says that the client is revoked, which must not be its last word.
-        if pass.step == Step::Certificates {
-            pass.closing_notes.push(LOST_CERTIFICATES.to_owned());
-        }
-    }
+    pass.shortfall = explain_incomplete_revocation(inventory, cluster, client);
     Ok(pass)
 }
 

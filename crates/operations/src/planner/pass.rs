@@ -3,6 +3,7 @@
 use crate::engine::UnreachedHost;
 use crate::playbook::Playbook;
 use crate::tasks::{ChangePki, HostTaskKind};
+use diagnosis::refusal::Refusal;
 use diagnosis::remedy::Fix;
 use model::cluster::offer::ClientEffect;
 use model::cluster::restore::Action;
@@ -36,6 +37,8 @@ pub struct Pass {
     pub warnings: Vec<String>,
     /// What the user is told at the end of the run, or of its preview.
     pub closing_notes: Vec<String>,
+    /// Why the request is not fulfilled even if the pass succeeds. The run, and its preview, end with this refusal.
+    pub shortfall: Option<Refusal>,
     /// The keys that get other values, each with its host.
     pub key_changes: Vec<(String, KeyChange)>,
     /// What this pass and those after it do to clients.
@@ -128,6 +131,7 @@ impl Pass {
             loss: None,
             warnings,
             closing_notes: Vec::new(),
+            shortfall: None,
             key_changes: Vec::new(),
             client_effects: Vec::new(),
         }

@@ -25,6 +25,8 @@ pub struct Outcome {
     pub failed_restore: Option<FailedRestore>,
     /// Whether the run has to end with a base backup, since a rewind cannot replay the log across one of its passes.
     pub needs_base: bool,
+    /// Whether a pass has made the members refuse further certificates.
+    pub has_added_revocations: bool,
 }
 
 #[derive(Debug)]

@@ -7,7 +7,7 @@ mod play;
 use super::advice_check::AdviceCheck;
 use super::consent::Consent;
 use super::outcome::{NotStarted, Outcome, Planned};
-use super::side_steps::{list_steps_before, outdates_base_backup, take_side_steps};
+use super::side_steps::{has_added_revocations, list_steps_before, outdates_base_backup, take_side_steps};
 use super::site::{Site, User};
 use crate::engine::{Ask, Failure, RaisedBy, Run, World as _};
 use crate::planner::evidence::{Evidence, Origin};
@@ -217,15 +217,16 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
                 self.emit(Event::PassStarted { pass, passes, version: version.to_string() });
             }
         }
+        let hosts = self.site.last_facts().await;
         // The client of `--probe` would write before the engine refuses the playbook.
         if !outcome.dry && (pass.restriction.is_none() || matches!(self.request.intent, Intent::Maintain)) {
-            let hosts = self.site.last_facts().await;
             let steps = list_steps_before(&pass, &hosts, !outcome.needs_base);
             outcome.needs_base |= outdates_base_backup(&pass, &hosts);
             take_side_steps(self.site, steps, self.settings.reporter).await;
             self.site.begin(&pass).await;
         }
         self.play(pass.clone(), outcome).await?;
+        outcome.has_added_revocations |= has_added_revocations(&pass, &hosts, &self.site.last_facts().await);
         if matches!(pass.step, Step::Repair(..)) && self.may_go_on(&outcome.run) {
             self.evidence.forget_answers();
             // The next decision is about all hosts, and about what this pass has done to the others.

@@ -1,5 +1,6 @@
 //! Real hosts as the site of a run.
 
+mod backup_job;
 mod evidence;
 mod pki_folder;
 mod rewinds;

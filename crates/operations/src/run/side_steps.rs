@@ -5,7 +5,7 @@
 use super::outcome::Outcome;
 use super::site::Site;
 use crate::planner::pass::{Pass, Step};
-use crate::request::{Intent, Request};
+use crate::request::{CertificateAction, Intent, Request};
 use common::error::{ExitStatus, line};
 use hosts::fleet::PkiRecordScope;
 use model::cluster::restore::Action;
@@ -41,6 +41,8 @@ pub enum SideStep {
     },
     /// Takes the backup from which later rewinds start.
     TakeBase,
+    /// Has the members take a scheduled backup now, so that a restore onto new hosts keeps a revocation.
+    StartBackupJob,
 }
 
 impl SideStep {
@@ -53,6 +55,7 @@ impl SideStep {
             Self::StoreFirstSpecs { .. } => Some("not all hosts have recorded their deployed settings"),
             Self::RecordFailedDeploy(_) => Some("not all hosts have recorded the failed deploy"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
+            Self::StartBackupJob => Some("run `etcd-ha backup`, since the backups may lack the revocation"),
             Self::CheckHealth | Self::FindUncompared | Self::Diagnose(_) | Self::CheckBackupTargets { .. } => None,
         }
     }
@@ -111,6 +114,22 @@ fn restores_data(pass: &Pass) -> bool {
     matches!(pass.step, Step::Restore { action: Action::Restore, .. })
 }
 
+/// Whether the pass has made the members refuse further certificates. `before` and `after` have the facts of the hosts.
+pub(super) fn has_added_revocations(pass: &Pass, before: &[Arc<HostFacts>], after: &[Arc<HostFacts>]) -> bool {
+    // A restore takes its revocations from backups, and a new cluster has no backup that could lack one.
+    if pass.scope.restore.is_some() || !before.iter().any(|facts| facts.has_wal()) {
+        return false;
+    }
+    let was_revoked = |serial: &String| before.iter().any(|facts| facts.tls.revoked.contains(serial));
+    after.iter().flat_map(|facts| &facts.tls.revoked).any(|serial| !was_revoked(serial))
+}
+
+/// Whether the backups may lack a revocation. The hosts do not show whether a killed `certs revoke` has started the job.
+fn is_backup_of_revocation_due(request: &Request, outcome: &Outcome) -> bool {
+    let revokes = matches!(request.intent, Intent::Certificates { action: CertificateAction::Revoke(_), .. });
+    !outcome.dry && (outcome.has_added_revocations || (revokes && outcome.run.exit() == ExitStatus::Done))
+}
+
 /// Lists the steps after the last pass.
 pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<SideStep> {
     let exit = outcome.run.exit();
@@ -144,6 +163,9 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
     if outcome.needs_base {
         steps.push(SideStep::TakeBase);
     }
+    if is_backup_of_revocation_due(request, outcome) {
+        steps.push(SideStep::StartBackupJob);
+    }
     steps
 }
 
@@ -162,6 +184,10 @@ fn list_steps_after_failure(request: &Request, outcome: &Outcome, exit: ExitStat
     }
     if matches!(request.intent, Intent::Deploy { .. }) && !outcome.dry {
         steps.push(SideStep::RecordFailedDeploy(exit));
+    }
+    // Beside a dead host, the other members have the revocation.
+    if exit == ExitStatus::Unhealthy && is_backup_of_revocation_due(request, outcome) {
+        steps.push(SideStep::StartBackupJob);
     }
     steps
 }

@@ -13,6 +13,9 @@ common::scripts! {
     /// Tries the backup job, and prints why it fails.
     TryBackupJobScript { job, run, limit } = [include_str!("backup/try_backup_job.sh")];
 
+    /// Starts the backup job, and does not wait for it.
+    StartBackupJobScript { name } = [include_str!("backup/start_backup_job.sh")];
+
     /// Installs or removes the unit that notes the time marks.
     InstallTimeMarksScript { name, member, text } = [include_str!("backup/time_marks.sh")];
 

@@ -16,7 +16,7 @@ use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Rewound};
-use hosts::fleet::{Fleet, TaskError, find_longest_revocation_list};
+use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest};
 use model::desired::config::peer_url;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
@@ -326,10 +326,9 @@ async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, presen
         peer_urls: inventory.hosts.iter().map(peer_url).collect(),
     });
     manifest.set_content(revision, snapshot.keys.count());
-    // A manifest carries the revoked certificates. If the source is not in the inventory, another host can tell them.
+    // A manifest carries the issued and the revoked certificates. If the source is not in the inventory, another host can tell them.
     if let Some(host) = inventory.host(member).or(inventory.hosts.first()) {
-        manifest.revoked =
-            find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await;
+        add_certificates_to_manifest(fleet, host, &mut manifest).await;
     }
     manifest
 }

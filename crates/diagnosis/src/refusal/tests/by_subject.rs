@@ -133,6 +133,18 @@ fn certificates() {
         CertificateObstacle::RevocationListInPem,
         CertificateObstacle::ClientRevoked { name: "node02".into(), file: "prod.yaml".into() },
         CertificateObstacle::GatewayRefusesName { name: "node02".into(), common_name: "COMMON_NAME".into() },
+        CertificateObstacle::UnrecordedCertificates {
+            name: "app".into(),
+            gap: model::host::RecordGap::LostHosts,
+            is_rotating: false,
+            file: "prod.yaml".into(),
+        },
+        CertificateObstacle::UnrecordedCertificates {
+            name: "app".into(),
+            gap: model::host::RecordGap::OtherTool,
+            is_rotating: true,
+            file: "prod.yaml".into(),
+        },
     ];
     assert_complete(include_str!("../certificates.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());

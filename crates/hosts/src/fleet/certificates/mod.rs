@@ -3,6 +3,7 @@
 pub mod access;
 pub mod credentials_input;
 pub mod found_certificates;
+pub mod in_manifest;
 pub mod local_pki;
 pub mod member_certificate;
 pub mod pki_record;

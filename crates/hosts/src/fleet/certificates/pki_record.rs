@@ -41,7 +41,10 @@ pub(super) async fn does_any_member_ca_differ_from_folder(controller: &Controlle
 
 /// Returns the observed hosts on which etcd-ha, with its current file layout, has set up a member of this cluster.
 /// Only those hosts keep a record of the clients.
-async fn find_managed_hosts<'a>(inventory: &Inventory, facts_cache: &'a FactsCache) -> Vec<(&'a Host, Arc<HostFacts>)> {
+pub(super) async fn find_managed_hosts<'a>(
+    inventory: &Inventory,
+    facts_cache: &'a FactsCache,
+) -> Vec<(&'a Host, Arc<HostFacts>)> {
     let mut hosts = facts_cache.observed_hosts().await;
     hosts.retain(|(host, facts)| {
         has_current_layout(facts) && is_configured_for_cluster(host, facts, &inventory.cluster)
@@ -132,26 +135,6 @@ fn find_ca_digest(backup: &Manifest) -> Option<&str> {
     let digest = backup.ca.as_deref()?;
     // A cluster without a CA records the digest of an empty file.
     if digest == sha256("") { None } else { Some(digest) }
-}
-
-/// Returns the longest certificate revocation list of the PKI folder and the observed hosts, in Base64, for a backup's manifest.
-pub async fn find_longest_revocation_list(
-    inventory: &Inventory,
-    controller: &Controller,
-    facts_cache: &FactsCache,
-    backup_source: &Host,
-) -> String {
-    // The folder may be an old copy, so get at least one host's list into the cache. If that fails, the other lists have to do.
-    let _ = facts_cache.get_or_observe(backup_source).await;
-    let folder_list = controller.pki().await.map(|pki| pki.revocations().clone()).unwrap_or_default();
-    let hosts = find_managed_hosts(inventory, facts_cache).await;
-    let host_with_longest_list = hosts.iter().max_by_key(|(_, facts)| facts.tls.revoked.len());
-    if let Some((_, facts)) = host_with_longest_list
-        && facts.tls.revoked.len() > folder_list.serials.len()
-    {
-        return data_encoding::BASE64.encode(&facts.tls.revocation_list);
-    }
-    data_encoding::BASE64.encode(&folder_list.der)
 }
 
 /// Completes each observed host's record of issued certificates, from the other hosts and the PKI folder. Users with another

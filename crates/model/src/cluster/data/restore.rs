@@ -36,6 +36,8 @@ pub struct Restore {
     pub stay_retired: Vec<OtherHost>,
     /// The cluster that this run has found serving, and brings back if its restore fails. `None` if the run undoes nothing by itself.
     pub old_cluster: Option<OldCluster>,
+    /// What the hosts add to their record of issued certificates, if the former hosts had that record.
+    pub pki_record: pki::Record,
 }
 
 /// A cluster that served clients when a restore began. Its members are given by the names of their hosts.
@@ -64,6 +66,7 @@ impl Restore {
             to_disable: Vec::new(),
             stay_retired: Vec::new(),
             old_cluster: None,
+            pki_record: pki::Record::default(),
         }
     }
 

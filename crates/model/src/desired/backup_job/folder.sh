@@ -27,9 +27,9 @@ sha256() { set -- "$(sha256sum)"; echo "${1%% *}"; }
 
 digest() { sha256 <"$1"; }
 
-# number NAME, word NAME: the first value of that name in JSON, at any depth.
-number() { sed -n "/.*\"$1\": *\([0-9]\{1,18\}\).*/{s//\1/p;q;}"; }
-word() { sed -n "/.*\"$1\": *\"\([0-9a-z]*\)\".*/{s//\1/p;q;}"; }
+# number NAME, word NAME: the first value of that name in JSON, at any depth. Without `^`, some seds take minutes for a long line.
+number() { sed -n "/^.*\"$1\": *\([0-9]\{1,18\}\).*/{s//\1/p;q;}"; }
+word() { sed -n "/^.*\"$1\": *\"\([0-9a-z]*\)\".*/{s//\1/p;q;}"; }
 
 # The backups that have a manifest, the newest first.
 all_backups() {

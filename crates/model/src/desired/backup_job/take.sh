@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: ACTIVE CLUSTER COMPRESS DATABASE FOLDER JOB MEMBER TARGETS
+# inputs: ACTIVE CLUSTER COMPRESS DATABASE FOLDER JOB MEMBER PKI_RECORD TARGETS
 # Takes a snapshot, and stores it with its manifest in the working folder. The controller does the same in `take/encode.rs`.
 
 # Sets `surplus` to the backups that have to go before the next one fits. The folder may be on the disk that etcd needs.
@@ -42,10 +42,20 @@ compress_snapshot() {
   mv "$private/gz" "$private/db"
 }
 
-# Prints the manifest's field with the revocation list. Earlier releases read only 4,096 bytes of a manifest, with its later proof.
-revocation_field() {
-  revocations=$(if [ -f "$ACTIVE/ssl/crl.der" ]; then base64 -w 0 <"$ACTIVE/ssl/crl.der"; fi)
-  if [ "${#revocations}" -gt 3000 ]; then echo '"revoked_omitted": true'; else printf '"revoked": "%s"\n' "$revocations"; fi
+# Sets `revocations`, `record` and `record_key` for the manifest. The record names the clients, so it is encrypted if the backup is.
+read_certificates() {
+  revocations='' record='' record_key=pki_record
+  if [ -f "$ACTIVE/ssl/crl.der" ]; then
+    revocations=$(base64 -w 0 <"$ACTIVE/ssl/crl.der") || fail "cannot read the revocation list"
+  fi
+  if [ ! -s "$PKI_RECORD" ]; then return 0; fi
+  read_file "$PKI_RECORD" >"$private/record" || fail "cannot copy $PKI_RECORD"
+  if [ -e "$JOB/recipients" ]; then
+    age -R "$JOB/recipients" -o "$private/record.age" "$private/record" || fail "age cannot encrypt $PKI_RECORD" program
+    mv "$private/record.age" "$private/record"
+    record_key=encrypted_pki_record
+  fi
+  record=$(base64 -w 0 <"$private/record")
 }
 
 take() {
@@ -57,6 +67,7 @@ take() {
   # Never replace a backup of the same second.
   if [ -e "$name.json" ]; then sleep 1; take; return; fi
   snapshot
+  read_certificates
   file=$name.$suffix
   cat >"$private/json" <<END
 {
@@ -65,7 +76,8 @@ take() {
   "cluster": "$CLUSTER",
   "cluster_id": "$cluster_id",
   "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
-  $(revocation_field),
+  "revoked": "$revocations",
+  "$record_key": "$record",
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
   "revision": $revision,

@@ -4,20 +4,30 @@ use super::checks::list_members_with_data;
 use crate::planner::evidence::{Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::request::{CertificateAction, Request};
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{CertificateObstacle, Refusal};
 use model::cluster::Cluster;
 use model::cluster::health::quorum;
-use model::host::{has_lost_certificates, may_trust_unrecorded_certificates};
-use pki::{Record, Stage};
+use model::host::{RecordGap, find_record_gap};
+use model::inventory::Inventory;
+use pki::{ClientName, Record, Stage};
 use std::collections::BTreeSet;
 
-/// Whether the members may accept certificates that neither the hosts nor this PKI folder know.
-pub(super) fn has_unrecorded_clients(cluster: &Cluster<'_>) -> bool {
-    let members = list_members_with_data(cluster);
-    // The hosts record a rotation as finished just before their members drop the old CA.
+/// Why the members may accept certificates that neither the hosts nor this PKI folder know.
+fn find_gap(cluster: &Cluster<'_>) -> Option<RecordGap> {
     let is_dropping_old_ca = cluster.local.rotation == Some(Stage::Drop);
-    may_trust_unrecorded_certificates(&members)
-        || (is_dropping_old_ca && members.iter().any(|facts| has_lost_certificates(facts)))
+    find_record_gap(cluster.inventory, &list_members_with_data(cluster), is_dropping_old_ca)
+}
+
+/// Says why a revocation of all known certificates of `client` may leave others working. `None` if it is complete.
+pub(super) fn explain_incomplete_revocation(
+    inventory: &Inventory,
+    cluster: &Cluster<'_>,
+    client: &ClientName,
+) -> Option<Refusal> {
+    let gap = find_gap(cluster)?;
+    let is_rotating = cluster.local.rotation.is_some();
+    let file = inventory.shell_path();
+    Some(CertificateObstacle::UnrecordedCertificates { name: client.to_string(), gap, is_rotating, file }.into())
 }
 
 /// Names the recorded clients that would get no new files in a rotation. `--finish` cuts them off only if the user allows that.
@@ -32,9 +42,9 @@ pub(super) fn protect_clients_of_other_folders(
     if !begins && !ends_pause {
         return Ok(());
     }
-    if has_unrecorded_clients(cluster) {
-        let warning = "a restore onto new hosts has lost the record of issued certificates, so `--finish` may cut off clients \
-                       that this PKI folder lacks";
+    if find_gap(cluster) == Some(RecordGap::LostHosts) {
+        let warning = "the hosts from before a restore may have known certificates that no backup has, so `--finish` may cut off \
+                       clients that this PKI folder lacks";
         remarks.push(Remark::Warning(warning.to_owned()));
     }
     let names = list_clients_missing_in_folder(cluster);

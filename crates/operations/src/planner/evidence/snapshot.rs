@@ -44,6 +44,8 @@ pub struct Snapshot {
     pub auth: Auth,
     /// Whether it or a later backup shows a CA that is later than the PKI folder's.
     pub has_later_ca: bool,
+    /// The certificates that it and the later backups know, if the hosts are new since then.
+    pub pki_record: pki::Record,
     /// Why it is not one of the inventory's cluster.
     pub foreign: Option<String>,
     /// What the user has to know before a restore of it.

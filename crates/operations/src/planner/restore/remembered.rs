@@ -56,6 +56,13 @@ pub(super) fn announce_and_record(
         }
         (Action::Restore, _) => record.former.remembered.clone(),
     };
+    if record.former.remembered.lost_certificates
+        && let Some((_, snapshot)) = &evidence.snapshot
+    {
+        restore.pki_record = snapshot.pki_record.clone();
+        // A certificate may have been issued after the last backup.
+        restore.pki_record.note_loss();
+    }
     // Another warning about the same would repeat the question.
     if let Some((origin @ (Origin::Survivor(_) | Origin::Before(..)), _)) = &evidence.snapshot {
         news.v2_keys.clear();
@@ -197,8 +204,8 @@ fn describe_left_keys(host: &Host, keys: String, folder: &str, are_from_before: 
     LeftV2Keys { keys, host: host.name.clone(), folders, are_from_before }
 }
 
-/// Whether the restored members will accept client certificates that these hosts have no record of. Only hosts keep that record, and
-/// no backup has it.
+/// Whether the restored members will accept client certificates that these hosts have no record of. A backup has the record only up
+/// to its own time.
 fn is_record_of_certificates_lost(cluster: &Cluster<'_>, evidence: &Evidence, inventory: &Inventory) -> bool {
     let issues_certificates = inventory.hosts.iter().any(|host| host.tls.is_issued() && !host.is_pod());
     let record = cluster.observed().fold(pki::Record::default(), |all, (_, facts)| all.merged(&facts.tls.pki_record));
@@ -209,11 +216,15 @@ fn is_record_of_certificates_lost(cluster: &Cluster<'_>, evidence: &Evidence, in
     if record.has_finished_rotation() {
         return false;
     }
+    let are_hosts_new = cluster.observed().all(|(_, facts)| !facts.has_wal());
+    // An earlier attempt has written the record of its backup.
+    if are_hosts_new && record.has_loss() {
+        return true;
+    }
     if !record.is_empty() {
         // A record that is younger than the backup was begun by a deploy to new hosts, and lacks the earlier certificates.
         return evidence.time_of_backup_with_own_ca.is_some_and(|taken| record.begins_after(taken));
     }
-    let are_hosts_new = cluster.observed().all(|(_, facts)| !facts.has_wal());
     let has_new_ca = cluster.local.pki.as_ref().required().is_ok_and(|pki| pki.new_ca);
     let reuses_ca_on_new_hosts = are_hosts_new && !has_new_ca;
     let was_lost_by_earlier_restore = cluster.observed().any(|(_, facts)| has_lost_certificates(facts));

@@ -8,25 +8,23 @@ use crate::tasks::Firewall;
 use backup::choose::open_to_restore;
 use backup::put_back::plan_put_back;
 use backup::restore::{
-    OwnWritesCheck, collect_manifests_since, delete_working_copies, describe_newer_backup, explain_foreign_backup,
+    CertificatesOfBackups, OwnWritesCheck, delete_working_copies, describe_newer_backup, explain_foreign_backup,
     read_live_auth, refuse_damaged_backup, salvage_data_before_restore, salvage_survivor,
+    take_certificates_from_backups,
 };
 use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use futures::future::join_all;
 use hosts::fleet::{
-    Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, has_certificates_on_hosts,
-    is_pki_older_than_backup, list_connected_clients, read_all_wals,
+    Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, list_connected_clients,
+    read_all_wals,
 };
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use report::ReportError;
 use std::sync::Arc;
-
-const OMITTED_REVOCATIONS: &str = "the revocation list was too long for the backups' manifests, so revoked certificates work again \
-    unless the PKI folder has the current `crl.der`; `etcd-ha certs rotate-ca` locks them out";
 
 impl Remote<'_> {
     pub(super) async fn gather(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
@@ -253,28 +251,10 @@ impl Remote<'_> {
         let manifest = opened.manifest.as_ref();
         let foreign = explain_foreign_backup(&self.fleet.inventory, &self.fleet.credentials, opened).await?;
         // The hosts that knew of its revocations may be gone.
-        let mut has_later_ca = false;
-        if foreign.is_none()
-            && let Some(manifest) = manifest
-        {
+        let mut certificates = CertificatesOfBackups::default();
+        if let Some(manifest) = manifest {
             let catalog = Catalog::new(&self.fleet, &workspace);
-            let later_manifests =
-                collect_manifests_since(&self.fleet.inventory, &self.fleet.facts_cache, &catalog, manifest).await;
-            if later_manifests.iter().any(|later| later.revoked_omitted)
-                && !has_certificates_on_hosts(&self.fleet.inventory, &self.fleet.facts_cache).await
-            {
-                self.fleet.warn("controller", OMITTED_REVOCATIONS.to_owned());
-            }
-            for later in later_manifests {
-                self.fleet.controller.remember_revocation_list(None, &later.revocation_list()).await;
-                has_later_ca |= is_pki_older_than_backup(
-                    &self.fleet.inventory,
-                    &self.fleet.controller,
-                    &self.fleet.credentials,
-                    &later,
-                )
-                .await;
-            }
+            certificates = take_certificates_from_backups(&self.fleet, &catalog, manifest, foreign.is_some()).await?;
         }
         Ok(Snapshot {
             name: opened.name.clone(),
@@ -292,7 +272,8 @@ impl Remote<'_> {
             before_upgrade_from: manifest
                 .filter(|manifest| manifest.from != manifest.to)
                 .and_then(|manifest| manifest.from.clone()),
-            has_later_ca,
+            has_later_ca: certificates.has_later_ca,
+            pki_record: certificates.record,
             foreign,
             warning: opened.warning.clone(),
         })

@@ -1,6 +1,7 @@
 //! The steps beside the passes, on real hosts. The runner decides which of them are due.
 
 use super::Remote;
+use super::backup_job::start_backup_job;
 use super::pki_folder::update_pki_folder;
 use crate::advice::search::advise;
 use crate::engine::unless_stopped;
@@ -35,6 +36,7 @@ impl Remote<'_> {
             SideStep::CheckBackupTargets { has_changed_job } => {
                 Box::pin(warn_of_backup_targets(&fleet, *has_changed_job)).await;
             }
+            SideStep::StartBackupJob => Box::pin(start_backup_job(&fleet)).await?,
             SideStep::TakeBase => {
                 // The backup's time is no part of what `--probe` measures.
                 self.end_probe().await;

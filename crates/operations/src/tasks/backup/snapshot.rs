@@ -9,8 +9,8 @@ use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
 use hosts::fleet::{
-    Fleet, Taken, TaskError, check_backup_identity, download_snapshot, encrypt_backup_file,
-    find_cluster_with_most_answers, find_longest_revocation_list, on_disk,
+    Fleet, Taken, TaskError, add_certificates_to_manifest, check_backup_identity, download_snapshot,
+    encrypt_backup_file, encrypt_record_in_manifest, find_cluster_with_most_answers, on_disk,
 };
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::restore::Action;
@@ -304,11 +304,15 @@ impl ControllerTask for Snapshot {
                 on_disk(host, move || Ok(index.map_or_else(|| Keyspace::open(&plain), Ok)?.count())).await?,
             ),
             hash: Some(format!("{:08x}", contents.hash)),
-            revoked: find_longest_revocation_list(&fleet.inventory, &fleet.controller, &fleet.facts_cache, host).await,
             etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
             ..Manifest::new(plan.file, &cluster.inventory.cluster, cluster_id, &host.name, &contents)
         };
+        // By the CA, a restore onto other hosts knows that the revocations are this cluster's.
+        manifest.ca =
+            fleet.facts_cache.last_observed(host).await.and_then(|facts| facts.trusted_ca().map(String::from));
+        add_certificates_to_manifest(fleet, host, &mut manifest).await;
         if manifest.file.ends_with(ENCRYPTED) {
+            encrypt_record_in_manifest(&fleet.inventory.backup, &mut manifest)?;
             let store = SnapshotStore::new(plan.folder.to_owned());
             let encrypted = on_disk(host, move || store.create()).await?;
             (manifest.size, manifest.sha256) =

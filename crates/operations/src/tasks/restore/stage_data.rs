@@ -10,6 +10,7 @@ use common::units::disk_time;
 use data_encoding::BASE64;
 use diagnosis::fitness::pods::find_release_needed_to_restore;
 use hosts::fleet::TaskError;
+use hosts::fleet::scripts::AppendPkiRecordScript;
 use hosts::host::{HostError, Script};
 use model::cluster::restore::Restore;
 use model::cluster::transfer::OwnCopy;
@@ -38,6 +39,16 @@ async fn prepare_program_folder(node: &HostNode<'_>, context: &TaskContext<'_>) 
     Ok(node.desired()?.release_folder(node.host, node.facts))
 }
 
+/// Gives the host the certificates that the backups know. A run that continues the restore does not read the backups again.
+async fn add_to_pki_record(restore: &Restore, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    let missing_lines = restore.pki_record.lines_beyond(&node.facts.tls.pki_record);
+    if missing_lines.is_empty() || node.host.is_pod() {
+        return Ok(());
+    }
+    let text = AppendPkiRecordScript { config: &node.host.paths.config, added: &missing_lines }.text();
+    context.run(Script::new("record the certificates", &text)).await
+}
+
 impl HostTask for StageData {
     fn needs(&self) -> Needs {
         Needs { desired: true, ..Needs::default() }
@@ -64,6 +75,7 @@ impl HostTask for StageData {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let restore = request(node.cluster)?;
         let file = restore.file.as_ref().ok_or_else(|| TaskError::unobserved(node.host))?;
+        add_to_pki_record(restore, node, context).await?;
         let abandoned = node.facts.restores.last.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut staging = Staging {
             node,
