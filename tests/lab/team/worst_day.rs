@@ -107,11 +107,8 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     for client in [&shop, &billing, &audit] {
         client.assert_is_served_by(&[4, 5, 6]);
     }
-    // No backup has the record of the certificates, so the colleague needs the one that the client uses.
-    second.run("certs revoke billing --yes").exits(2).says(&["clients/NAME.pem"]);
-    std::fs::create_dir_all(second.path("lab.pki/clients")).unwrap();
-    std::fs::copy(billing.folder.join("admin.pem"), second.path("lab.pki/clients/billing.pem")).unwrap();
-    second.run("certs revoke billing --yes").exits(0);
+    // The backup has the record, but would lack a later certificate.
+    second.run("certs revoke billing --yes").exits(4).says(&["`billing` is revoked", "certs rotate-ca"]);
     for host in 4..=6 {
         assert!(billing.write_through(host).is_err());
     }
@@ -143,6 +140,5 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     site.write(&inventory(4..=6, "absent: true"));
     third.run("deploy --yes").exits(0).never_says(&["revert"]);
     second.run("connect client --name shop").exits(0);
-    std::fs::copy(audit.folder.join("admin.pem"), second.path("lab.pki/clients/audit.pem")).unwrap();
-    second.run("certs revoke audit --yes").exits(0).never_says(&["stays valid"]);
+    second.run("certs revoke audit --yes").exits(4).never_says(&["stays valid"]);
 }

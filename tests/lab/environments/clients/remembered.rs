@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const CONTINUE: &str = "restore --continue --yes-restore lab";
 pub const RESTART_CLIENTS: &str = "restart all clients that log in with a password";
-const EARLIER_CERTIFICATES: [&str; 2] = ["earlier certificates may still work", "`etcd-ha certs rotate-ca`"];
+const EARLIER_CERTIFICATES: [&str; 2] = ["certificates that no backup has", "`etcd-ha certs rotate-ca"];
 /// curl's exit code if its time has run out.
 const NO_ANSWER: &str = "exit 28";
 
@@ -324,20 +324,21 @@ pub fn a_revocation_on_new_hosts_warns_of_earlier_certificates() {
     };
     site.write(&site.inventory(1..=1));
     site.run("deploy").exits(0);
+    site.run("backup").exits(0);
+    // No backup has this certificate.
     site.run("certs issue --name shop").exits(0);
     let shop = Client::with_files_of(&site, "shop");
     assert_eq!(shop.call("put key 1"), "OK");
-    site.run("backup").exits(0);
 
     move_to(2);
     site.run(RESTORE).exits(0).says(&EARLIER_CERTIFICATES);
-    site.run("certs revoke shop").exits(2).says(&EARLIER_CERTIFICATES);
+    site.run("certs revoke shop").exits(4).says(&EARLIER_CERTIFICATES);
 
     // The new host gets an empty cluster first, and with it a record.
     move_to(3);
     let shop = Client { host: 3, ..shop };
     site.run("deploy").exits(0);
-    let backup = shell(&site.path(""), "ls lab-*.db");
+    let backup = shell(&site.path(""), "ls lab.backups/lab-*.db");
     site.run(&format!("restore {} --yes-restore lab", backup.trim())).exits(0).says(&EARLIER_CERTIFICATES);
 
     // Much later, on another machine.
@@ -345,8 +346,8 @@ pub fn a_revocation_on_new_hosts_warns_of_earlier_certificates() {
     keep_only_the_ca();
     site.run("deploy").exits(0);
     site.run("certs issue --name shop").exits(0);
-    site.run("certs revoke shop --dry-run").exits(0).says(&EARLIER_CERTIFICATES);
-    let revoked = site.run("certs revoke shop --allow-outage").exits(0);
+    site.run("certs revoke shop --dry-run").exits(4).says(&EARLIER_CERTIFICATES);
+    let revoked = site.run("certs revoke shop --allow-outage").exits(4);
     assert!(
         revoked.stderr.rfind(EARLIER_CERTIFICATES[0]) > Some(revoked.position("is revoked")),
         "{}",
@@ -356,7 +357,7 @@ pub fn a_revocation_on_new_hosts_warns_of_earlier_certificates() {
 
     site.run("certs issue --name other").exits(0);
     site.run("certs rotate-ca").exits(0).says(&["may cut off clients"]);
-    site.run("certs revoke other --dry-run").exits(0).says(&EARLIER_CERTIFICATES);
+    site.run("certs revoke other --dry-run").exits(4).says(&EARLIER_CERTIFICATES);
     site.run("certs rotate-ca --finish --yes").exits(0);
     // With the new CA, only the member can be the one that refuses.
     shell(&site.path(""), "cp lab.pki/ca.pem apps");
