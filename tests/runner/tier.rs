@@ -23,6 +23,7 @@ const CI: &[&str] = &[
     "certs::only_clients",
     "change::members_are_restarted_stopped_started_and_rolled_back",
     "check::check_finds",
+    "client_networks::a_deploy",
     "clients::prometheus",
     "clues::the_changed_file_of_our",
     "compression::the_job",
@@ -57,6 +58,7 @@ const CI: &[&str] = &[
     "quiet::no_write_fails",
     "quiet::scripts_and_queries",
     "restore::a_restore_goes_on",
+    "restored_revocations::",
     "rewind::a_deleted_prefix",
     "rollback::a_rollback_after_a_failed",
     "schedule::an_accepted",
@@ -64,6 +66,7 @@ const CI: &[&str] = &[
     "undelete::each_key",
     "usage::",
     "users::declared_rights",
+    "work_tree::",
 ];
 
 /// The tests of the simulation that `make test` leaves to CI.
