@@ -5,6 +5,7 @@ use etcd::snapshot::{Manifest, SnapshotStore};
 use serde_json::{Value, json};
 use std::fs;
 
+const DEFAULT_FOLDER: &str = "lab.backups";
 const BACKUP: &str = "lab-20261225T182900Z";
 
 #[test]
@@ -47,7 +48,11 @@ fn manifests_are_written_back_whole() {
 
 #[test]
 fn newer_manifests_are_refused_and_kept() {
-    for (from, to) in [("second/backups", String::new()), ("first/snapshots", format!("{STATE}/snapshots"))] {
+    for (from, to) in [
+        ("second/backups", String::new()),
+        ("second/backups", DEFAULT_FOLDER.to_owned()),
+        ("first/snapshots", format!("{STATE}/snapshots")),
+    ] {
         let home = Home::new();
         home.put(from, &to);
         let folder = home.path(&to);
@@ -61,8 +66,10 @@ fn newer_manifests_are_refused_and_kept() {
         for line in [format!("verify {name}.db"), format!("get {name}.db greeting"), format!("delete {name}.db")] {
             home.says(&format!("backup {line}"), 4, &parts);
         }
-        if to.is_empty() {
+        if to == DEFAULT_FOLDER {
             home.says("backup prune", 4, &parts);
+        }
+        if from == "second/backups" {
             home.says("backup verify latest", 4, &parts);
         }
         assert_eq!(SnapshotStore::new(folder.clone()).list().unwrap(), []);
