@@ -66,7 +66,7 @@ pub fn all_revocations_and_the_record_reach_empty_hosts() {
     assert!(can_write("thief", 1));
 
     // The folder notes each certificate that was replaced, and a revocation covers all of them.
-    let replaced: String = (1..REVOKED).map(|number| format!("thief 7f{number:030x}\n")).collect();
+    let replaced: String = (1..REVOKED).map(|number| format!("thief 7F{number:030X}\n")).collect();
     site.write_file("lab.pki/replaced", &replaced);
     site.run("certs revoke thief --allow-outage --dry-run").exits(0);
     site.run("certs revoke thief --allow-outage").exits(0);
