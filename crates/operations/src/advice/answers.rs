@@ -55,6 +55,7 @@ pub(super) fn answer_need(
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.connections = Some(Default::default()),
         Need::CaKey => answers.ca_key = Some(Ok(())),
+        Need::Firewalls => answers.firewalls = Some(Default::default()),
         Need::Users => answers.users = Some(None),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
         Need::Release(candidates) => answers.assume_preferred_release(candidates),

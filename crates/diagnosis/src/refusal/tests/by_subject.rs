@@ -135,6 +135,18 @@ fn certificates() {
         CertificateObstacle::RevocationListInPem,
         CertificateObstacle::ClientRevoked { name: "node02".into(), file: "prod.yaml".into() },
         CertificateObstacle::GatewayRefusesName { name: "node02".into(), common_name: "COMMON_NAME".into() },
+        CertificateObstacle::UnrecordedCertificates {
+            name: "app".into(),
+            gap: model::host::RecordGap::LostHosts,
+            is_rotating: false,
+            file: "prod.yaml".into(),
+        },
+        CertificateObstacle::UnrecordedCertificates {
+            name: "app".into(),
+            gap: model::host::RecordGap::OtherTool,
+            is_rotating: true,
+            file: "prod.yaml".into(),
+        },
     ];
     assert_complete(include_str!("../certificates.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());
@@ -230,5 +242,16 @@ fn changes() {
         ChangeObstacle::StopsSeveral { hosts: "HOSTS".into() },
     ];
     assert_complete(include_str!("../changes.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
+fn firewalls() {
+    let examples = [
+        FirewallObstacle::NoFirewall { host: "node02".into() },
+        FirewallObstacle::OffAfterBoot { host: "node02".into(), program: "firewalld" },
+        FirewallObstacle::OpenForAll { host: "node02".into(), port: 2379, setting: "SETTING".into() },
+    ];
+    assert_complete(include_str!("../firewalls.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());
 }
