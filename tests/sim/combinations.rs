@@ -225,6 +225,7 @@ impl Sequence<'_> {
 
 /// Replaces the member's files and its process by those of the first release.
 fn give_layout1(site: &mut Site, place: usize) {
+    site.has_had_other_units = true;
     let machine = &mut site.machines[place];
     let (name, files) = machine.disk.files().expect("it is deployed").of_layout1();
     machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());

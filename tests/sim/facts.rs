@@ -1,8 +1,6 @@
 //! The facts about a simulated host, as the same [`HostFacts`] that a real host provides.
 
-use crate::folder::Folder;
 use crate::found::as_found;
-use crate::host_files::Variant;
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd::identity::WalHead;
@@ -68,6 +66,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         service: Service { unit_text: disk.unit.as_ref().map(|text| text.text.clone()), ..Service::default() },
         tls: TlsFiles {
             revoked: disk.files().map(|files| files.revoked.clone()).unwrap_or_default(),
+            revocation_list: disk.files().map(|files| files.revocation_list.clone()).unwrap_or_default(),
             pki_record: disk.pki_record.clone(),
             ..TlsFiles::default()
         },
@@ -83,10 +82,6 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     if machine.has_firewall {
         let (open, addresses) = (disk.open_ports.clone(), [host.address.clone()].into());
         facts.firewall = model::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };
-    }
-    if facts.generation().is_some_and(|active| active.sha256("ssl/crl.der").is_some()) {
-        let folder = if facts.tls.revoked.is_empty() { Folder::First } else { Folder::Revoked };
-        facts.tls.revocation_list.clone_from(&folder.pki(Variant::Base).revocations().der);
     }
     if matches!(machine.unit.phase, Phase::Waiting | Phase::Failed) || machine.unit.restarts > 0 {
         facts.service.journal = machine.unit.journal.to_owned();

@@ -28,6 +28,7 @@ impl Machine {
 
 /// Replaces the member's files and its process by those of another tool.
 pub fn give_old_installation(site: &mut Site, place: usize) {
+    site.has_had_other_units = true;
     let machine = &mut site.machines[place];
     let files = machine.disk.files().expect("it is deployed").of_others();
     machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());

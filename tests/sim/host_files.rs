@@ -70,6 +70,7 @@ pub struct HostFiles {
     pub trust: Trust,
     /// The serial numbers in its revocation list.
     pub revoked: BTreeSet<String>,
+    pub revocation_list: Vec<u8>,
     /// Only in a history of edits.
     pub certificates: Option<Rc<Certificates>>,
 }
@@ -78,12 +79,14 @@ impl HostFiles {
     /// `install` is the folder for releases.
     pub fn of(desired: &Desired, install: &str) -> Self {
         let version = desired.archive.version.to_string();
+        let list = desired.certificates.iter().find(|file| file.is_revocation_list());
         Self {
             environment: Text::new(&desired.environment),
             unit: Text::new(&desired.unit),
             generation: desired.as_generation(&format!("{install}/releases/{version}")),
             trust: Trust::of_files(desired),
             revoked: desired.revoked(),
+            revocation_list: list.map(|file| file.content.to_vec()).unwrap_or_default(),
             certificates: None,
             release: Arc::new(Release {
                 version,

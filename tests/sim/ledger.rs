@@ -6,14 +6,15 @@ use crate::site::Site;
 use etcd::identity::{ClusterId, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the inventory decides about a generation: its options, unit and release, but no certificates or revocations.
+/// What the inventory decides about a generation: its options, unit and release, but no certificates or checks of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setup(BTreeSet<String>);
 
 impl Setup {
     /// `None` for the rest that `destroy` leaves.
     pub fn of(files: &HostFiles) -> Option<Self> {
-        let options = files.environment.options.iter().filter(|option| !option.contains("_CRL_FILE="));
+        let is_check = |option: &str| option.contains("_CRL_FILE=") || option.ends_with(pki::PEER_NAME);
+        let options = files.environment.options.iter().filter(|option| !is_check(option));
         let others = [files.generation.release_folder()?.to_owned(), format!("unit {}", files.unit.sha256)];
         Some(Self(options.cloned().chain(others).collect()))
     }

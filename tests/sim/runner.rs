@@ -15,7 +15,7 @@ use model::cluster::bootstrap::membership;
 use model::cluster::gate::{GateFn, gate};
 use model::desired::Membership;
 use model::desired::config::{CLUSTER_ID, value_of};
-use model::inventory::{Host, Inventory};
+use model::inventory::{CertificateChecks, CheckGoal, Host, Inventory};
 use operations::engine::Run;
 use operations::playbook::Playbook;
 use operations::{Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
@@ -158,6 +158,12 @@ impl Runner {
         let machine = &site.machines[place];
         let environment = machine.disk.files().map(|files| files.environment.text.clone()).unwrap_or_default();
         let recorded = value_of(&environment, CLUSTER_ID).and_then(|id| id.parse().ok()).unwrap_or(ClusterId(0));
+        let mut host = host.clone();
+        // A member that had another unit gets its checks only with the deploy after the one that has replaced that unit.
+        if site.has_had_other_units {
+            host.check_goal = CheckGoal::Exactly(CertificateChecks::in_environment(&environment));
+        }
+        let host = &host;
         let desired = self.cache.desired(inventory, host, (variant, site.folder), &Membership::Standing(recorded), &[]);
         Some(if machine.stage() != Some(Stage::Ready) || !site.is_healthy(place) {
             "is not healthy"

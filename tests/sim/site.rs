@@ -86,6 +86,8 @@ pub struct Site {
     /// The controller's record of the last deploy that did not succeed.
     pub failed_deploy: Option<i64>,
     pub side_records: SideRecords,
+    /// Whether members have had the unit of another tool, or that of layout 1.
+    pub has_had_other_units: bool,
     /// The text of the user's inventory, in a sequence.
     pub inventory: String,
     /// The backups, the oldest first.
@@ -165,6 +167,7 @@ impl Site {
             ledger: Ledger::default(),
             failed_deploy: None,
             side_records: SideRecords::default(),
+            has_had_other_units: false,
             inventory: String::new(),
             backups: Vec::new(),
             folder: Folder::First,

@@ -243,6 +243,8 @@ pub enum Cause {
     CaExpired(ExpiredCa),
     #[error("the member still accepts a certificate that other members refuse as revoked")]
     HalfRevoked,
+    #[error("a run has ended before it closed the clients' connections, so open watches may have their old rights")]
+    ConnectionsNotClosed,
     #[error("{0}")]
     ChecksMissing(MissingChecks),
     #[error("`{member}` has left the cluster, but its keys still work")]
@@ -465,6 +467,7 @@ impl Cause {
             Self::AdoptedCertificatesExpired { .. } | Self::ExternalCertificateExpired { .. } => "certificates-expired",
             Self::CaExpired(_) => "ca-expired",
             Self::HalfRevoked => "half-revoked",
+            Self::ConnectionsNotClosed => "open-connections",
             Self::ChecksMissing(_) => "certificate-checks",
             Self::KeysOfFormerMember { .. } => "former-member-keys",
             Self::ServesOtherCertificate { .. } | Self::ServesWrongCertificate { .. } | Self::AcceptsAnyone { .. } => {

@@ -56,8 +56,13 @@ impl Hosts {
     /// Whether the hosts have recorded a client certificate with this name.
     pub async fn know_client(&self, name: &pki::ClientName) -> bool {
         self.observe_briefly().await;
-        let record = merge_pki_records(&self.fleet.inventory, &self.fleet.facts_cache).await;
-        !record.serials_of(name).is_empty() || record.has_leaving_member(&name.to_string())
+        !merge_pki_records(&self.fleet.inventory, &self.fleet.facts_cache).await.serials_of(name).is_empty()
+    }
+
+    /// Whether the hosts have recorded the removal of a member with this name.
+    pub async fn know_former_member(&self, name: &str) -> bool {
+        self.observe_briefly().await;
+        merge_pki_records(&self.fleet.inventory, &self.fleet.facts_cache).await.has_leaving_member(name)
     }
 
     /// Why the members may accept client certificates that no host has recorded.

@@ -13,7 +13,7 @@ use pki::{ClientName, PkiError, Rotation, Stage};
 
 #[derive(Debug, Args)]
 pub(super) struct Revoke {
-    /// The client's name in `certs issue` or `connect`, or `admin`. All certificates that it has had are revoked.
+    /// The client's name in `certs issue` or `connect`, `admin`, or a member that has left. All certificates that it has had are revoked.
     name: ClientName,
     #[command(flatten)]
     change: Change,
@@ -27,9 +27,21 @@ impl Revoke {
             Err(error @ PkiError::NothingToRevoke { .. }) => {
                 let rotation = Rotation::read(&inventory.pki)?.map(|rotation| rotation.stage);
                 let answers = briefly(context, self.change.operation.query(), &inventory, async |hosts| {
-                    (hosts.know_client(&name).await, hosts.find_record_gap(rotation == Some(Stage::Drop)).await)
+                    let is_former_member = hosts.know_former_member(&name.to_string()).await;
+                    let gap = hosts.find_record_gap(rotation == Some(Stage::Drop)).await;
+                    (hosts.know_client(&name).await, is_former_member, gap)
                 });
-                let (is_recorded, gap) = answers.unwrap_or_default();
+                let (is_recorded, is_former_member, gap) = answers.unwrap_or_default();
+                if is_former_member && !is_recorded {
+                    let notes = |_: &Inventory| Ok(vec![format!("the recorded certificates of `{name}` are revoked")]);
+                    return self.change.run(
+                        context,
+                        inventory,
+                        "revoke",
+                        CertificateAction::Revoke(name.clone()),
+                        notes,
+                    );
+                }
                 if !is_recorded {
                     let Some(gap) = gap else { return Err(error.into()) };
                     context.output.err(&Error::from(error).render());

@@ -17,9 +17,10 @@ use storage::{SecretSource, StorageError};
 const OMITTED_REVOCATIONS: &str = "an earlier release has left the revocation list out of the newest backup, so revoked certificates \
     work again unless the PKI folder has the current `crl.der`; `etcd-ha certs rotate-ca` locks them out";
 
-/// The kinds of lines that a restore does not take from a backup's record. They describe the former hosts, or could lift a refusal,
-/// and whoever can write to a backup target can change a manifest.
-const LINES_OF_FORMER_HOSTS: [&str; 7] = ["expires", "endpoints", "begun", "finished", "aborted", "since", "lost"];
+/// The kinds of lines that a restore does not take from a backup's record. They describe the former hosts, or could lift a refusal or
+/// start a revocation, and whoever can write to a backup target can change a manifest.
+const LINES_OF_FORMER_HOSTS: [&str; 8] =
+    ["leaving", "expires", "endpoints", "begun", "finished", "aborted", "since", "lost"];
 
 /// What the manifests of a backup and of the later ones say about the cluster's certificates.
 #[derive(Debug, Default)]

@@ -123,6 +123,7 @@ fn examples() -> Vec<Cause> {
         Cause::ExternalCertificateExpired { path: "/etc/ssl/peer.pem".into() },
         Cause::CaExpired(ExpiredCa { host: "node01".into(), end: END, is_external: false }),
         Cause::HalfRevoked,
+        Cause::ConnectionsNotClosed,
         Cause::ChecksMissing(MissingChecks { revocation_list: true, peer_name: true }),
         Cause::KeysOfFormerMember { member: "node04".into() },
         Cause::ServesOtherCertificate { ports: "peer port 2380".into() },

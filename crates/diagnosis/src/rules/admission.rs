@@ -1,14 +1,18 @@
-//! Who gets in although the inventory does not admit them: clients at the peer port, and members that have left.
+//! Who gets in although the inventory does not admit them: clients at the peer port or with an old connection, and members that have left.
 
 use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Observation;
 use model::cluster::certificate_checks::MissingChecks;
 use model::cluster::former_members::list_working_keys;
+use model::users::ClosingPlan;
 
 pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
     let mut notices = Vec::from_iter(report_missing_checks(observation));
     let cluster = observation.cluster;
+    if ClosingPlan::of(cluster, false, &[]).is_some() {
+        notices.push(Finding::notice(Cause::ConnectionsNotClosed).next([observation.line("deploy", "")]));
+    }
     let can_undo_restore = cluster.observed().any(|(_, facts)| facts.can_undo_restore());
     for (member, keys) in list_working_keys(cluster) {
         let mut notice = Finding::notice(Cause::KeysOfFormerMember { member: member.clone() });

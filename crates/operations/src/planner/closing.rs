@@ -23,6 +23,14 @@ pub(super) fn close_connections_after(pass: &mut Pass, closing: &ClosingPlan, li
     }
 }
 
+/// Takes the play that acts on the hosts' marks out of passes that another one with such a play follows. A member whose connections
+/// cannot be closed must not hold up the rights that are taken in that last pass.
+pub(super) fn leave_closing_to_last_pass(earlier_passes: &mut [Pass]) {
+    for pass in earlier_passes {
+        pass.playbook.plays.retain(|play| !play.has_task(|task| matches!(task, HostTaskKind::CloseConnections(_))));
+    }
+}
+
 /// The play is parallel so that a failure on one host does not stop the others. The engine still disturbs one member at a time.
 fn build_play(name: &str, task: HostTaskKind, closing: &ClosingPlan) -> Play {
     let tasks = Tasks::Hosts {

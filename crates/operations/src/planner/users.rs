@@ -2,7 +2,7 @@
 
 use super::absent_hosts::plan_report_of_prevented_work;
 use super::certificates::recorded_clients::list_clients_missing_in_folder;
-use super::closing::close_connections_after;
+use super::closing::{close_connections_after, leave_closing_to_last_pass};
 use super::evidence::{Evidence, Halt, Need, or_ask, refused};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
@@ -52,6 +52,7 @@ pub(super) fn add_pass_for_users(
     }
     let mut hosts_with_open_watches = Vec::new();
     if let Some(closing) = ClosingPlan::of(cluster, takes_access, &list_leaving_members(passes)) {
+        leave_closing_to_last_pass(passes);
         close_connections_after(&mut pass, &closing, &request.limit);
         if closing.sets_marks {
             hosts_with_open_watches = closing.unreached_hosts;

@@ -137,6 +137,9 @@ fn a_revocation_list_may_end_with_a_nul_byte() {
         let output = Command::new("sh").args(["-euc", &script_below(root.path().to_str().unwrap())]).output().unwrap();
         assert_eq!(HostFacts::of(&output.stdout).tls.revocation_list, der, "{end:?}");
     }
+    std::fs::write(root.path().join("conf/active/ssl/crl.der"), &list[..40]).unwrap();
+    let output = Command::new("sh").args(["-euc", &script_below(root.path().to_str().unwrap())]).output().unwrap();
+    assert!(HostFacts::of(&output.stdout).tls.revocation_list.is_empty(), "a damaged list");
 }
 
 #[test]

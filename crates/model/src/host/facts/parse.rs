@@ -160,7 +160,11 @@ impl HostFacts {
                     {
                         facts.tls.revocation_list = whole;
                     }
-                    facts.tls.revoked = pki::revoked_serials(&facts.tls.revocation_list).unwrap_or_default();
+                    match pki::revoked_serials(&facts.tls.revocation_list) {
+                        Some(serials) => facts.tls.revoked = serials,
+                        // A damaged list must not pass for one without revocations.
+                        None => facts.tls.revocation_list.clear(),
+                    }
                 }
                 "pki-record" => facts.tls.pki_record.add(value),
                 "source" => {
