@@ -60,7 +60,7 @@ pub fn with_confirm_always_nothing_restarts_or_is_deleted_without_a_yes() {
         ("stop", "stops all 3 members"),
         ("reboot --all", "one member at a time"),
         ("drill node02", "node02"),
-        ("certs revoke app", "each member restarts once"),
+        ("certs revoke app", "revoke all certificates of `app`"),
         ("certs issue --name app --force", "replace"),
         ("backup prune", "This deletes"),
         ("backup delete lab.backups/lab-*.db", "This deletes"),

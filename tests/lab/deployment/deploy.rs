@@ -61,7 +61,7 @@ fn only_tls_with_valid_certificates_is_accepted(site: &Site, members: &Members<'
         // etcd closes the connection, because the controller's address is not in the peer certificate. But both sides
         // accept the chain.
         let said = members.tls(host, 2380, peer.clone(), HEALTH);
-        let verified = said.contains(&format!("depth=0 CN = {}\nverify return:1", node(host)));
+        let verified = said.contains("depth=0 CN = etcd-ha:peer\nverify return:1");
         assert!(verified && !said.contains("alert") && !said.contains("verify error"), "{said}");
         for port in [2379, 2380] {
             for certificate in [None, Some(foreign.clone()), Some(expired.clone())] {

@@ -29,7 +29,7 @@ pub fn a_change_that_refuses_new_connections_ends_at_the_first_member() {
     site.start("deploy").kill_at("restart: changed");
     site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
     let members = Members::of(&site, 3);
-    members.assert_variable("ETCD_PEER_CRL_FILE", None);
+    members.assert_variable("ETCD_PEER_CRL_FILE", Some("/etc/etcd/active/ssl/crl.der"));
     members.assert_healthy();
 }
 

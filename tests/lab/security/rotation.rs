@@ -192,7 +192,7 @@ pub fn a_revoked_client_stays_out() {
         app.assert_is_served();
         !watched().is_empty()
     });
-    site.start("certs revoke app -v").kill_at(" restart: changed");
+    site.start("certs revoke app -v --forks 1").kill_at(" activate_certificates: changed");
     site.run("status").says(&["revoked"]);
     site.run("certs revoke app").exits(0).is_healthy(3).says(&["`app` is revoked"]);
     let members = Members::of(&site, 3);

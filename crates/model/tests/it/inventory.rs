@@ -450,7 +450,7 @@ fn the_schema_describes_every_key() {
             None,
             "adopted auth backup client_networks clients cluster confirm etcd firewall hardening hosts paths pki release service ssh tls unit",
         ),
-        (Some("Tls"), "client_certificates clients peers"),
+        (Some("Tls"), "accept_open_peer_port client_certificates clients peers"),
         (Some("Auth"), "enabled password user"),
         (Some("ClientEntry"), "absent all_keys gateway kind namespace password read scope user write"),
         (Some("Adopted"), "cluster_id managed_by read_only"),

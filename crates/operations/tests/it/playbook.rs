@@ -123,6 +123,7 @@ fn the_procedure_of_a_deploy() {
             "controller: take_raft_snapshots",
             "rolling: add_member move_member activate former_addresses restart promote_member",
             "parallel: former_addresses",
+            "parallel: close_connections",
             "controller: disarm_alarm",
             "parallel: schedule_backups",
             "controller: firewall health",

@@ -102,7 +102,7 @@ impl Combination<'_> {
             "rotation" => ("certs rotate-ca -v".to_owned(), " restart: changed"),
             "revocation" => {
                 site.run("certs issue --name app").exits(0);
-                ("certs revoke app -v".to_owned(), " confirm: changed")
+                ("certs revoke app -v --forks 1".to_owned(), " activate_certificates: changed")
             }
             "restore" => ("restore latest --yes-restore lab".to_owned(), "stop_for_swap: changed"),
             "move-to-tls" => {
