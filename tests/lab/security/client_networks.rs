@@ -6,7 +6,7 @@ use crate::site::{Inventory, Site};
 const NO_FIREWALL: &str = "where neither firewalld nor ufw is on";
 
 pub fn a_deploy_limits_the_clients_or_is_refused() {
-    let site = Site::up_from(3, "firewalls").with_release();
+    let site = Site::up_from(3, "firewalls");
     let on = |host: usize, script: &str| site.lab.read(&node(host), &format!("set -e; {script}"));
     let (admitted, stranger) = (site.lab.address(3), site.lab.address(40));
     on(3, &format!("ip address add {stranger}/32 dev eth0"));
