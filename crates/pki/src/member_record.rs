@@ -9,7 +9,7 @@ use super::settings::Settings;
 use super::trust::is_issued_by;
 use std::collections::BTreeSet;
 
-/// Stands for the serial number if no certificate of a member is known.
+/// Stands for the serial number of a certificate that is not known.
 const UNKNOWN_SERIAL: &str = "-";
 
 /// A certificate of a member whose removal has begun. The removal may have been refused afterwards.
@@ -17,7 +17,7 @@ const UNKNOWN_SERIAL: &str = "-";
 pub struct LeavingCertificate {
     pub member: String,
     pub address: String,
-    /// `None` if neither a host nor the PKI folder had the member's certificates.
+    /// `None` stands for the certificates that neither a host nor the PKI folder had.
     pub serial: Option<String>,
     /// The rotations of the CA that had begun by then, without aborted ones.
     earlier_rotations: usize,
@@ -94,10 +94,16 @@ impl Record {
         Ok(())
     }
 
+    /// Whether any certificate is recorded for this member.
+    #[must_use]
+    pub fn knows_member(&self, member: &str) -> bool {
+        self.after(&format!("member {member}")).next().is_some()
+    }
+
     /// Records that the removal of a member begins, with all certificates that are recorded for it.
-    pub fn note_leaving(&mut self, member: &str, address: &str) {
+    pub fn note_leaving(&mut self, member: &str, address: &str, may_have_others: bool) {
         let mut serials: BTreeSet<String> = self.after(&format!("member {member}")).map(str::to_owned).collect();
-        if serials.is_empty() {
+        if serials.is_empty() || may_have_others {
             serials.insert(UNKNOWN_SERIAL.to_owned());
         }
         let rotations = self.after("finished").count() + self.open().count();
@@ -141,8 +147,8 @@ mod tests {
     #[test]
     fn a_removal_lists_all_certificates_of_that_member_until_a_later_rotation_ends() {
         let mut record = record(&["member a 01", "member a 02", "member ab 03", &format!("finished {}", digest("1"))]);
-        record.note_leaving("a", "2001:db8::1");
-        record.note_leaving("c", "c.example");
+        record.note_leaving("a", "2001:db8::1", false);
+        record.note_leaving("c", "c.example", false);
         assert_eq!(leaving_serials(&record), [Some("01".to_owned()), Some("02".to_owned()), None]);
         record.add(&format!("finished {}", digest("2")));
         assert_eq!(leaving_serials(&record), []);
@@ -153,7 +159,7 @@ mod tests {
         let honest = record(&["member a 01"]);
         let lying = record(&["member a 01", "member a 99", "leaving b 10.0.0.2 0 98"]);
         let mut agreed = Record::agreed_by(&[&honest, &honest, &lying]);
-        agreed.note_leaving("a", "10.0.0.1");
+        agreed.note_leaving("a", "10.0.0.1", false);
         assert_eq!(leaving_serials(&agreed), [Some("01".to_owned())]);
     }
 

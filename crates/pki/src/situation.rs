@@ -4,7 +4,7 @@ use super::key::Pair;
 use super::kind::Kind;
 use super::peer_name::PeerName;
 use super::revocation::Revocations;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// With the default value, only the folder counts.
 #[derive(Debug, Clone, Default)]
@@ -41,6 +41,10 @@ pub struct HeldCertificates {
     pub peer: String,
     /// The value of `peer-cert-allowed-cn` in the member's active files.
     pub allowed_peer_names: Option<String>,
+    /// The serial numbers of members whose removal has begun, by the host's record.
+    pub leaving_serials: BTreeSet<String>,
+    /// Whether the host has no member, since it has been removed.
+    pub is_retired: bool,
     /// Whether the files and their keys are as etcd-ha has written them.
     pub are_unaltered: bool,
     /// Whether the user's `--limit` lets the run change the host.

@@ -4,7 +4,7 @@ use diagnosis::certificates::{PortReport, Served};
 use etcd::api::{Admission, CallError};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError, certificate_names};
-use model::desired::served::filters_peer_names;
+use model::desired::served::restricts_peer_names;
 use model::inventory::{ClientCertificates, Host, PeerScheme};
 use pki::{Inspector, Role};
 use rpc::Access;
@@ -59,7 +59,7 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
 /// Whether the member's peer port is known to accept a certificate with any name. With `--direct`, no host is observed.
 async fn admits_any_name(fleet: &Fleet, host: &Host) -> bool {
     // If the host cannot be reached, the handshake that follows reports why.
-    !fleet.options.direct && fleet.facts(host).await.is_ok_and(|facts| !filters_peer_names(&facts))
+    !fleet.options.direct && fleet.facts(host).await.is_ok_and(|facts| !restricts_peer_names(&facts))
 }
 
 /// Whether a port has TLS with the CA of the PKI folder.

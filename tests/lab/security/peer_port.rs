@@ -140,10 +140,23 @@ pub fn a_member_that_has_left_has_no_working_key() {
     site.run("remove node04").exits(0).says(&["the keys of node04 work until"]);
     assert_keys_work(&site, &[1], &third_keys, true);
     assert_ne!(site.lab.read("node04", "grep -rl 'PRIVATE KEY' /etc/etcd || :"), "");
-    shell(&site.path("lab.pki"), "mv plain ca-key.pem");
+    shell(&site.path("lab.pki"), "cp ca-key.pem encrypted; cp plain ca-key.pem");
     site.run_printed_line(&command_of_strict_status(&site, "certs revoke")).exits(0);
     assert_keys_work(&site, &[1, 2, 3], &third_keys, false);
     site.run("status --strict").exits(0);
+
+    // A host that returns before its keys are revoked does not keep them either.
+    site.write(&site.inventory(1..=4));
+    site.run("deploy").exits(0).is_healthy(4);
+    let fourth_keys = steal_keys(&site, 4, "fourth");
+    shell(&site.path("lab.pki"), "mv encrypted ca-key.pem");
+    site.run("remove node04").exits(0);
+    shell(&site.path("lab.pki"), "mv plain ca-key.pem");
+    site.write(&site.inventory(1..=4));
+    site.run("deploy").exits(0).is_healthy(4);
+    assert_keys_work(&site, &[1, 2, 3, 4], &fourth_keys, false);
+    site.run("certs revoke node04").exits(2);
+    site.run("remove node04").exits(0);
 
     // A dead host's successor has its name, and a machine without the members' certificates replaces it.
     let dead_keys = steal_keys(&site, 3, "dead");

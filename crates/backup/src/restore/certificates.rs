@@ -46,7 +46,7 @@ pub async fn take_certificates_from_backups(
     let Fleet { inventory, controller, credentials, .. } = fleet;
     let own_cas = credentials.all_ca_digests().await?;
     let has_own_ca = |manifest: &Manifest| manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
-    let are_hosts_new = are_hosts_new_since(fleet, restored).await;
+    let are_hosts_new = do_hosts_lack_record_of(fleet, restored).await;
     let mut found = CertificatesOfBackups::default();
     if is_foreign && !(are_hosts_new && has_own_ca(restored)) {
         return Ok(found);
@@ -74,8 +74,8 @@ pub async fn take_certificates_from_backups(
     Ok(found)
 }
 
-/// Whether the cluster uses TLS, and its hosts have no certificates, or have had their first deploy after the backup.
-async fn are_hosts_new_since(fleet: &Fleet, backup: &Manifest) -> bool {
+/// Whether the hosts lack their record of certificates from the time of the backup. A cluster without TLS needs no such record.
+async fn do_hosts_lack_record_of(fleet: &Fleet, backup: &Manifest) -> bool {
     let Fleet { inventory, facts_cache, .. } = fleet;
     if !inventory.serves_https() {
         return false;

@@ -32,6 +32,8 @@ pub enum CertificateObstacle {
          members' certificates share no common name that clients lack"
     )]
     OpenPeerPort,
+    #[error("`{name}` has left with certificates that no record may know, and those still work")]
+    UnknownKeysOfMember { name: String },
     #[error("the members accept only peers with the common name `{name}`, which `{path}` on `{host}` lacks")]
     PeerLacksName { host: String, path: String, name: String },
     #[error("the members cannot restart one at a time: {why}")]
@@ -95,6 +97,9 @@ impl From<CertificateObstacle> for Refusal {
                      another or none; `--cut-off-clients` goes on nevertheless"
                 ),
             ),
+            CertificateObstacle::UnknownKeysOfMember { .. } => {
+                refusal.text(Also, "a new CA locks them out: `etcd-ha certs rotate-ca`, and then `--finish`")
+            }
             CertificateObstacle::OpenPeerPort => refusal
                 .text(Also, "give all members' certificates one common name")
                 .text(OrElse, "set `peer-cert-allowed-hostname` in `etcd.settings` to a name that all of them have, and no client")

@@ -4,27 +4,30 @@ use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Observation;
 use model::cluster::certificate_checks::MissingChecks;
-use model::cluster::former_members::list_working_keys;
-use model::users::ClosingPlan;
+use model::cluster::former_members::{choose_command_to_revoke, list_working_keys};
+use model::host::{ConnectionMarks, HostFacts};
 
 pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
     let mut notices = Vec::from_iter(report_missing_checks(observation));
     let cluster = observation.cluster;
-    if ClosingPlan::of(cluster, false, &[]).is_some() {
+    let has_old_connections =
+        |facts: &HostFacts| facts.has_wal() && facts.service.connection_marks != ConnectionMarks::default();
+    if cluster.observed().any(|(_, facts)| has_old_connections(facts)) {
         notices.push(Finding::notice(Cause::ConnectionsNotClosed).next([observation.line("deploy", "")]));
     }
     let can_undo_restore = cluster.observed().any(|(_, facts)| facts.can_undo_restore());
     for (member, keys) in list_working_keys(cluster) {
         let mut notice = Finding::notice(Cause::KeysOfFormerMember { member: member.clone() });
         if keys.has_unknown {
-            notice = notice.outside("no record has its certificates, so only a new CA locks them out:");
+            notice = notice.outside("it may have certificates that no record knows, so only a new CA locks them out:");
             notices.push(notice.next([observation.line("certs rotate-ca", "")]));
             continue;
         }
         if can_undo_restore {
             notice = notice.outside("revoke them once the last restore is not to be undone onto that host:");
         }
-        notices.push(notice.next([observation.line("certs revoke", &member)]));
+        let (subcommand, argument) = choose_command_to_revoke(cluster, &member);
+        notices.push(notice.next([observation.line(subcommand, argument)]));
     }
     notices
 }

@@ -3,7 +3,7 @@
 use crate::fleet::{Fleet, load_peer_access};
 use diagnosis::probes::Port;
 use futures::future::join_all;
-use model::desired::served::filters_peer_names;
+use model::desired::served::restricts_peer_names;
 use model::inventory::Host;
 use rpc::Access;
 use std::collections::BTreeMap;
@@ -19,12 +19,16 @@ impl ProbeCredentials {
     pub(super) async fn load(fleet: &Fleet) -> Self {
         let admin = fleet.credentials.get_for_peer_ports().await;
         let observed_hosts = fleet.facts_cache.observed_hosts().await;
-        if !observed_hosts.iter().any(|(_, facts)| facts.unit.runs() && filters_peer_names(facts)) {
+        let refuses_admin_as_peer =
+            observed_hosts.iter().any(|(_, facts)| facts.unit.runs() && restricts_peer_names(facts));
+        if !refuses_admin_as_peer {
             return Self { admin, peers: None };
         }
+        let no_staged_generation = None;
         let loads = observed_hosts.iter().map(async |(host, _)| {
             let access =
-                load_peer_access(&fleet.controller, &fleet.connections, &fleet.facts_cache, host, None).await?;
+                load_peer_access(&fleet.controller, &fleet.connections, &fleet.facts_cache, host, no_staged_generation)
+                    .await?;
             Some((host.name.clone(), access))
         });
         Self { admin, peers: Some(join_all(loads).await.into_iter().flatten().collect()) }

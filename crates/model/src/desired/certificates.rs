@@ -208,6 +208,7 @@ pub fn describe_holding(host: &Host, facts: &HostFacts) -> Holding {
     if facts.installation().is_foreign() || CertificateFile::active(host, facts).is_none() {
         return Holding::Nothing;
     }
+    let leaving_certificates = facts.tls.pki_record.list_leaving_certificates();
     let text_of = |name: &str| facts.tls.certificates.get(name).cloned().unwrap_or_default();
     Holding::Certificates(HeldCertificates {
         ca: text_of("ca"),
@@ -218,6 +219,8 @@ pub fn describe_holding(host: &Host, facts: &HostFacts) -> Holding {
             .environment
             .as_deref()
             .and_then(|text| values(text).remove(ALLOWED_PEER_NAMES)),
+        leaving_serials: leaving_certificates.into_iter().filter_map(|certificate| certificate.serial).collect(),
+        is_retired: facts.retirement.mark.is_some() && !facts.has_wal(),
         are_unaltered: is_as_staged(facts),
         may_change: true,
     })

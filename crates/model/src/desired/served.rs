@@ -18,7 +18,7 @@ pub fn present_options(facts: &HostFacts) -> Option<Options> {
 
 /// Whether the member's peer port accepts only certificates with certain names.
 #[must_use]
-pub fn filters_peer_names(facts: &HostFacts) -> bool {
+pub fn restricts_peer_names(facts: &HostFacts) -> bool {
     present_options(facts).is_some_and(|options| PEER_NAME_OPTIONS.iter().any(|option| options.contains_key(*option)))
 }
 

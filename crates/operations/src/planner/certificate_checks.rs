@@ -7,14 +7,19 @@ mod external;
 
 use self::additions::add_missing_checks;
 use self::external::{lift_peer_name, refuse_open_peer_port, refuse_peers_without_name};
+use super::deploy::peer_addresses::plan_checks_of;
 use super::evidence::{Evidence, Halt};
+use super::guards::credentials::ask_for_pki_folder;
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::request::{Intent, Request};
+use crate::tasks::{Issued, require_tls_fit};
 use model::cluster::Cluster;
-use model::cluster::certificate_checks::{find_required_peer_name, list_configured_members, read_external_peer_name};
-use model::host::{FOUND, LAYOUT1_MARK};
-use model::inventory::{CertificateChecks, CheckGoal};
+use model::cluster::certificate_checks::{
+    find_required_peer_name, list_configured_members, read_external_peer_name, read_peer_name,
+};
+use model::host::{FOUND, HostFacts, LAYOUT1_MARK};
+use model::inventory::{CertificateChecks, CheckGoal, Host};
 
 /// Decides which checks the members make after each pass, and adds the passes that a deploy needs for new ones.
 pub(super) fn plan_certificate_checks(
@@ -38,6 +43,23 @@ pub(super) fn plan_certificate_checks(
         add_missing_checks(request, cluster, evidence, passes, remarks)?;
     }
     refuse_peers_without_name(cluster, passes)
+}
+
+/// Puts a pass before the others, and the deploy's checks before that pass: a deploy that is refused must not have changed anything.
+fn put_before_deploy(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    first: Pass,
+    passes: &mut Vec<Pass>,
+) -> Result<(), Halt> {
+    let mut checks = None;
+    if let Some(deploy) = passes.iter().find(|pass| pass.applies_inventory()) {
+        let pki_folder = ask_for_pki_folder(cluster, evidence)?;
+        require_tls_fit(cluster, &deploy.scope.inventory, Issued::InFolder(pki_folder))?;
+        checks = Some(plan_checks_of(deploy)?);
+    }
+    passes.splice(..0, checks.into_iter().chain([first]));
+    Ok(())
 }
 
 /// Whether the request is a deploy that activates files, and that takes no member over. A takeover, or the move from layout 1,
@@ -72,9 +94,10 @@ fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass) {
         revocation_list: members.iter().any(|(_, _, checks)| checks.revocation_list),
         peer_name: find_required_peer_name(cluster),
     };
-    let mut external_names = cluster.observed().filter_map(|(_, facts)| read_external_peer_name(facts));
+    let mut fixed_names =
+        cluster.observed().filter_map(|(host, facts)| find_fixed_peer_name(pass.find_planned_host(host)?, facts));
     let drops_name = pass.scope.restore.is_some()
-        && checks.peer_name.as_ref().is_some_and(|required| external_names.any(|name| name != *required));
+        && checks.peer_name.as_ref().is_some_and(|required| fixed_names.any(|name| name != *required));
     if drops_name {
         checks.peer_name = None;
     }
@@ -104,4 +127,9 @@ fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass) {
 fn is_default_for_new_members(cluster: &Cluster<'_>, checks: &CertificateChecks) -> bool {
     let issues_all_certificates = cluster.inventory.hosts.iter().all(|host| host.tls.is_issued());
     issues_all_certificates && checks.revocation_list && checks.peer_name.as_deref() == Some(pki::PEER_NAME)
+}
+
+/// The common name of the peer certificate that a pass gives the host, unless etcd-ha issues that certificate and chooses the name.
+fn find_fixed_peer_name(entry: &Host, facts: &HostFacts) -> Option<String> {
+    if entry.kept_certificates.is_some() { read_peer_name(facts) } else { read_external_peer_name(facts) }
 }

@@ -28,6 +28,7 @@ use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::is_renewable;
 use model::cluster::Cluster;
+use model::cluster::former_members::{WorkingKeys, list_working_keys};
 use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{PkiError, Stage};
 use std::sync::Arc;
@@ -241,10 +242,34 @@ fn plan_revocation(
     if cluster.local.rotation.is_some() && is_client_of_etcd_ha(inventory, client) {
         return Err(PkiError::Rotating.into());
     }
+    let name = client.to_string();
+    if let Some(keys) = list_working_keys(cluster).get(&name)
+        && !cluster.local.client_names.contains(&name)
+    {
+        return plan_revocation_of_former_member(cluster, evidence, rollout, name, keys);
+    }
     require_effective_revocation(&rollout.inventory.hosts, remarks)?;
     require_pki_folder_of_members(cluster, evidence)?;
     let mut pass = plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::Revoke(client.clone()))?;
     pass.shortfall = explain_incomplete_revocation(inventory, cluster, client);
+    Ok(pass)
+}
+
+/// Plans the next pass of `certs revoke` for a member that has left. The command fails if that member may have unknown certificates.
+fn plan_revocation_of_former_member(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    rollout: &Rollout,
+    name: String,
+    keys: &WorkingKeys,
+) -> Result<Pass, Halt> {
+    rollout.inventory.hosts.iter().try_for_each(no_other_list)?;
+    require_pki_folder_of_members(cluster, evidence)?;
+    let mut pass =
+        plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::RevokeMembers(vec![name.clone()]))?;
+    if keys.has_unknown {
+        pass.shortfall = Some(CertificateObstacle::UnknownKeysOfMember { name }.into());
+    }
     Ok(pass)
 }
 

@@ -10,7 +10,7 @@ use common::error::{ExitStatus, line};
 use hosts::fleet::PkiRecordScope;
 use model::cluster::restore::Action;
 use model::host::HostFacts;
-use model::inventory::{Host, Inventory};
+use model::inventory::{CheckGoal, Host, Inventory};
 use report::{Event, Reporter};
 use semver::Version;
 use std::sync::Arc;
@@ -92,6 +92,11 @@ pub(super) fn list_steps_before(pass: &Pass, hosts: &[Arc<HostFacts>], has_base_
     // A saved log is only useful on top of a backup.
     if has_base_backup && let Some(earlier_version) = find_version_of_other_minor(pass, hosts) {
         steps.push(SideStep::SaveLog(earlier_version));
+    }
+    // The certificates that get another name stay valid, and hosts of earlier releases have not recorded them.
+    let changes_checks = pass.scope.inventory.hosts.iter().any(|host| host.check_goal != CheckGoal::Keep);
+    if pass.step == Step::PeerNames || (changes_checks && pass.step.applies_specs()) {
+        steps.push(SideStep::RecordPki(PkiRecordScope::Clients));
     }
     if let Some(host) = &pass.host_to_revoke {
         steps.push(SideStep::RecordLeaving(host.clone()));

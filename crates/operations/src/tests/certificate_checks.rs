@@ -45,6 +45,7 @@ fn describe(request: &Request, scene: &Scene, evidence: &Evidence) -> String {
 fn evidence_with_key(ca_key: Result<(), String>, done: &[Step]) -> Evidence {
     Evidence {
         ca_key: Some(ca_key),
+        needs: model::cluster::Needs { pki: true, ..Default::default() },
         done: done.to_vec(),
         clients: Some(Vec::new()),
         connections: Some(Default::default()),

@@ -13,6 +13,7 @@ use crate::leaf::{Desired, Leaf, Reason, Renewal, outdated};
 use crate::passphrase::PassphraseRequest;
 use crate::pem;
 use crate::profile::Profile;
+use crate::replaced::serial_in;
 use crate::revocation::Revocations;
 use crate::settings::Settings;
 use crate::situation::{HeldCertificates, Holding, Situation};
@@ -62,6 +63,9 @@ impl Chooser<'_> {
         Ok(match holding {
             Holding::Unknown => cached.map_or(Choice::Undecided, Choice::Existing),
             Holding::Nothing => self.choose_first_certificate(cached, desired),
+            Holding::Certificates(held) if held.is_retired && self.has_left_with(&held.server) => {
+                self.choose_first_certificate(cached, desired)
+            }
             Holding::Certificates(held) => self.keep_or_replace_held_certificate(held, cached, desired),
         })
     }
@@ -75,7 +79,19 @@ impl Chooser<'_> {
         if has_other_name && self.authority.key.is_some() {
             return Choice::New(reason);
         }
+        if cached.as_ref().is_some_and(|pair| self.has_left_with(&pair.certificate)) {
+            return Choice::New(Reason::Unusable("a member that has left had it".to_owned()));
+        }
         take_cached_or_issue(cached, reason)
+    }
+
+    /// Whether a member has left with this certificate. Its key may be in other hands, even if it is not revoked yet.
+    fn has_left_with(&self, certificate: &str) -> bool {
+        let Some(serial) = serial_in(certificate) else { return false };
+        self.situation.holdings.values().any(|holding| match holding {
+            Holding::Certificates(held) => held.leaving_serials.contains(&serial),
+            Holding::Unknown | Holding::Nothing => false,
+        })
     }
 
     /// For a member's certificate, returns which certificates that member's host has now.

@@ -111,6 +111,7 @@ fn certificates() {
         CertificateObstacle::InventoryNamesOthers,
         CertificateObstacle::ClientsOfOtherFolder { names: vec!["billing".into()], file: "prod.yaml".into() },
         CertificateObstacle::PlanNeedsLogin,
+        CertificateObstacle::UnknownKeysOfMember { name: "node02".into() },
         CertificateObstacle::OpenPeerPort,
         CertificateObstacle::PeerLacksName { host: "node02".into(), path: "PATH".into(), name: "NAME".into() },
         CertificateObstacle::NeedsOutage { why: "WHY".into() },

@@ -191,14 +191,31 @@ pub async fn record_leaving_member(
     facts_cache.observe_all().await;
     let mut hosts = find_managed_hosts(inventory, facts_cache).await;
     let mut certificates = pki::list_cached_certificates(&inventory.pki, &leaving.name, &leaving.address)?;
-    if let Some((_, facts)) = hosts.iter().find(|(host, _)| host.name == leaving.name) {
-        certificates.extend(facts.tls.own_certificates());
-    }
     let mut record = merge_pki_records(inventory, facts_cache).await;
+    let may_have_others = match hosts.iter().find(|(host, _)| host.name == leaving.name) {
+        Some((_, facts)) => {
+            certificates.extend(facts.tls.own_certificates());
+            false
+        }
+        None => !record.knows_member(&leaving.name) && !is_cache_current(inventory, &hosts)?,
+    };
     record.note_member(&inventory.pki, &leaving.name, &certificates)?;
-    record.note_leaving(&leaving.name, &leaving.address);
+    record.note_leaving(&leaving.name, &leaving.address, may_have_others);
     hosts.retain(|(host, _)| host.name != leaving.name);
     spread_record(connections, facts_cache, &hosts, &record).await
+}
+
+/// Whether the PKI folder has the certificates that the members on these hosts use. If not, another copy has issued later ones.
+fn is_cache_current(inventory: &Inventory, hosts: &[(&Host, Arc<HostFacts>)]) -> Result<bool, PkiError> {
+    let leaves =
+        |certificates: Vec<String>| Vec::from_iter(certificates.iter().map(|text| pki::only_certificates(text)));
+    for (host, facts) in hosts.iter().filter(|(host, _)| host.tls.is_issued()) {
+        let cached = pki::list_cached_certificates(&inventory.pki, &host.name, &host.address)?;
+        if leaves(cached) != leaves(facts.tls.own_certificates()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Gives each of the hosts the lines of `record` that it lacks.

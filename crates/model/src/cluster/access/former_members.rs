@@ -24,7 +24,7 @@ pub fn list_working_keys(cluster: &Cluster<'_>) -> BTreeMap<String, WorkingKeys>
     let mut keys_by_member: BTreeMap<String, WorkingKeys> = BTreeMap::new();
     for certificate in Record::agreed_by(&records).list_leaving_certificates() {
         let is_revoked = |serial: &String| members.iter().all(|facts| facts.tls.revoked.contains(serial));
-        if certificate.serial.as_ref().is_some_and(is_revoked) || !has_left(cluster, &certificate) {
+        if certificate.serial.as_ref().is_some_and(is_revoked) || may_still_be_needed(cluster, &certificate) {
             continue;
         }
         if certificate.serial.as_ref().is_some_and(|serial| is_in_use(cluster, &members, serial)) {
@@ -37,22 +37,31 @@ pub fn list_working_keys(cluster: &Cluster<'_>) -> BTreeMap<String, WorkingKeys>
     keys_by_member
 }
 
-/// Whether the member list proves that the removal has happened. A successor may have the same name, at another address.
-fn has_left(cluster: &Cluster<'_>, certificate: &LeavingCertificate) -> bool {
-    let Some(health) = cluster.members.as_ref().filter(|health| !health.list().is_empty()) else { return false };
+/// Whether a member may use the certificate without this run seeing it: the removal was refused, and the host does not answer.
+/// A successor may have the same name, and even the same address.
+fn may_still_be_needed(cluster: &Cluster<'_>, certificate: &LeavingCertificate) -> bool {
+    let Some(health) = cluster.members.as_ref().filter(|health| !health.list().is_empty()) else { return true };
     if let Some(host) = cluster.inventory.host(&certificate.member)
         && host.address == certificate.address
         && !cluster.is_pending(host)
     {
-        return false;
+        let shows_certificates = cluster.node(host).facts().is_known_and(|facts| facts.trusted_ca().is_some());
+        return certificate.serial.is_none() || !shows_certificates;
     }
     let has_address = |url: &String| url.parse::<MemberUrl>().is_ok_and(|url| url.host() == certificate.address);
     let mut namesakes = health.list().iter().filter(|member| member.name == certificate.member);
-    !namesakes.any(|member| member.client_urls.iter().chain(&member.peer_urls).any(has_address))
+    namesakes.any(|member| member.client_urls.iter().chain(&member.peer_urls).any(has_address))
 }
 
 /// Whether one of the members presents the certificate with this serial number.
 fn is_in_use(cluster: &Cluster<'_>, members: &[&HostFacts], serial: &str) -> bool {
     let mut certificates = members.iter().flat_map(|facts| facts.tls.own_certificates());
     certificates.any(|text| pki::details(&text, cluster.local.begun).is_some_and(|details| details.serial == serial))
+}
+
+/// The subcommand and the argument that revoke a former member's certificates. `certs revoke` would also hit a client with that name.
+#[must_use]
+pub fn choose_command_to_revoke<'n>(cluster: &Cluster<'_>, member: &'n str) -> (&'static str, &'n str) {
+    let is_also_client = cluster.local.client_names.iter().any(|client| client == member);
+    if is_also_client { ("deploy", "") } else { ("certs revoke", member) }
 }

@@ -103,6 +103,8 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     // Nothing is known against the new ones.
     facts.tls.certificates.clear();
     facts.tls.revoked = desired.revoked();
+    let revocation_list = desired.certificates.iter().find(|file| file.is_revocation_list());
+    facts.tls.revocation_list = revocation_list.map(|file| file.content.to_vec()).unwrap_or_default();
     facts.unit.enabled = "enabled".into();
     if !facts.unit.is_masked() {
         facts.unit.load = "loaded".into();

@@ -3,9 +3,9 @@
 //! etcd checks a peer's name in both directions. So all peer certificates get the name first, without a restart. Each member then
 //! starts to require the name in its turn, and the files to which its host may roll back have the name, too.
 
+use super::put_before_deploy;
 use crate::planner::as_running::has_mixed_versions;
 use crate::planner::certificates::build_inventory_as_deployed;
-use crate::planner::deploy::peer_addresses::plan_checks_of;
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::credentials::find_obstacle_to_signing;
 use crate::planner::next_pass::Remark;
@@ -76,7 +76,9 @@ pub(super) fn add_missing_checks(
         Timing::Pending(reason) => remarks.push(Remark::Warning(format!("after this deploy, {missing}: {reason}"))),
         Timing::AfterPasses => decide_again_after(passes, needs_new_names && !waits_for_settings),
         // A single member has no peer that would check its certificate.
-        Timing::Now if needs_new_names && cluster.inventory.hosts.len() > 1 => plan_names_first(cluster, passes)?,
+        Timing::Now if needs_new_names && cluster.inventory.hosts.len() > 1 => {
+            plan_names_first(cluster, evidence, passes)?
+        }
         Timing::Now => require_checks(request, cluster, evidence, &checks, passes)?,
     }
     Ok(())
@@ -187,7 +189,7 @@ fn prepare_host(host: &mut Host) {
 }
 
 /// Puts the pass that gives all peer certificates the name before the others, which are planned again after it.
-fn plan_names_first(cluster: &Cluster<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+fn plan_names_first(cluster: &Cluster<'_>, evidence: &Evidence, passes: &mut Vec<Pass>) -> Result<(), Halt> {
     let inventory = Arc::new(build_inventory_as_deployed(cluster));
     let mut naming = Pass::new(Step::PeerNames, Playbook::built_in("certs-in-place")?, &inventory);
     naming.edit_hosts(prepare_host);
@@ -195,10 +197,7 @@ fn plan_names_first(cluster: &Cluster<'_>, passes: &mut Vec<Pass>) -> Result<(),
     // The deploy may be the remedy for whatever keeps the present files from being staged again.
     naming.consequence_of_failure =
         Some("the members get their new peer certificates with the other changes".to_owned());
-    // A deploy that is refused must not have changed anything.
-    let checks = passes.iter().find(|pass| pass.applies_inventory()).map(plan_checks_of).transpose()?;
-    passes.splice(..0, checks.into_iter().chain([naming]));
-    Ok(())
+    put_before_deploy(cluster, evidence, naming, passes)
 }
 
 /// Has the passes give the members their checks, with the restarts of any other change. If the deploy has run, adds a pass for that.

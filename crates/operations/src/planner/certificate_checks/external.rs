@@ -1,7 +1,7 @@
 //! The peer port of members whose certificates etcd-ha does not issue, and whose names it therefore cannot choose.
 
+use super::{find_fixed_peer_name, put_before_deploy};
 use crate::planner::certificates::build_inventory_as_deployed;
-use crate::planner::deploy::peer_addresses::plan_checks_of;
 use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::pass::{Pass, Step};
 use crate::playbook::Playbook;
@@ -10,7 +10,7 @@ use diagnosis::refusal::CertificateObstacle;
 use model::cluster::Cluster;
 use model::cluster::certificate_checks::{choose_checks, find_required_peer_name, read_external_peer_name};
 use model::desired::certificate_checks::PEER_NAME_OPTIONS;
-use model::host::HostFacts;
+use model::host::{HostFacts, HostLayout};
 use model::inventory::{CertificateChecks, CheckGoal, Host, PeerScheme};
 use std::sync::Arc;
 
@@ -53,18 +53,18 @@ fn admits_clients_as_peers(host: &Host, facts: &HostFacts) -> bool {
     }
 }
 
-/// Refuses a pass that gives a member a certificate from elsewhere that the others would refuse for its name.
+/// Refuses a pass that gives a member a certificate, from elsewhere or from its host, that the others would refuse for its name.
 pub(super) fn refuse_peers_without_name(cluster: &Cluster<'_>, passes: &[Pass]) -> Result<(), Halt> {
     let Some(required) = find_required_peer_name(cluster) else { return Ok(()) };
     for pass in passes.iter().filter(|pass| pass.playbook.stages_config() && pass.scope.restore.is_none()) {
         for (host, facts) in cluster.observed() {
-            let Some(entry) = pass.find_planned_host(host).filter(|entry| entry.kept_certificates.is_none()) else {
-                continue;
-            };
-            let Some(files) = &entry.tls.files else { continue };
+            let Some(entry) = pass.find_planned_host(host) else { continue };
             let has_peers = pass.scope.inventory.hosts.len() > 1;
-            if has_peers && read_external_peer_name(facts).is_some_and(|name| name != required) {
-                let path = files.peer_cert.clone();
+            if has_peers && find_fixed_peer_name(entry, facts).is_some_and(|name| name != required) {
+                let path = match &entry.tls.files {
+                    Some(files) => files.peer_cert.clone(),
+                    None => HostLayout::of(entry).certificate("peer.pem"),
+                };
                 return Err(refused(CertificateObstacle::PeerLacksName {
                     host: host.name.clone(),
                     path,
@@ -98,7 +98,6 @@ pub(super) fn lift_peer_name(
     });
     lifting.outage = request.take_over == TakeOver::WithOutage && inventory.hosts.len() == 2;
     lifting.decides_again = true;
-    let checks = passes.iter().find(|pass| pass.applies_inventory()).map(plan_checks_of).transpose()?;
-    passes.splice(..0, checks.into_iter().chain([lifting]));
+    put_before_deploy(cluster, evidence, lifting, passes)?;
     Ok(true)
 }

@@ -78,7 +78,8 @@ pub(super) fn plan_pki_change_or_rollout(
     change: ChangePki,
 ) -> Result<Pass, Halt> {
     let is_folder_changed = evidence.has_changed_pki(&change);
-    let revokes_in_place = matches!(change, ChangePki::Revoke(_)) && do_all_members_read_list(cluster);
+    let revokes_in_place =
+        matches!(change, ChangePki::Revoke(_) | ChangePki::RevokeMembers(_)) && do_all_members_read_list(cluster);
     if is_folder_changed {
         let mut pass = plan_rollout(cluster, evidence, rollout)?;
         if revokes_in_place {

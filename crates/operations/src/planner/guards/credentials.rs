@@ -27,13 +27,16 @@ pub(crate) fn needs_unobtainable_certificates(cluster: &Cluster<'_>, host: &Host
     is_pki_folder_lost_or_outdated && !has_usable_certificates(cluster, host)
 }
 
-/// Whether the host's active configuration has a CA file and unexpired certificates. False if the host was not inspected.
+/// Whether the host's active configuration has a CA file and valid certificates. False if the host was not inspected.
 fn has_usable_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     let Fact::Known(facts) = cluster.node(host).facts() else { return false };
     let Some(active_config) = facts.generation() else { return false };
     let has_ca_file = active_config.sha256("ssl/ca.pem").is_some();
     let now = cluster.local.begun;
-    has_ca_file && CertificateFile::active(host, facts).is_some() && !have_expired(facts, now)
+    let serial = facts.tls.certificates.get("peer").and_then(|text| pki::details(text, now)).map(|peer| peer.serial);
+    let is_revoked =
+        serial.is_some_and(|serial| cluster.observed().any(|(_, other)| other.tls.revoked.contains(&serial)));
+    has_ca_file && CertificateFile::active(host, facts).is_some() && !have_expired(facts, now) && !is_revoked
 }
 
 /// Returns what is in the PKI folder on this machine. If the observation lacks that, the run has to observe again first.

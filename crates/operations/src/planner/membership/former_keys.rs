@@ -11,7 +11,7 @@ use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
 use crate::tasks::{ChangePki, HostTaskKind};
 use model::cluster::Cluster;
-use model::cluster::former_members::list_working_keys;
+use model::cluster::former_members::{choose_command_to_revoke, list_working_keys};
 use model::inventory::Host;
 use std::collections::BTreeSet;
 use std::slice;
@@ -102,7 +102,7 @@ fn plan_revocation(
     for (name, keys) in list_working_keys(cluster) {
         if keys.has_unknown {
             remarks.push(Remark::Warning(format!(
-                "no record has the certificates of `{name}`, so its keys work until `etcd-ha certs rotate-ca -i {file}` has finished"
+                "`{name}` may have certificates that no record knows, so its keys work until `etcd-ha certs rotate-ca -i {file}` has finished"
             )));
         }
         if !keys.serials.is_empty() {
@@ -116,7 +116,11 @@ fn plan_revocation(
     if names.is_empty() {
         return Ok(());
     }
-    let commands: Vec<String> = names.iter().map(|name| format!("`etcd-ha certs revoke -i {file} {name}`")).collect();
+    let mut commands = Vec::new();
+    for name in &names {
+        let (subcommand, argument) = choose_command_to_revoke(cluster, name);
+        commands.push(format!("`{}`", format!("etcd-ha {subcommand} -i {file} {argument}").trim_end()));
+    }
     let names = Vec::from_iter(names);
     let consequence = format!("the keys of {} work until {}", names.join(", "), commands.join(" and "));
     if let Some(obstacle) = find_obstacle_to_revocation(request, cluster, evidence, &names)? {
@@ -124,12 +128,15 @@ fn plan_revocation(
         return Ok(());
     }
     let inventory = Arc::new(build_inventory_as_deployed(cluster));
-    let signing = plan_pki_folder_change(&inventory, ChangePki::RevokeMembers(names));
+    let revocation_in_folder = plan_pki_folder_change(&inventory, ChangePki::RevokeMembers(names));
     let mut rollout = Pass::new(Step::Certificates, Playbook::built_in("certs-in-place")?, &inventory);
     let members = cluster.observed().filter(|(host, facts)| facts.has_wal() && inventory.host(&host.name).is_some());
     rollout.limit = members.map(|(host, _)| host.name.clone()).collect();
-    for pass in [signing, rollout] {
-        passes.push(Pass { decides_again: false, consequence_of_failure: Some(consequence.clone()), ..pass });
+    for mut pass in [revocation_in_folder, rollout] {
+        // The rollout is the same whatever was revoked, so the planner need not be called between the two.
+        pass.decides_again = false;
+        pass.consequence_of_failure = Some(consequence.clone());
+        passes.push(pass);
     }
     Ok(())
 }

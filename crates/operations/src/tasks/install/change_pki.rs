@@ -64,7 +64,9 @@ impl ChangePki {
                 let is_reissued = is_client_of_etcd_ha(inventory, name);
                 members.record.note_serials_of(name, settings)?;
                 let is_no_client = matches!(pki::require_known(settings, name), Err(PkiError::NothingToRevoke { .. }));
-                if is_no_client && members.record.has_leaving_member(&name.to_string()) {
+                let host_name = name.to_string();
+                let has_left = members.record.has_leaving_member(&host_name) && inventory.host(&host_name).is_none();
+                if is_no_client && has_left {
                     return Ok(());
                 }
                 pki::revoke(settings, name, is_reissued, passphrase, now)?;
