@@ -50,7 +50,11 @@ fn tls(section: &mut At<Node>) {
         section.value = Node::Map(both.into());
     }
     each(section, |key, value| {
-        let (on, off) = if key == "clientcertificates" { ("identify", "ignore") } else { ("https", "http") };
+        let (on, off) = match key {
+            "clients" | "peers" => ("https", "http"),
+            "clientcertificates" => ("identify", "ignore"),
+            _ => return,
+        };
         if let Some(is_on) = boolean(value.value.text()) {
             change(value, |_| if is_on { on } else { off }.to_owned());
         }

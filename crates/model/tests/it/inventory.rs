@@ -260,6 +260,7 @@ fn spellings_with_one_meaning_are_accepted() {
             "backup: { targets: [{ to: 's3://b' }, { to: /a }, { to: 'ssh://u@h/srv' }] }",
         ),
         ("etcd: { metrics: 9100 }", "etcd: { metrics: { port: 9100 } }"),
+        ("tls: { peers: on, accept-open-peer-port: yes }", "tls: { accept_open_peer_port: true }"),
         ("etcd: { metrics: yes }", "etcd: { metrics: { scheme: HTTPS } }"),
         ("etcd: { metrics: false }", ""),
         (&digests, &plain_digests),
