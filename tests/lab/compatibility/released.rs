@@ -1,7 +1,7 @@
 //! Clusters that the released programs have deployed. `make compat` builds those programs, and runs these tests.
 
 use crate::layout1;
-use crate::members::Members;
+use crate::members::{Members, node};
 use crate::peer_port::{answers, assert_peer_ports_are_closed, command_of_strict_status, files_of_client};
 use crate::site::{Inventory, Ran, Site, shell};
 use crate::upgrades::newest_releases;
@@ -121,6 +121,17 @@ fn with_open_peer_ports(site: Site, hosts: usize) -> Site {
     site
 }
 
+/// The three members, asked with the admin's certificate. Their own certificates have no rights.
+fn members_as_admin(site: &Site) -> Members<'_> {
+    for file in ["admin.pem", "admin-key.pem"] {
+        let text = std::fs::read_to_string(site.path("lab.pki").join(file)).unwrap();
+        for host in 1..=3 {
+            site.lab.read(&node(host), &format!("cat >/root/{file} <<'END'\n{text}END\n"));
+        }
+    }
+    Members { flags: "--cert /root/admin.pem --key /root/admin-key.pem", ..Members::of(site, 3) }
+}
+
 fn write_with_users(site: &Site, hosts: usize, settings: &str) {
     let sections = "auth: { enabled: true }\nclients: { app: { write: [/app/] } }\n".to_owned();
     site.write(&Inventory { sections, settings: settings.to_owned(), ..site.inventory(1..=hosts) });
@@ -128,7 +139,7 @@ fn write_with_users(site: &Site, hosts: usize, settings: &str) {
 
 pub fn one_deploy_closes_the_peer_ports_of_fca9e81e() {
     let site = with_open_peer_ports(Site::up(4).with_release(), 3);
-    let members = Members::of(&site, 3);
+    let members = members_as_admin(&site);
     let app = files_of_client(&site, "app");
     run_released(&site, "fca9e81e", "certs issue --name gone");
     run_released(&site, "fca9e81e", "certs revoke gone");
@@ -167,7 +178,7 @@ pub fn one_deploy_closes_the_peer_ports_of_fca9e81e() {
 
 pub fn a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy() {
     let site = with_open_peer_ports(Site::up(3).with_release(), 3);
-    let members = Members::of(&site, 3);
+    let members = members_as_admin(&site);
     write_with_users(&site, 3, "heartbeat-interval: 110");
     run_released(&site, "fca9e81e", "deploy");
     let writer = members.writer("killed");
@@ -180,7 +191,9 @@ pub fn a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy() {
     // One member still admits clients, and has files from before the name.
     let rollback = site.run("rollback");
     assert!(matches!(rollback.code, Some(0 | 4)), "{}", rollback.report());
+    writer.stop();
     members.assert_healthy();
+    let writer = members.writer("finished");
     site.run("deploy").exits(0).is_healthy(3);
     writer.stop();
     assert_peer_ports_are_closed(&site, &[1, 2, 3], &files_of_client(&site, "app"));
@@ -191,9 +204,9 @@ pub fn a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy() {
 
 pub fn small_clusters_of_fca9e81e_wait_for_an_outage() {
     let site = with_open_peer_ports(Site::up(2).with_release(), 2);
-    let pids = site.pids();
+    let pids = [site.pid(1), site.pid(2)];
     site.run("deploy").exits(0).is_unchanged(2).says(&["--allow-outage"]);
-    assert_eq!(site.pids(), pids);
+    assert_eq!([site.pid(1), site.pid(2)], pids);
     site.run_printed_line(&command_of_strict_status(&site, "deploy")).exits(0);
     assert_peer_ports_are_closed(&site, &[1, 2], &files_of_client(&site, "app"));
     site.run("status --strict").exits(0);

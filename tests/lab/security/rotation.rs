@@ -204,7 +204,8 @@ pub fn a_revoked_client_stays_out() {
     site.lab.read("node01", "systemctl stop watch 2>/dev/null || :");
     shell(&site.path("lab.pki"), "openssl crl -inform DER -in crl.der -CAfile ca.pem -noout 2>&1 | grep 'verify OK'");
 
-    site.run("rollback").exits(4).says(&["which a rollback does not undo"]);
+    site.run("rollback").exits(0);
+    app.assert_is_refused();
     shell(&site.path(""), "mv lab.pki own.pki; mv stale.pki lab.pki");
     site.run("deploy").exits(0).says(&["revocations from another copy"]);
     app.assert_is_refused();
@@ -219,6 +220,15 @@ pub fn a_revoked_client_stays_out() {
     site.run("certs issue --name app").exits(0);
     Client::with_files_of(&site, "app", "again").assert_is_served();
     site.run("deploy").exits(0).is_unchanged(3);
+
+    // A rollback returns to settings from before a revocation, but not to the list of that time.
+    let settings = "heartbeat-interval: 120".to_owned();
+    site.write(&Inventory { version: "3.4.23".to_owned(), settings, ..site.inventory(1..=3) });
+    site.run("deploy").exits(0);
+    site.run("certs revoke other").exits(0);
+    site.run("rollback").exits(0).is_healthy(3);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+    other.assert_is_refused();
 }
 
 pub fn a_lost_folder_is_replaced_and_the_backups_stay() {
