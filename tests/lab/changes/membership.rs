@@ -221,7 +221,7 @@ pub fn members_get_other_addresses() {
     site.lab.read("node03", &format!("{DEVICE}; ip addr add {}/24 dev \"$dev\"", new(3)));
     write_addresses(&site, &[2, 3], "");
     let writer = members.writer("moved");
-    site.run("deploy").exits(0).is_healthy(3).says(&["node03  moved, "]);
+    site.run("deploy").exits(0).is_healthy(3).says(&["node03 move_member: changed", "moved, updated"]);
     writer.stop();
     site.run("deploy").exits(0).is_unchanged(3);
     let list = site.run_with("etcdctl -i lab.yaml member list").stdout;
