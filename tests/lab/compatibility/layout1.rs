@@ -75,7 +75,6 @@ pub fn read_and_move(site: &Site) {
     let ran = site.run("deploy").exits(0).is_healthy(3);
     assert_eq!(ran.stderr.matches(" restart: changed").count(), 3, "{}", ran.report());
     assert_restarted_one_by_one(&members, &pids);
-    site.run("deploy").exits(0).is_unchanged(3);
     for host in 1..=3 {
         assert_old_unit(site, host, false);
         assert_eq!(
@@ -89,7 +88,10 @@ pub fn read_and_move(site: &Site) {
     // The old unit and its files still work after a boot.
     site.lab.run(&["reboot", "node01"]);
     site.wait_until_healthy();
+    site.run("deploy").exits(0).is_healthy(3).says(&["the port for peers admits clients"]);
     site.run("deploy").exits(0).is_healthy(3);
+    members.assert_variable("ETCD_PEER_CERT_ALLOWED_CN", Some("etcd-ha:peer"));
+    site.run("deploy").exits(0).is_unchanged(3);
     writer.stop();
     assert_eq!(members.etcdctl(2, "get old --print-value-only"), "kept");
 }
