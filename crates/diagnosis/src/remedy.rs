@@ -41,7 +41,7 @@ pub enum Fix {
     FreeSpace,
     /// Restarts a member that serves, which writes its name and client URLs into the member list again.
     Republish,
-    /// Restarts members that serve, so it needs all others.
+    /// May restart members that serve, so it needs all others.
     Revoke,
 }
 
@@ -79,7 +79,7 @@ impl Fix {
             Self::RollBack => "roll that change back",
             Self::RestoreFiles => "write the member's files again",
             Self::Restart => "restart the member",
-            Self::Revoke => "restart the member with the revocation list",
+            Self::Revoke => "give the member the revocation list",
             Self::Wait => "wait for the member",
             Self::CancelJoin => "take the member off the member list",
             Self::Remove => {

@@ -54,6 +54,13 @@ pub fn one_repair_undoes_what_others_did_to_the_files() {
     assert_repaired();
     assert_eq!(site.lab.read("node01", "stat -c %a /etc/etcd /etc/etcd/notes"), "755\n700");
 
+    // etcd reads the revocation list at each handshake.
+    on_hosts(&site, &[2], "rm /etc/etcd/active/ssl/crl.der");
+    site.run("explain").exits(3).says(&["revocation list", "etcd-ha repair"]);
+    assert_repaired();
+    on_hosts(&site, &[1, 2, 3], "echo junk >/etc/etcd/active/ssl/crl.der");
+    assert_repaired();
+
     add_member_again(&members, &site, &format!("https://{}:2380", site.lab.address(9)));
     site.run("explain").exits(3).says(&["etcd-ha repair"]).never_says(&["only once they serve"]);
     assert_repaired();

@@ -18,6 +18,7 @@ use model::cluster::HostNode;
 use model::cluster::health::{HealthIssue, MemberHealth};
 use model::desired::have_expired;
 use model::host::{HostFacts, Installation, Manifest, RetiredBy};
+use model::inventory::CertificateChecks;
 
 /// The step for a member that runs and does not serve, if no rule knows why.
 pub(super) const CAUSE_UNKNOWN: &str =
@@ -75,6 +76,10 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     if node.member()?.serves() {
         return diagnose_open_files(node).map(|finding| Finding { severity: Severity::Notice, ..finding });
     }
+    if has_lost_revocation_list(facts) {
+        let evidence = "its revocation list is missing or damaged, so etcd refuses all new connections";
+        return Some(restore_files(Cause::FilesMissing).because([evidence.to_owned()]));
+    }
     Some(match node.member()?.issue.as_ref()? {
         HealthIssue::Alarm(_) => return None,
         HealthIssue::Unreachable(CallError::Tls(error)) => {
@@ -105,6 +110,12 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
             finding.run([Fix::Wait]).if_fix_fails(CAUSE_UNKNOWN)
         }
     })
+}
+
+/// Whether the member's options name our revocation list, and the host has none that can be read.
+fn has_lost_revocation_list(facts: &HostFacts) -> bool {
+    let reads_list = CertificateChecks::on_host(facts).is_some_and(|checks| checks.revocation_list);
+    reads_list && facts.tls.revocation_list.is_empty()
 }
 
 /// Adds a manual step if the member's process does not answer in time. A process that hangs in its start looks like one that
