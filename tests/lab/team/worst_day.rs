@@ -115,7 +115,9 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     for line in forgetting {
         second.run(&format!("{} --yes", line.split_once("etcd-ha ").unwrap().1)).exits(0);
     }
-    second.run("explain").never_says(&["former"]);
+    // The lost hosts still have keys of this CA.
+    let findings = second.run("explain").never_says(&["--forget", "former1, former2"]);
+    findings.says(&["`former1` has left the cluster, but its keys still work", "certs rotate-ca"]);
 
     // A certificate without a user fails its test, and a client of the gateway is tested with its password.
     let run_printed_test = |words: &str, line: &str| {
