@@ -2,6 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::mishaps::expire_certificates;
+use crate::peer_port::copy_keys;
 use crate::site::{Inventory, Ran, Site, shell};
 use crate::waiting::eventually;
 use serde_json::Value;
@@ -57,7 +58,9 @@ impl<'a> Client<'a> {
         let own = (copy("cert"), copy("key"));
         for (host, port) in HOSTS.into_iter().flat_map(|host| [(host, 2379), (host, 2380)]) {
             let ask = |pair| members.tls(host, port, pair, "GET /version HTTP/1.0\r\n\r\n");
-            assert!(port == 2380 || ask(members.admin()).contains("etcdserver"), "{host} does not answer the admin");
+            let admitted =
+                if port == 2380 { Some(copy_keys(self.site, host, "peer", "control")) } else { members.admin() };
+            assert!(ask(admitted).contains("etcdserver"), "{host}:{port} answers no one");
             assert!(!ask(Some(own.clone())).contains("etcdserver"), "{host}:{port} answers {}", self.folder);
         }
     }
