@@ -15,10 +15,10 @@ use common::text::whole_seconds;
 use etcd::api::CallError;
 use etcd::signature::known;
 use model::cluster::HostNode;
+use model::cluster::certificate_checks::reads_revocation_list;
 use model::cluster::health::{HealthIssue, MemberHealth};
 use model::desired::have_expired;
 use model::host::{HostFacts, Installation, Manifest, RetiredBy};
-use model::inventory::CertificateChecks;
 
 /// The step for a member that runs and does not serve, if no rule knows why.
 pub(super) const CAUSE_UNKNOWN: &str =
@@ -114,8 +114,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
 
 /// Whether the member's options name our revocation list, and the host has none that can be read.
 fn has_lost_revocation_list(facts: &HostFacts) -> bool {
-    let reads_list = CertificateChecks::on_host(facts).is_some_and(|checks| checks.revocation_list);
-    reads_list && facts.tls.revocation_list.is_empty()
+    reads_revocation_list(facts) && facts.tls.revocation_list.is_empty()
 }
 
 /// Adds a manual step if the member's process does not answer in time. A process that hangs in its start looks like one that

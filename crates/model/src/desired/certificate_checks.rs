@@ -45,9 +45,8 @@ impl CertificateChecks {
     /// Those that a member of a new cluster gets, as far as `pki` has what they need.
     #[must_use]
     pub fn of_new_cluster(inventory: &Inventory, host: &Host, pki: &Pki) -> Self {
-        let issues_all_certificates = inventory.hosts.iter().all(|host| host.tls.is_issued());
         let mut checks = Self { revocation_list: host.tls.is_issued() && pki.has_list(), peer_name: None };
-        if issues_all_certificates && pki.do_all_peers_have_name() {
+        if inventory.issues_all_certificates() && pki.do_all_peers_have_name() {
             checks.peer_name = Some(PEER_NAME.to_owned());
         }
         checks.fitted_to(host)

@@ -175,6 +175,12 @@ impl Inventory {
         self.hosts.iter().any(Host::is_pod)
     }
 
+    /// Whether etcd-ha issues the certificates of all members.
+    #[must_use]
+    pub fn issues_all_certificates(&self) -> bool {
+        self.hosts.iter().all(|host| host.tls.is_issued())
+    }
+
     /// Whether the cluster was set up with certificates from elsewhere for all hosts, such as those of a company's CA.
     #[must_use]
     pub fn orders_certificates(&self) -> bool {

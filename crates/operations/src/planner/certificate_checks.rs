@@ -125,8 +125,8 @@ fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass) {
 
 /// Whether a host without files gets these checks, even if its entry names none.
 fn is_default_for_new_members(cluster: &Cluster<'_>, checks: &CertificateChecks) -> bool {
-    let issues_all_certificates = cluster.inventory.hosts.iter().all(|host| host.tls.is_issued());
-    issues_all_certificates && checks.revocation_list && checks.peer_name.as_deref() == Some(pki::PEER_NAME)
+    let requires_our_name = checks.peer_name.as_deref() == Some(pki::PEER_NAME);
+    cluster.inventory.issues_all_certificates() && checks.revocation_list && requires_our_name
 }
 
 /// The common name of the peer certificate that a pass gives the host, unless etcd-ha issues that certificate and chooses the name.

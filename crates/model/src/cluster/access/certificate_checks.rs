@@ -34,6 +34,12 @@ pub fn read_external_peer_name(facts: &HostFacts) -> Option<String> {
     Some(Profile::of(&facts.tls.sources.get("peer.pem")?.certificates)?.common_name)
 }
 
+/// Whether the member's options name etcd-ha's revocation list, so that a revocation needs no restart.
+#[must_use]
+pub fn reads_revocation_list(facts: &HostFacts) -> bool {
+    CertificateChecks::on_host(facts).is_some_and(|checks| checks.revocation_list)
+}
+
 /// The name that any member requires of its peers. A name of certificates from elsewhere counts only if all members have it.
 #[must_use]
 pub fn find_required_peer_name(cluster: &Cluster<'_>) -> Option<String> {
@@ -49,7 +55,7 @@ pub fn find_required_peer_name(cluster: &Cluster<'_>) -> Option<String> {
 /// The checks that all members should make, before [`CertificateChecks::fitted_to`] a host.
 #[must_use]
 pub fn choose_checks(cluster: &Cluster<'_>) -> CertificateChecks {
-    let issues_all_certificates = cluster.inventory.hosts.iter().all(|host| host.tls.is_issued());
+    let issues_all_certificates = cluster.inventory.issues_all_certificates();
     let peer_name = if !issues_all_certificates && cluster.inventory.accepts_open_peer_port {
         None
     } else if let Some(name) = find_required_peer_name(cluster) {
@@ -67,8 +73,7 @@ pub fn choose_checks(cluster: &Cluster<'_>) -> CertificateChecks {
 /// Fits the checks of the cluster to one member. With certificates from elsewhere, it gets no revocation list before a revocation.
 #[must_use]
 pub fn fit_checks_to_member(checks: &CertificateChecks, host: &Host, facts: &HostFacts) -> CertificateChecks {
-    let has_list = CertificateChecks::on_host(facts).is_some_and(|present| present.revocation_list);
-    let revocation_list = has_list || (checks.revocation_list && host.tls.is_issued());
+    let revocation_list = reads_revocation_list(facts) || (checks.revocation_list && host.tls.is_issued());
     CertificateChecks { revocation_list, peer_name: checks.peer_name.clone() }.fitted_to(host)
 }
 

@@ -15,10 +15,11 @@ use crate::tasks::ChangePki;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::expired_certificates_hide_quorum;
+use model::cluster::certificate_checks::reads_revocation_list;
 use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::sha256;
 use model::host::{HostFacts, Installation};
-use model::inventory::{CertificateChecks, Inventory};
+use model::inventory::Inventory;
 use std::sync::Arc;
 
 /// Which members get new certificate files, and what the user allows for that.
@@ -102,11 +103,7 @@ pub(super) fn plan_pki_change_or_rollout(
 
 /// Whether each observed member reads a revocation list, so that a revocation needs no restart.
 pub(crate) fn do_all_members_read_list(cluster: &Cluster<'_>) -> bool {
-    list_members_with_data(cluster).into_iter().all(reads_list)
-}
-
-fn reads_list(facts: &HostFacts) -> bool {
-    CertificateChecks::on_host(facts).is_some_and(|checks| checks.revocation_list)
+    list_members_with_data(cluster).into_iter().all(reads_revocation_list)
 }
 
 /// Limits the rollout of a revocation to the hosts that answer. If any does not, the pass ends as unhealthy, and names that host.
@@ -187,7 +184,7 @@ fn drop_inapplicable_tasks(mut playbook: Playbook, members: &[&HostFacts], rollo
 fn needs_restart_for_rollout(facts: &HostFacts, pki_folder: &LocalPki) -> bool {
     let keeps_external_ca = !pki_folder.is_rotating && !facts.tls.sources.is_empty();
     let gets_other_ca = !keeps_external_ca && facts.trusted_ca() != Some(&sha256(&pki_folder.ca));
-    let gets_first_list = !pki_folder.revoked.is_empty() && !reads_list(facts);
+    let gets_first_list = !pki_folder.revoked.is_empty() && !reads_revocation_list(facts);
     let runs_outdated_files = facts.unit.runs() && !facts.runs_active();
     gets_other_ca || gets_first_list || runs_outdated_files
 }

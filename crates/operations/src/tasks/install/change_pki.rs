@@ -7,6 +7,7 @@ use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::{Fleet, TaskError, renew_adopted_certificates};
+use model::cluster::certificate_checks::reads_revocation_list;
 use model::cluster::former_members::list_working_keys;
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
@@ -154,7 +155,7 @@ impl ControllerTask for ChangePki {
             require_unfrozen(cluster, &self.summary())?;
         }
         if let Self::Revoke(_) = self
-            && cluster.observed().any(|(_, facts)| facts.has_wal() && facts.tls.revocation_list.is_empty())
+            && cluster.observed().any(|(_, facts)| facts.has_wal() && !reads_revocation_list(facts))
         {
             return Ok(Decision::one(Change::Harmless, format!("{}; each member restarts once", self.summary())));
         }
