@@ -22,7 +22,7 @@ impl AllKeys {
         if self.all_keys || inventory.users.auth_enabled.is_some() {
             return Ok(());
         }
-        // Somebody may have turned authentication on by hand.
+        // Authentication may have been turned on by hand.
         let answer =
             connecting
                 .query

@@ -72,7 +72,7 @@ impl Stage {
         watch
     }
 
-    /// Writes a new value, and checks that none of the watches gets it. A watch that is let in again has it at once.
+    /// Writes a new value, and checks that none of the watches gets it. A watch that is admitted again has it at once.
     #[track_caller]
     fn assert_ended(&self, key: &str, watches: &[Watch]) {
         assert!(self.may("admin", &format!("put {key} a-secret")));

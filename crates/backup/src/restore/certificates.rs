@@ -18,7 +18,7 @@ const OMITTED_REVOCATIONS: &str = "an earlier release has left the revocation li
     work again unless the PKI folder has the current `crl.der`; `etcd-ha certs rotate-ca` locks them out";
 
 /// The kinds of lines that a restore does not take from a backup's record. They describe the former hosts, or could lift a refusal or
-/// start a revocation, and whoever can write to a backup target can change a manifest.
+/// start a revocation, and anyone who can write to a backup target can change a manifest.
 const LINES_OF_FORMER_HOSTS: [&str; 8] =
     ["leaving", "expires", "endpoints", "begun", "finished", "aborted", "since", "lost"];
 
@@ -61,7 +61,7 @@ pub async fn take_certificates_from_backups(
     }
     for manifest in &manifests {
         controller.remember_revocation_list(None, &manifest.revocation_list()).await;
-        // The snapshot from before a change is the way back from that change, so its CA refuses nothing.
+        // The snapshot from before a change is needed to roll that change back, so its CA refuses nothing.
         if !manifest.is_of_run() {
             found.has_later_ca |= is_pki_older_than_backup(inventory, controller, credentials, manifest).await;
         }

@@ -81,7 +81,7 @@ pub enum ConnectionObstacle {
     RestartOutsideLimit { host: String },
     #[error("the right is taken, but open watches on {} may still have it", .hosts.join(", "))]
     WatchesStayOpen { hosts: Vec<String>, file: String },
-    #[error("the rights in `clients` limit nobody without authentication, and the inventory lacks `auth.enabled`")]
+    #[error("the rights in `clients` limit no client without authentication, and the inventory lacks `auth.enabled`")]
     RightsUnenforced { edit: AuthEdit },
     #[error("`clients` lacks entries that were deployed, and their users would keep all rights: {}", quote_users(.clients))]
     ClientsDropped { clients: Vec<DroppedClient>, further_edit: Option<AuthEdit> },

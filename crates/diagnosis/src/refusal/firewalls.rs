@@ -6,12 +6,12 @@ use crate::cause::Cause;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FirewallObstacle {
-    #[error("`client_networks` limits nobody on `{host}`, where neither firewalld nor ufw is on")]
+    #[error("`client_networks` limits no client on `{host}`, where neither firewalld nor ufw is on")]
     NoFirewall { host: String },
-    #[error("`client_networks` limits nobody on `{host}` after a reboot, since {program} does not start then")]
+    #[error("`client_networks` limits no client on `{host}` after a reboot, since {program} does not start then")]
     OffAfterBoot { host: String, program: &'static str },
     #[error(
-        "`client_networks` limits nobody on `{host}`, where a setting of yours opens port {port} for all ({setting})"
+        "`client_networks` limits no client on `{host}`, where a setting of yours opens port {port} for all ({setting})"
     )]
     OpenForAll { host: String, port: u16, setting: String },
 }

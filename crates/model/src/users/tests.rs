@@ -199,10 +199,10 @@ fn the_printed_lines_remove_each_user_whose_entry_is_lost() {
         assert_eq!(list_lines(written, None, &records), from_records, "{deployed}");
         assert_eq!(list_lines(written, Some(&table), &BTreeMap::new()), from_markers, "{deployed}");
 
-        let mended = format!("{written}, {from_records}");
-        let mended = mended.trim_matches([',', ' ']);
-        assert_eq!(list_lines(mended, Some(&table), &records), "", "{mended}");
-        assert_eq!(list_lines(written, Some(&plan_for(&table, mended).table), &records), "", "{mended}");
+        let corrected = format!("{written}, {from_records}");
+        let corrected = corrected.trim_matches([',', ' ']);
+        assert_eq!(list_lines(corrected, Some(&table), &records), "", "{corrected}");
+        assert_eq!(list_lines(written, Some(&plan_for(&table, corrected).table), &records), "", "{corrected}");
     }
 }
 

@@ -35,7 +35,7 @@ fn refusal(request: &Request, scene: &Scene, rules: &str) -> String {
 
 #[test]
 fn a_deploy_limits_the_clients_or_is_refused() {
-    const NO_FIREWALL: &str = "limits nobody on `node01`, where neither firewalld nor ufw is on";
+    const NO_FIREWALL: &str = "limits no client on `node01`, where neither firewalld nor ufw is on";
     let list = || limited().inventory.client_networks;
     let mut list_on_hosts = without_firewall_on_first_host(None)
         .facts_of_all(|facts| facts.firewall.open.extend(OpenPort::from_record("2379/10.20.0.0/16")));
@@ -65,7 +65,7 @@ fn a_deploy_limits_the_clients_or_is_refused() {
 fn only_the_requests_that_apply_the_inventory_are_refused() {
     let scene = without_firewall_on_first_host(limited().inventory.client_networks);
     let playbook = |name| Intent::Playbook(Playbook::built_in(name).unwrap());
-    assert!(said(&scene, playbook("deploy")).contains("limits nobody"));
+    assert!(said(&scene, playbook("deploy")).contains("limits no client"));
     for intent in [
         playbook("restart"),
         Intent::Repair,
@@ -76,6 +76,6 @@ fn only_the_requests_that_apply_the_inventory_are_refused() {
         Intent::Stop,
     ] {
         let result = said(&scene, intent);
-        assert!(!result.contains("limits nobody"), "{result}");
+        assert!(!result.contains("limits no client"), "{result}");
     }
 }
