@@ -176,6 +176,28 @@ pub fn one_deploy_closes_the_peer_ports_of_fca9e81e() {
     Ran::new("certs renew", &output, Duration::ZERO).exits(4).says(&["format 3", "use a newer etcd-ha"]);
 }
 
+pub fn a_pki_folder_of_fca9e81e_restores_without_its_passphrase() {
+    let site = with_open_peer_ports(Site::up(3).with_release(), 3);
+    let app = files_of_client(&site, "app");
+    shell(&site.path(""), "cp -a lab.pki old");
+    site.run("deploy").exits(0);
+    members_as_admin(&site).etcdctl(1, "put key kept");
+    site.run("backup").exits(0);
+    shell(
+        &site.path(""),
+        "mv lab.pki current; mv old lab.pki
+        openssl pkcs8 -topk8 -in current/ca-key.pem -out lab.pki/ca-key.pem -passout pass:secret",
+    );
+    site.lab
+        .read("node03", "systemctl disable --now etcd; rm -r /etc/etcd /var/lib/etcd /etc/systemd/system/etcd.service");
+
+    site.run("restore latest --yes-restore lab").exits(0).says(&["the port for peers admits clients"]);
+    assert_eq!(members_as_admin(&site).etcdctl(3, "get key --print-value-only"), "kept");
+    shell(&site.path(""), "rm -r lab.pki; mv current lab.pki");
+    site.run_printed_line(&command_of_strict_status(&site, "deploy")).exits(0);
+    assert_peer_ports_are_closed(&site, &[1, 2, 3], &app);
+}
+
 pub fn a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy() {
     let site = with_open_peer_ports(Site::up(3).with_release(), 3);
     let members = members_as_admin(&site);

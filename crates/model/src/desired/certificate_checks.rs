@@ -87,6 +87,11 @@ pub fn choose_peer_name(inventory: &Inventory, held: &[&HeldCertificates]) -> Pe
     let of_settings: Vec<&String> =
         inventory.hosts.iter().filter_map(|host| host.settings.get(ALLOWED_PEER_NAMES)).collect();
     let of_members: Vec<&String> = held.iter().filter_map(|held| held.allowed_peer_names.as_ref()).collect();
+    let drops_name = |host: &Host| matches!(host.check_goal, CheckGoal::Exactly(_));
+    let do_members_admit_our_name = of_members.iter().all(|allowed| admits_name(allowed, PEER_NAME));
+    if of_settings.is_empty() && do_members_admit_our_name && inventory.hosts.iter().all(drops_name) {
+        return PeerName::Preferred;
+    }
     if of_settings.iter().chain(&of_members).any(|allowed| admits_name(allowed, PEER_NAME)) {
         return PeerName::Required(PEER_NAME.to_owned());
     }

@@ -9,7 +9,7 @@ use self::additions::add_missing_checks;
 use self::external::{lift_peer_name, refuse_open_peer_port, refuse_peers_without_name};
 use super::deploy::peer_addresses::plan_checks_of;
 use super::evidence::{Evidence, Halt};
-use super::guards::credentials::ask_for_pki_folder;
+use super::guards::credentials::{ask_for_pki_folder, find_obstacle_to_signing};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::request::{Intent, Request};
@@ -20,6 +20,9 @@ use model::cluster::certificate_checks::{
 };
 use model::host::{FOUND, HostFacts, LAYOUT1_MARK};
 use model::inventory::{CertificateChecks, CheckGoal, Host};
+
+const RESTORE_OPENS_PEER_PORT: &str = "this machine cannot give all members a peer certificate with the required name, so the \
+    port for peers admits clients until a deploy with the CA key";
 
 /// Decides which checks the members make after each pass, and adds the passes that a deploy needs for new ones.
 pub(super) fn plan_certificate_checks(
@@ -33,7 +36,11 @@ pub(super) fn plan_certificate_checks(
         return Ok(());
     }
     for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
-        give_new_members_checks_of_others(cluster, pass);
+        let drops_name = must_restore_drop_peer_name(request, cluster, evidence, pass)?;
+        if drops_name {
+            pass.warnings.push(RESTORE_OPENS_PEER_PORT.to_owned());
+        }
+        give_new_members_checks_of_others(cluster, pass, drops_name);
     }
     if deploys_own_members(request, cluster, evidence) {
         if lift_peer_name(request, cluster, evidence, passes)? {
@@ -83,9 +90,36 @@ fn deploys_own_members(request: &Request, cluster: &Cluster<'_>, evidence: &Evid
     true
 }
 
-/// Gives the hosts of the pass that have no member the checks that the cluster's members make. A restore onto hosts whose
-/// certificates lack the required name drops that requirement, since the members could not reach each other.
-fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass) {
+/// Whether the pass is a restore that cannot give each member a peer certificate with the required name. Such members could not
+/// reach each other, and a rescue must not wait for the CA key.
+fn must_restore_drop_peer_name(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    pass: &Pass,
+) -> Result<bool, Halt> {
+    if pass.scope.restore.is_none() {
+        return Ok(false);
+    }
+    let Some(required) = find_required_peer_name(cluster) else { return Ok(false) };
+    let mut needs_named_certificate = false;
+    for (host, facts) in cluster.observed() {
+        let Some(entry) = pass.find_planned_host(host) else { continue };
+        match find_fixed_peer_name(entry, facts) {
+            Some(name) if name != required => return Ok(true),
+            Some(_) => {}
+            None => needs_named_certificate |= read_peer_name(facts).as_ref() != Some(&required),
+        }
+    }
+    if !needs_named_certificate || ask_for_pki_folder(cluster, evidence)?.issue.is_empty() {
+        return Ok(false);
+    }
+    Ok(find_obstacle_to_signing(request, cluster, evidence)?.is_some())
+}
+
+/// Gives the hosts of the pass that have no member the checks that the cluster's members make. With `drops_name`, all hosts get
+/// them without the requirement of a name.
+fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass, drops_name: bool) {
     let members = list_configured_members(cluster);
     if members.is_empty() {
         return;
@@ -94,10 +128,6 @@ fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass) {
         revocation_list: members.iter().any(|(_, _, checks)| checks.revocation_list),
         peer_name: find_required_peer_name(cluster),
     };
-    let mut fixed_names =
-        cluster.observed().filter_map(|(host, facts)| find_fixed_peer_name(pass.find_planned_host(host)?, facts));
-    let drops_name = pass.scope.restore.is_some()
-        && checks.peer_name.as_ref().is_some_and(|required| fixed_names.any(|name| name != *required));
     if drops_name {
         checks.peer_name = None;
     }
