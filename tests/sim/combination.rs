@@ -38,6 +38,8 @@ pub enum HalfDone {
     Restore,
     MoveToTls,
     TakeOver,
+    /// The deploy that follows a takeover, and closes the peer port.
+    PeerNames,
 }
 
 /// The command whose advice the user follows.
@@ -65,7 +67,7 @@ pub struct Combination {
 
 impl Combination {
     pub fn choose(random: &mut Random) -> Self {
-        use HalfDone::{MoveToTls, Nothing, Restore, Revocation, Rotation, TakeOver, Upgrade};
+        use HalfDone::{MoveToTls, Nothing, PeerNames, Restore, Revocation, Rotation, TakeOver, Upgrade};
         let mut any = || Self {
             versions: random.pick(&VERSIONS),
             protocols: random.pick(&[Protocols::Http, Protocols::Both, Protocols::Tls]),
@@ -81,7 +83,7 @@ impl Combination {
                 Origin::Rewritten,
                 Origin::Layout1,
             ]),
-            half_done: random.pick(&[Nothing, Upgrade, Rotation, Revocation, Restore, MoveToTls, TakeOver]),
+            half_done: random.pick(&[Nothing, Upgrade, Rotation, Revocation, Restore, MoveToTls, TakeOver, PeerNames]),
             style: random.pick(&STYLES),
             adviser: random.pick(&[Adviser::Repair, Adviser::Explain]),
             files: random.pick(&[
@@ -121,10 +123,12 @@ impl Combination {
             Origin::Rewritten => self.half_done == HalfDone::Nothing && self.files == Files::Current,
             _ => self.half_done != HalfDone::TakeOver,
         };
+        let is_open_after_takeover = has_tls && self.origin == Origin::TakenOver && self.files != Files::OldCopy;
         has_files
             && has_origin
             && (has_tls || !needs_tls)
             && (!has_tls || self.half_done != HalfDone::MoveToTls)
+            && (is_open_after_takeover || self.half_done != HalfDone::PeerNames)
             && (is_of_first || self.origin != Origin::Layout1)
     }
 
@@ -183,6 +187,6 @@ fn the_histories_of_ci_have_all_pairs_of_values() {
             .collect()
     };
     let all = pairs(40_000);
-    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 33, "a value never occurs");
+    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 34, "a value never occurs");
     assert_eq!(pairs(histories_for_all_pairs()), all);
 }

@@ -149,6 +149,7 @@ impl Sequence<'_> {
                 Command::TakingOver(Command::Restore { data, without: Vec::new() }.into())
             }
             HalfDone::TakeOver => take_over(),
+            HalfDone::PeerNames => DEPLOY,
             HalfDone::MoveToTls => {
                 edit("{ clients: http, peers: http }", "{ clients: both }");
                 DEPLOY

@@ -10,7 +10,8 @@ mod user;
 
 pub use cluster::set_up_by_hand_and_take_over;
 
-use crate::members::node;
+use crate::members::{Members, node};
+use crate::peer_port::assert_peer_ports_are_closed;
 use crate::repair::FAULTS;
 use crate::rewind;
 use crate::versions::default_version;
@@ -25,13 +26,14 @@ const MAX_COMMANDS: usize = 3;
 const LABS: usize = 4;
 
 /// A version of `default` is the lab's.
-const PLAYS: [&str; 6] = [
+const PLAYS: [&str; 7] = [
     "default,http,open,ours,move-to-tls,terminal,repair,current,data-gone@2",
     "default,tls,password,taken-over,rotation,dry-run,explain,old-copy,stopped@1",
     "default,tls,certificate,layout-1,upgrade,yes,explain,expired-admin,host-wiped@3",
     "default,both,open,ours,revocation,confirm-always,explain,no-folder,power-off@3",
     "default,both,certificate,taken-over,restore,terminal,repair,current,frozen@1",
     "default,http,password,ours,nothing,dry-run,repair,wrong-password,option-appended@2",
+    "default,tls,password,taken-over,peer-names,terminal,repair,current,host-wiped@2",
 ];
 
 /// The values of each word of a combination, after the version.
@@ -39,7 +41,7 @@ const DIMENSIONS: [&[&str]; 7] = [
     &["http", "both", "tls"],
     &["open", "certificate", "password"],
     &["ours", "taken-over", "layout-1"],
-    &["nothing", "upgrade", "rotation", "revocation", "restore", "move-to-tls", "blocked-stop"],
+    &["nothing", "upgrade", "rotation", "revocation", "restore", "move-to-tls", "blocked-stop", "peer-names"],
     &["yes", "terminal", "confirm-always", "dry-run"],
     &["repair", "explain"],
     &["current", "old-copy", "no-folder", "wrong-password", "expired-admin"],
@@ -101,10 +103,14 @@ impl<'a> Combination<'a> {
             "no-folder" => needs(&["both", "tls"]) && (self.fault != "host-wiped" || self.half_done == "nothing"),
             _ => true,
         };
+        let is_open_after_takeover =
+            needs(&["both", "tls"]) && self.origin == "taken-over" && self.controller != "old-copy";
         has_controller
             && (self.origin != "layout-1" || is_of_first)
             && (self.authentication != "certificate" || needs(&["both", "tls"]))
             && (!["rotation", "revocation"].contains(&self.half_done) || needs(&["both", "tls"]))
+            // A takeover leaves the peer port open until the next deploy.
+            && (self.half_done != "peer-names" || is_open_after_takeover)
             && (self.half_done != "move-to-tls" || needs(&["http"]))
     }
 }
@@ -144,6 +150,11 @@ fn play(text: &str) -> usize {
     let mut members = combination.members(&site);
     members.hosts.retain(|host| crate::adoption::inventory(&site).contains(&node(*host)));
     members.assert_healthy();
+    if combination.protocols != "http" && members.hosts.len() == 3 {
+        // A deploy that moves the hosts from layout 1 leaves the peer port to the next one.
+        site.run("deploy").exits(0);
+        assert_peer_ports_are_closed(&site, &members.hosts, &Members::of(&site, 3).admin().unwrap());
+    }
     let value = |key: &str| members.etcdctl(members.hosts[0], &format!("get {key} --print-value-only"));
     assert!(may_lose || value("late") == "kept", "an acknowledged write is lost");
     assert_eq!(value("key"), "the-truth");

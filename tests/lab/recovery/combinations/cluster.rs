@@ -104,6 +104,7 @@ impl Combination<'_> {
                 site.run("certs issue --name app").exits(0);
                 ("certs revoke app -v --forks 1".to_owned(), " activate_certificates: changed")
             }
+            "peer-names" => ("deploy -v".to_owned(), " restart: changed"),
             "restore" => ("restore latest --yes-restore lab".to_owned(), "stop_for_swap: changed"),
             "move-to-tls" => {
                 let text =
