@@ -61,6 +61,7 @@ pub fn no_guessed_file_of_an_unread_host_is_renewed() {
     site.run("explain").exits(3).says(&["etcd3 cannot be reached"]);
     site.run("repair --take-over").exits(3).says(&["only the members' certificates are renewed"]);
     site.run(&format!("replace etcd3 --with etcd3={} --take-over", site.lab.address(4))).exits(0).is_healthy(3);
+    site.run("deploy").exits(0).is_healthy(3).says(&["peer-cert-allowed-cn"]);
     site.run("deploy").exits(0).is_unchanged(3);
 }
 
