@@ -208,7 +208,7 @@ impl Cache {
             address: host.address.clone(),
             version: inventory.version.clone(),
             settings: host.settings.clone(),
-            kind: format!("{:?} {:?} {:?}", host.tls, host.adopted, host.check_goal),
+            kind: format!("{:?} {:?} {:?}", host.tls, host.adopted, host.safeguard_goal),
             other_leaves: variant == Variant::Leaves,
             folder,
             cluster: membership.cluster_id(),

@@ -20,7 +20,7 @@ use model::cluster::health::{ClusterHealth, Findings, HealthIssue, MemberProbe};
 use model::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
 use model::desired::{Desired, Membership};
 use model::host::{DataFile, HostFacts};
-use model::inventory::{CertificateChecks, CheckGoal, Host};
+use model::inventory::{Host, SafeguardGoal, Safeguards};
 use release::Arch;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -91,9 +91,9 @@ impl Sim<'_> {
             Some(list) => kept_folder(&*self.facts(host).await?, &host.name, list),
             None => merged_folder(&self.site.borrow(), self.sees_revocations()),
         };
-        let checks = CertificateChecks::of_entry(host, &*self.facts(host).await?);
-        let check_goal = checks.map_or(CheckGoal::Keep, CheckGoal::Exactly);
-        let host = &Host { kept_certificates: None, check_goal, ..host.clone() };
+        let checks = Safeguards::of_entry(host, &*self.facts(host).await?);
+        let safeguard_goal = checks.map_or(SafeguardGoal::Keep, SafeguardGoal::Exactly);
+        let host = &Host { kept_certificates: None, safeguard_goal, ..host.clone() };
         Ok(self.cache.desired(&self.scope.inventory, host, (self.variant, folder), membership, members))
     }
 

@@ -15,7 +15,7 @@ use model::cluster::bootstrap::membership;
 use model::cluster::gate::{GateFn, gate};
 use model::desired::Membership;
 use model::desired::config::{CLUSTER_ID, value_of};
-use model::inventory::{CertificateChecks, CheckGoal, Host, Inventory};
+use model::inventory::{Host, Inventory, SafeguardGoal, Safeguards};
 use operations::engine::Run;
 use operations::playbook::Playbook;
 use operations::{Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
@@ -161,7 +161,7 @@ impl Runner {
         let mut host = host.clone();
         // A member that had another unit gets its checks only with the deploy after the one that has replaced that unit.
         if site.has_had_other_units {
-            host.check_goal = CheckGoal::Exactly(CertificateChecks::in_environment(&environment));
+            host.safeguard_goal = SafeguardGoal::Exactly(Safeguards::in_environment(&environment));
         }
         let host = &host;
         let desired = self.cache.desired(inventory, host, (variant, site.folder), &Membership::Standing(recorded), &[]);

@@ -19,12 +19,12 @@ use etcd::identity::ClusterId;
 use etcd::signature::Signature;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::{BootstrapError, DataProblem};
-use model::cluster::certificate_checks::MissingChecks;
 use model::cluster::gate::Closed;
 use model::cluster::health::{AccessDenial, HealthIssue};
 use model::cluster::problem::Problem;
 use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
+use model::cluster::safeguards::MissingSafeguards;
 use model::cluster::{ExpiredCa, Restriction};
 use model::host::USER;
 use pki::{ExpiringClient, Stage};
@@ -246,7 +246,7 @@ pub enum Cause {
     #[error("a run has ended before it closed the clients' connections, so open watches may have their old rights")]
     ConnectionsNotClosed,
     #[error("{0}")]
-    ChecksMissing(MissingChecks),
+    SafeguardsMissing(MissingSafeguards),
     #[error("`{member}` has left the cluster, but its keys still work")]
     KeysOfFormerMember { member: String },
     #[error("the certificate of its {ports} is not the one in the PKI folder")]
@@ -468,7 +468,7 @@ impl Cause {
             Self::CaExpired(_) => "ca-expired",
             Self::HalfRevoked => "half-revoked",
             Self::ConnectionsNotClosed => "open-connections",
-            Self::ChecksMissing(_) => "certificate-checks",
+            Self::SafeguardsMissing(_) => "safeguards",
             Self::KeysOfFormerMember { .. } => "former-member-keys",
             Self::ServesOtherCertificate { .. } | Self::ServesWrongCertificate { .. } | Self::AcceptsAnyone { .. } => {
                 "certificate"

@@ -1,7 +1,6 @@
 //! The passes of each intent, as tables.
 
 mod adopted;
-mod certificate_checks;
 mod client_networks;
 mod copies;
 mod own_writes;
@@ -10,6 +9,7 @@ mod refusals;
 mod releases;
 mod repairs;
 mod restores;
+mod safeguards;
 
 use super::*;
 use crate::advice::repair_findings::check_findings_of_repair;
@@ -134,7 +134,7 @@ fn said_with(scene: &Scene, intent: Intent, take_over: TakeOver) -> String {
         Step::PeerAddresses => "peer addresses".to_owned(),
         Step::PeerNames => "peer names".to_owned(),
         Step::AnyPeerName => "any peer name".to_owned(),
-        Step::CertificateChecks => "certificate checks".to_owned(),
+        Step::Safeguards => "certificate checks".to_owned(),
         Step::StopOld => "stop old".to_owned(),
         Step::Deploy => "deploy".to_owned(),
         Step::ChangePki(change) => format!("{change:?}"),

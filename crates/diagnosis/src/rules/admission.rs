@@ -3,12 +3,12 @@
 use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Observation;
-use model::cluster::certificate_checks::MissingChecks;
 use model::cluster::former_members::{choose_command_to_revoke, list_working_keys};
+use model::cluster::safeguards::MissingSafeguards;
 use model::host::{ConnectionMarks, HostFacts};
 
 pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
-    let mut notices = Vec::from_iter(report_missing_checks(observation));
+    let mut notices = Vec::from_iter(report_missing_safeguards(observation));
     let cluster = observation.cluster;
     let has_old_connections =
         |facts: &HostFacts| facts.has_wal() && facts.service.connection_marks != ConnectionMarks::default();
@@ -32,9 +32,9 @@ pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
     notices
 }
 
-fn report_missing_checks(observation: &Observation<'_>) -> Option<Finding> {
+fn report_missing_safeguards(observation: &Observation<'_>) -> Option<Finding> {
     let cluster = observation.cluster;
-    let missing = MissingChecks::of(cluster);
+    let missing = MissingSafeguards::of(cluster);
     // A rotation has a notice of its own, and has to end first.
     if !missing.any() || cluster.local.rotation.is_some() {
         return None;
@@ -42,6 +42,6 @@ fn report_missing_checks(observation: &Observation<'_>) -> Option<Finding> {
     let can_spare_member = cluster.inventory.hosts.len() >= 3;
     let flags = if can_spare_member { "" } else { "--allow-outage" };
     let notice =
-        Finding::notice(Cause::ChecksMissing(missing)).outside("this ends that, with one restart of each member:");
+        Finding::notice(Cause::SafeguardsMissing(missing)).outside("this ends that, with one restart of each member:");
     Some(notice.next([observation.line("deploy", flags)]))
 }

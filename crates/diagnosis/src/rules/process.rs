@@ -15,8 +15,8 @@ use common::text::whole_seconds;
 use etcd::api::CallError;
 use etcd::signature::known;
 use model::cluster::HostNode;
-use model::cluster::certificate_checks::reads_revocation_list;
 use model::cluster::health::{HealthIssue, MemberHealth};
+use model::cluster::safeguards::reads_revocation_list;
 use model::desired::have_expired;
 use model::host::{HostFacts, Installation, Manifest, RetiredBy};
 

@@ -1,10 +1,10 @@
 //! The certificates, keys and revocation list that a member should have.
 
-use super::certificate_checks::ALLOWED_PEER_NAMES;
 use super::config::{REVOCATIONS, values};
+use super::safeguards::ALLOWED_PEER_NAMES;
 use super::sha256::sha256;
 use crate::host::{FileKind, FileState, Generation, HostFacts, Installation, USER};
-use crate::inventory::{CertificateChecks, Host};
+use crate::inventory::{Host, Safeguards};
 use pki::{HeldCertificates, Holding, MemberCertificates, Pki, Rotation};
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
@@ -42,7 +42,7 @@ impl CertificateFile {
         if !host.tls.has_certificates() {
             return Some(Vec::new());
         }
-        let reads_list = CertificateChecks::of_entry(host, facts).is_some_and(|checks| checks.revocation_list);
+        let reads_list = Safeguards::of_entry(host, facts).is_some_and(|checks| checks.revocation_list);
         if let Some(list) = &host.kept_certificates {
             let revokes_anything = pki::revoked_serials(list).is_some_and(|serials| !serials.is_empty());
             if revokes_anything || (reads_list && facts.tls.revocation_list.is_empty()) {

@@ -1,9 +1,9 @@
 //! A member's environment file, and the digest that identifies it and the unit.
 
-use super::certificate_checks::ALLOWED_PEER_NAMES;
 use super::former::former_names;
+use super::safeguards::ALLOWED_PEER_NAMES;
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
-use crate::inventory::{CertificateChecks, ClientCertificates, ClientSchemes, Host, PeerScheme};
+use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme, Safeguards};
 use etcd::api::{FENCE_ADDRESS, MemberAddress, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{environment_name, option_name};
@@ -265,7 +265,7 @@ pub const REVOCATION_OPTIONS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
 
 /// Adds the options for these checks to an environment file.
 #[must_use]
-pub fn with_checks(environment: &str, host: &Host, checks: &CertificateChecks) -> String {
+pub fn with_safeguards(environment: &str, host: &Host, checks: &Safeguards) -> String {
     let mut head = MARK.to_owned();
     let file = quoted(&HostLayout::of(host).certificate(REVOCATIONS));
     let ports = REVOCATION_OPTIONS.into_iter().zip([host.tls.serves_https(), host.tls.has_peer_certificate()]);
@@ -285,7 +285,7 @@ pub fn with_checks(environment: &str, host: &Host, checks: &CertificateChecks) -
 pub fn comparable_environment(host: &Host, facts: &HostFacts, version: &Version) -> String {
     // The cluster's name and ID are no options of etcd.
     let text = environment(host, facts, version, "", ClusterId(0));
-    with_checks(&text, host, &CertificateChecks::of_entry(host, facts).unwrap_or_default())
+    with_safeguards(&text, host, &Safeguards::of_entry(host, facts).unwrap_or_default())
 }
 
 /// An environment file with the options of a member that others have started. No unit reads it.

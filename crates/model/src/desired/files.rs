@@ -6,7 +6,7 @@ use super::membership::{Membership, join_file};
 use super::sha256::sha256;
 use super::unit::unit_on;
 use crate::host::{FileKind, FileState, Generation, HostFacts, digest_of};
-use crate::inventory::{CertificateChecks, CheckGoal, Host, Inventory};
+use crate::inventory::{Host, Inventory, SafeguardGoal, Safeguards};
 use common::release::Archive;
 use etcd::api::Listed;
 use pki::Pki;
@@ -41,9 +41,9 @@ impl Desired {
         archive: Archive,
         now: OffsetDateTime,
     ) -> Option<Self> {
-        let checks = CertificateChecks::of_entry(host, facts);
-        let checks = checks.unwrap_or_else(|| CertificateChecks::of_new_cluster(inventory, host, pki));
-        let host = &Host { check_goal: CheckGoal::Exactly(checks), ..host.clone() };
+        let checks = Safeguards::of_entry(host, facts);
+        let checks = checks.unwrap_or_else(|| Safeguards::of_new_cluster(inventory, host, pki));
+        let host = &Host { safeguard_goal: SafeguardGoal::Exactly(checks), ..host.clone() };
         let certificates = CertificateFile::all(host, facts, pki, now)?;
         Some(Self::with_certificates(inventory, host, facts, membership, archive, certificates))
     }
@@ -64,9 +64,9 @@ impl Desired {
         });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
-        let mut checks = CertificateChecks::of_entry(host, facts).unwrap_or_default();
+        let mut checks = Safeguards::of_entry(host, facts).unwrap_or_default();
         checks.revocation_list = certificates.iter().any(|file| file.name == REVOCATIONS);
-        let environment = config::with_checks(&environment, host, &checks);
+        let environment = config::with_safeguards(&environment, host, &checks);
         let unit = unit_on(host, facts);
         let digest = match find_digest_to_keep(facts, &archive, &environment, &unit, &certificates) {
             Some(digest) => digest.to_owned(),

@@ -1,7 +1,6 @@
 //! What the hosts should have: their files, and the versions on the upgrade path.
 
 mod backup_job;
-pub mod certificate_checks;
 mod certificates;
 pub mod config;
 pub mod deployed;
@@ -10,6 +9,7 @@ pub mod former;
 pub mod kept_version;
 mod membership;
 pub mod next_record;
+pub mod safeguards;
 pub mod served;
 mod sha256;
 pub mod stopovers;

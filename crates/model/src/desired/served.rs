@@ -1,7 +1,7 @@
 //! The protocols that a member serves with its present options.
 
-use super::certificate_checks::PEER_NAME_OPTIONS;
 use super::config::values;
+use super::safeguards::PEER_NAME_OPTIONS;
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme, Tls};
 use etcd::api::MemberUrl;

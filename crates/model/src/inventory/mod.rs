@@ -34,4 +34,4 @@ pub use select::{NoSuchHost, advise_inventory_flag};
 pub use spec::{KeyChange, MemberSpec, SharedSpec, Treatment};
 pub use spellings::json_schema;
 pub use starter::{NewHost, SCHEMA_FILE, scalar, starter, starter_for};
-pub use tls::{CertificateChecks, CertificateFiles, CheckGoal, ClientCertificates, ClientSchemes, PeerScheme, Tls};
+pub use tls::{CertificateFiles, ClientCertificates, ClientSchemes, PeerScheme, SafeguardGoal, Safeguards, Tls};

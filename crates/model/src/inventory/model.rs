@@ -1,7 +1,7 @@
 //! The checked inventory, with every default filled in.
 
 use super::backup::BackupSettings;
-use super::tls::{CheckGoal, Tls};
+use super::tls::{SafeguardGoal, Tls};
 use etcd::identity::ClusterId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -119,7 +119,7 @@ pub struct Host {
     pub kept_unit: Option<String>,
     /// If the member keeps its CA file and certificates in a pass, since the PKI folder does not fit them: its revocation list.
     pub kept_certificates: Option<Vec<u8>>,
-    pub check_goal: CheckGoal,
+    pub safeguard_goal: SafeguardGoal,
     /// Names that the member's certificates get in a pass, before the member uses them.
     pub coming_names: Vec<String>,
     /// Those of its names that come from the host, and not from the user. A certificate gets them only if an earlier one had them.

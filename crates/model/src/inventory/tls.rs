@@ -53,24 +53,24 @@ pub enum ClientCertificates {
     Ignore,
 }
 
-/// What a member checks of a certificate beside its CA, by options that etcd-ha sets. A change of these needs a restart.
+/// The options that etcd-ha sets by itself to protect a member. A change of these needs a restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CertificateChecks {
+pub struct Safeguards {
     /// Whether it reads a revocation list, which may be empty.
     pub revocation_list: bool,
     /// The only common name that it accepts of peers.
     pub peer_name: Option<String>,
 }
 
-/// What a pass does about a member's [`CertificateChecks`].
+/// What a pass does about a member's [`Safeguards`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum CheckGoal {
+pub enum SafeguardGoal {
     /// The member keeps those that it has.
     #[default]
     Keep,
     /// The member keeps those that it has, and its peer certificate gets the name that a later pass requires.
     Prepare,
-    Exactly(CertificateChecks),
+    Exactly(Safeguards),
 }
 
 /// Paths on a host.

@@ -151,7 +151,7 @@ fn defaults() {
             coming_names: Vec::new(),
             unproven_names: Vec::new(),
             kept_certificates: None,
-            check_goal: model::inventory::CheckGoal::Keep,
+            safeguard_goal: model::inventory::SafeguardGoal::Keep,
             adopted: None,
             peer_address: None,
             tls: Default::default(),

@@ -8,7 +8,6 @@
 
 mod absent_hosts;
 mod as_running;
-mod certificate_checks;
 mod certificates;
 mod closing;
 pub(crate) mod copies;
@@ -24,6 +23,7 @@ mod put_back;
 pub(crate) mod repair;
 pub(crate) mod restore;
 mod rollback;
+mod safeguards;
 mod single_playbook;
 pub(crate) mod take_over;
 mod users;

@@ -1,7 +1,6 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
 use super::absent_hosts::{adapt_passes_to_absent_hosts, advise_replacement_instead_of_restore, note_unreached_hosts};
-use super::certificate_checks::plan_certificate_checks;
 use super::certificates::plan_certificates;
 use super::copies::advise_put_back_before_undo;
 use super::deploy::completion::complete_deploy_passes;
@@ -27,6 +26,7 @@ use super::put_back::plan_put_back;
 use super::repair::plan_repair;
 use super::restore::plan_restore;
 use super::rollback::plan_rollback;
+use super::safeguards::plan_safeguards;
 use super::single_playbook::{plan_destroy, plan_playbook, plan_stop};
 use super::take_over::announce_following_takeover;
 use super::users::{add_pass_for_users, explain_change_of_own_password};
@@ -131,7 +131,7 @@ fn plan_request(
     withhold_refused_password(cluster, &mut passes);
     keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
     adapt_passes_to_absent_hosts(request, cluster, evidence, &mut passes)?;
-    plan_certificate_checks(request, cluster, evidence, &mut passes, remarks)?;
+    plan_safeguards(request, cluster, evidence, &mut passes, remarks)?;
     end_keys_of_former_members(request, cluster, evidence, &mut passes, remarks)?;
     add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
     announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;

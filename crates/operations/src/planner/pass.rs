@@ -67,7 +67,7 @@ pub enum Step {
     /// No member requires a name of its peers, so that they can get certificates with other names.
     AnyPeerName,
     /// All members read a revocation list, and admit only members at their peer ports.
-    CertificateChecks,
+    Safeguards,
     /// All members of a cluster that is too old for a takeover are stopped.
     StopOld,
     /// The hosts are as the inventory says.

@@ -10,7 +10,7 @@ use common::error::{ExitStatus, line};
 use hosts::fleet::PkiRecordScope;
 use model::cluster::restore::Action;
 use model::host::HostFacts;
-use model::inventory::{CheckGoal, Host, Inventory};
+use model::inventory::{Host, Inventory, SafeguardGoal};
 use report::{Event, Reporter};
 use semver::Version;
 use std::sync::Arc;
@@ -94,8 +94,8 @@ pub(super) fn list_steps_before(pass: &Pass, hosts: &[Arc<HostFacts>], has_base_
         steps.push(SideStep::SaveLog(earlier_version));
     }
     // The certificates that get another name stay valid, and hosts of earlier releases have not recorded them.
-    let changes_checks = pass.scope.inventory.hosts.iter().any(|host| host.check_goal != CheckGoal::Keep);
-    if pass.step == Step::PeerNames || (changes_checks && pass.step.applies_specs()) {
+    let changes_safeguards = pass.scope.inventory.hosts.iter().any(|host| host.safeguard_goal != SafeguardGoal::Keep);
+    if pass.step == Step::PeerNames || (changes_safeguards && pass.step.applies_specs()) {
         steps.push(SideStep::RecordPki(PkiRecordScope::Clients));
     }
     if let Some(host) = &pass.host_to_revoke {

@@ -2,9 +2,9 @@
 
 use super::certified_names::{NameClaims, members_to_certify};
 use crate::fleet::certificates::local_pki::find_sibling_pki_folders;
-use model::desired::certificate_checks::choose_peer_name;
+use model::desired::safeguards::choose_peer_name;
 use model::desired::sha256;
-use model::inventory::{CheckGoal, Inventory};
+use model::inventory::{Inventory, SafeguardGoal};
 use pki::{HeldCertificates, Holding, Kind, Pair, Passphrase, PeerName, Pki, PkiError, Revocations, Situation};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -82,9 +82,9 @@ impl PkiInputs {
         for host in &self.inventory.hosts {
             holdings.entry(host.name.clone()).or_insert(Holding::Unknown);
         }
-        let needs_list = self.inventory.hosts.iter().any(|host| match &host.check_goal {
-            CheckGoal::Exactly(checks) => checks.revocation_list,
-            CheckGoal::Keep | CheckGoal::Prepare => false,
+        let needs_list = self.inventory.hosts.iter().any(|host| match &host.safeguard_goal {
+            SafeguardGoal::Exactly(checks) => checks.revocation_list,
+            SafeguardGoal::Keep | SafeguardGoal::Prepare => false,
         });
         // A list without revocations fits every CA.
         let seen_lists = self.memory.lists.iter().map(|(_, list)| list);

@@ -3,11 +3,11 @@
 use crate::cluster::Fact;
 use crate::cluster::state::{Cluster, HostNode};
 use crate::desired::BackupJob;
-use crate::desired::certificate_checks::PEER_NAME_OPTIONS;
 use crate::desired::config::values;
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
+use crate::desired::safeguards::PEER_NAME_OPTIONS;
 use crate::host::{Deploy, Deployed, FOUND, Generation, HostFacts, SpecRecord, SpecState, Undo};
-use crate::inventory::{CertificateChecks, Host, MemberSpec};
+use crate::inventory::{Host, MemberSpec, Safeguards};
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
@@ -90,7 +90,7 @@ impl<'a> HostRollback<'a> {
 /// Whether the member requires a name of its peers, and its files from before the last change require none.
 #[must_use]
 pub fn rollback_drops_peer_name(facts: &HostFacts) -> bool {
-    let requires_name = CertificateChecks::on_host(facts).is_some_and(|checks| checks.peer_name.is_some());
+    let requires_name = Safeguards::on_host(facts).is_some_and(|checks| checks.peer_name.is_some());
     let earlier_options = values(facts.config.previous_environment.as_deref().unwrap_or_default());
     let had_tls_for_peers = earlier_options.contains_key("peer-cert-file");
     requires_name && had_tls_for_peers && !PEER_NAME_OPTIONS.iter().any(|option| earlier_options.contains_key(*option))

@@ -3,7 +3,7 @@
 use super::checker::{Checker, HOUR};
 use crate::inventory::model::{Adopted, Hardening, Host, Metrics, Paths, ROOT, WHY_NOT_ROOT};
 use crate::inventory::values::{Scheme, Settings};
-use crate::inventory::{CheckGoal, rules, schema};
+use crate::inventory::{SafeguardGoal, rules, schema};
 use crate::yaml::{At, Field, Problem, Texts};
 use common::words::quoted;
 use etcd::options;
@@ -109,7 +109,7 @@ impl Checker<'_> {
             coming_names: Vec::new(),
             unproven_names: Vec::new(),
             kept_certificates: None,
-            check_goal: CheckGoal::Keep,
+            safeguard_goal: SafeguardGoal::Keep,
             hardening: host.hardening.or(&defaults.hardening).map_or_else(Hardening::default, |at| at.value),
             name: name.value,
             address: address.value,

@@ -75,7 +75,7 @@ impl MemberSpec {
             // These last for one pass.
             kept_unit: _,
             kept_certificates: _,
-            check_goal: _,
+            safeguard_goal: _,
             coming_names: _,
             unproven_names: _,
         } = host.clone();

@@ -15,7 +15,7 @@ use crate::tasks::ChangePki;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::expired_certificates_hide_quorum;
-use model::cluster::certificate_checks::reads_revocation_list;
+use model::cluster::safeguards::reads_revocation_list;
 use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::sha256;
 use model::host::{HostFacts, Installation};

@@ -3,10 +3,10 @@
 
 use diagnosis::refusal::{ConflictKind, ConnectionObstacle};
 use hosts::fleet::{TaskError, certificate_names};
-use model::cluster::certificate_checks::read_peer_name;
+use model::cluster::safeguards::read_peer_name;
 use model::cluster::{Cluster, LocalPki};
-use model::desired::certificate_checks::choose_peer_name;
 use model::desired::describe_holding;
+use model::desired::safeguards::choose_peer_name;
 use model::desired::served::present_options;
 use model::host::HostFacts;
 use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme, is_extra_name};

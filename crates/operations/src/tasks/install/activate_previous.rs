@@ -12,13 +12,13 @@ use diagnosis::fitness::kept_files::object_to_rollback;
 use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
-use model::cluster::certificate_checks::{MissingChecks, find_required_peer_name};
 use model::cluster::health::MemberHealth;
 use model::cluster::last_deploy::{HostRollback, RollbackScope, rollback_drops_peer_name};
+use model::cluster::safeguards::{MissingSafeguards, find_required_peer_name};
 use model::cluster::{Change, HostNode, Needs};
-use model::desired::certificate_checks::ALLOWED_PEER_NAMES;
 use model::desired::config::{value_of, values};
 use model::desired::next_record::Occasion;
+use model::desired::safeguards::ALLOWED_PEER_NAMES;
 use model::desired::upgrade::DOWNGRADES_FROM;
 use model::host::{FOUND, Generation, SpecRecord, Undo};
 use serde::Deserialize;
@@ -166,7 +166,7 @@ fn breaks_required_peer_name(node: &HostNode<'_>, active: &Generation, target: &
     if find_required_peer_name(node.cluster).is_none() {
         return false;
     }
-    if rollback_drops_peer_name(node.facts) && !MissingChecks::of(node.cluster).peer_name {
+    if rollback_drops_peer_name(node.facts) && !MissingSafeguards::of(node.cluster).peer_name {
         return true;
     }
     let earlier_options = values(node.facts.config.previous_environment.as_deref().unwrap_or_default());

@@ -3,7 +3,7 @@
 use super::*;
 use model::cluster::scene::pki;
 use model::desired::upgrade::Candidates;
-use model::inventory::{CertificateChecks, CheckGoal};
+use model::inventory::{SafeguardGoal, Safeguards};
 
 const STATES: [State; 3] = [Leads, Follows, Follows];
 
@@ -24,11 +24,11 @@ fn describe(request: &Request, scene: &Scene, evidence: &Evidence) -> String {
     let next = next_pass(request, &scene.cluster(), evidence);
     let mut words = Vec::new();
     for pass in next.passes.unwrap() {
-        let goal = match &pass.scope.inventory.hosts.last().unwrap().check_goal {
-            CheckGoal::Keep => "",
-            CheckGoal::Prepare => " names",
-            CheckGoal::Exactly(CertificateChecks { peer_name: Some(_), revocation_list: true }) => " requires",
-            CheckGoal::Exactly(_) => " lacks",
+        let goal = match &pass.scope.inventory.hosts.last().unwrap().safeguard_goal {
+            SafeguardGoal::Keep => "",
+            SafeguardGoal::Prepare => " names",
+            SafeguardGoal::Exactly(Safeguards { peer_name: Some(_), revocation_list: true }) => " requires",
+            SafeguardGoal::Exactly(_) => " lacks",
         };
         let outage = if pass.outage { " outage" } else { "" };
         let again = if pass.decides_again { " again" } else { "" };
@@ -76,7 +76,7 @@ fn a_deploy_adds_the_checks_once_all_certificates_have_the_name() {
             &[Step::PeerNames],
             "Deploy names again",
         ),
-        ("after that deploy", named(&STATES), keep, &[Step::Deploy], "CertificateChecks requires"),
+        ("after that deploy", named(&STATES), keep, &[Step::Deploy], "Safeguards requires"),
         ("a limit", old(&STATES), limit, &[], "Deploy, after this deploy, the port for peers admits clients"),
         ("two voters serve", old(&[Leads, Follows, Down]), keep, &[], "Deploy, after this deploy"),
         ("two members", old(&[Leads, Follows]), keep, &[], "Deploy, after this deploy"),
@@ -109,8 +109,8 @@ fn a_new_member_gets_the_checks_of_the_others_and_no_rescue_asks_for_the_ca_key(
         let passes = passes.unwrap();
         let join = passes.iter().find(|pass| matches!(pass.step, Step::Join(_))).unwrap();
         let peer_name = has_checks.then(|| pki::PEER_NAME.to_owned());
-        let checks = CertificateChecks { revocation_list: has_checks, peer_name };
-        assert_eq!(join.scope.inventory.host("node04").unwrap().check_goal, CheckGoal::Exactly(checks));
+        let checks = Safeguards { revocation_list: has_checks, peer_name };
+        assert_eq!(join.scope.inventory.host("node04").unwrap().safeguard_goal, SafeguardGoal::Exactly(checks));
         assert!(!asked.contains(&Need::CaKey));
     }
 }

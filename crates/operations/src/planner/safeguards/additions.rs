@@ -1,4 +1,4 @@
-//! How a deploy gives members the checks that they lack.
+//! How a deploy gives members the safeguards that they lack.
 //!
 //! etcd checks a peer's name in both directions. So all peer certificates get the name first, without a restart. Each member then
 //! starts to require the name in its turn, and the files to which its host may roll back have the name, too.
@@ -14,15 +14,15 @@ use crate::playbook::Playbook;
 use crate::request::{Intent, Request, TakeOver};
 use diagnosis::differs_in_start;
 use model::cluster::Cluster;
-use model::cluster::certificate_checks::{
-    MissingChecks, choose_checks, do_members_refuse_our_name, fit_checks_to_member, list_configured_members,
-    read_peer_name,
+use model::cluster::safeguards::{
+    MissingSafeguards, choose_safeguards, do_members_refuse_our_name, fit_safeguards_to_member,
+    list_configured_members, read_peer_name,
 };
 use model::host::{HostFacts, Installation};
-use model::inventory::{CertificateChecks, CheckGoal, Host};
+use model::inventory::{Host, SafeguardGoal, Safeguards};
 use std::sync::Arc;
 
-/// When the members can restart for their new checks.
+/// When the members can restart for their new safeguards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Timing {
     Now,
@@ -32,25 +32,25 @@ enum Timing {
     Pending(String),
 }
 
-/// Adds the checks that members lack to the passes of a deploy, or says why they stay pending.
-pub(super) fn add_missing_checks(
+/// Adds the safeguards that members lack to the passes of a deploy, or says why they stay pending.
+pub(super) fn add_missing_safeguards(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     passes: &mut Vec<Pass>,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let checks = choose_checks(cluster);
+    let safeguards = choose_safeguards(cluster);
     if !has_data(cluster) {
-        give_checks_to_new_cluster(cluster, &checks, passes);
+        give_safeguards_to_new_cluster(cluster, &safeguards, passes);
         return Ok(());
     }
-    let missing = MissingChecks::of(cluster);
+    let missing = MissingSafeguards::of(cluster);
     if !missing.any() {
         return Ok(());
     }
-    let needs_new_names = lacks_named_certificates(cluster, &checks);
-    let has_any_list = list_configured_members(cluster).iter().any(|(_, _, checks)| checks.revocation_list);
+    let needs_new_names = lacks_named_certificates(cluster, &safeguards);
+    let has_any_list = list_configured_members(cluster).iter().any(|(_, _, safeguards)| safeguards.revocation_list);
     let issues_certificates = cluster.inventory.hosts.iter().any(|host| host.tls.is_issued());
     let needs_ca_key = (needs_new_names && issues_certificates) || (missing.revocation_list && !has_any_list);
 
@@ -79,7 +79,7 @@ pub(super) fn add_missing_checks(
         Timing::Now if needs_new_names && cluster.inventory.hosts.len() > 1 => {
             plan_names_first(cluster, evidence, passes)?
         }
-        Timing::Now => require_checks(request, cluster, evidence, &checks, passes)?,
+        Timing::Now => require_safeguards(request, cluster, evidence, &safeguards, passes)?,
     }
     Ok(())
 }
@@ -88,22 +88,22 @@ fn has_data(cluster: &Cluster<'_>) -> bool {
     cluster.observed().any(|(_, facts)| facts.has_wal())
 }
 
-/// Gives a new cluster the checks that it would not get by default: those for certificates from elsewhere, and those that files of an
+/// Gives a new cluster the safeguards that it would not get by default: those for certificates from elsewhere, and those that files of an
 /// earlier cluster on the hosts lack.
-fn give_checks_to_new_cluster(cluster: &Cluster<'_>, checks: &CertificateChecks, passes: &mut [Pass]) {
+fn give_safeguards_to_new_cluster(cluster: &Cluster<'_>, safeguards: &Safeguards, passes: &mut [Pass]) {
     let has_external_certificates = cluster.inventory.hosts.iter().any(|host| host.tls.files.is_some());
-    let needs_external_name = has_external_certificates && checks.peer_name.is_some();
-    if !needs_external_name && !MissingChecks::of(cluster).any() {
+    let needs_external_name = has_external_certificates && safeguards.peer_name.is_some();
+    if !needs_external_name && !MissingSafeguards::of(cluster).any() {
         return;
     }
     for pass in passes.iter_mut().filter(|pass| pass.applies_inventory()) {
-        set_checks(cluster, checks, pass);
+        set_safeguards(cluster, safeguards, pass);
     }
 }
 
-/// Whether a member has a peer certificate without the name that `checks` require.
-fn lacks_named_certificates(cluster: &Cluster<'_>, checks: &CertificateChecks) -> bool {
-    let Some(required) = &checks.peer_name else { return false };
+/// Whether a member has a peer certificate without the name that `safeguards` require.
+fn lacks_named_certificates(cluster: &Cluster<'_>, safeguards: &Safeguards) -> bool {
+    let Some(required) = &safeguards.peer_name else { return false };
     let members = list_configured_members(cluster);
     members.iter().any(|(_, facts, _)| read_peer_name(facts).is_some_and(|name| name != *required))
 }
@@ -145,7 +145,7 @@ fn choose_timing(request: &Request, cluster: &Cluster<'_>, passes: &[Pass]) -> T
                 "ending that takes restarts with an outage, which `--allow-outage` allows".to_owned(),
             );
         }
-    } else if health.serving() < 3 && !members.iter().any(|(_, _, checks)| checks.peer_name.is_some()) {
+    } else if health.serving() < 3 && !members.iter().any(|(_, _, safeguards)| safeguards.peer_name.is_some()) {
         // If a member requires the name already, this run continues an interrupted one.
         return Timing::Pending("ending that takes restarts, and fewer than three voters serve".to_owned());
     }
@@ -155,7 +155,7 @@ fn choose_timing(request: &Request, cluster: &Cluster<'_>, passes: &[Pass]) -> T
     if are_all_healthy && !has_other_work_first { Timing::Now } else { Timing::AfterPasses }
 }
 
-/// Returns a reason against new checks that no pass of this run removes.
+/// Returns a reason against new safeguards that no pass of this run removes.
 fn find_lasting_obstacle(request: &Request, cluster: &Cluster<'_>) -> Option<String> {
     if !request.limit.is_empty() {
         return Some("only a deploy without `--limit` ends that".to_owned());
@@ -183,8 +183,8 @@ fn decide_again_after(passes: &mut [Pass], needs_new_names: bool) {
 }
 
 fn prepare_host(host: &mut Host) {
-    if host.check_goal == CheckGoal::Keep && host.tls.is_issued() {
-        host.check_goal = CheckGoal::Prepare;
+    if host.safeguard_goal == SafeguardGoal::Keep && host.tls.is_issued() {
+        host.safeguard_goal = SafeguardGoal::Prepare;
     }
 }
 
@@ -200,33 +200,33 @@ fn plan_names_first(cluster: &Cluster<'_>, evidence: &Evidence, passes: &mut Vec
     put_before_deploy(cluster, evidence, naming, passes)
 }
 
-/// Has the passes give the members their checks, with the restarts of any other change. If the deploy has run, adds a pass for that.
-fn require_checks(
+/// Has the passes give the members their safeguards, with the restarts of any other change. If the deploy has run, adds a pass for that.
+fn require_safeguards(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
-    checks: &CertificateChecks,
+    safeguards: &Safeguards,
     passes: &mut Vec<Pass>,
 ) -> Result<(), Halt> {
-    if passes.is_empty() && !evidence.done.contains(&Step::CertificateChecks) {
+    if passes.is_empty() && !evidence.done.contains(&Step::Safeguards) {
         let inventory = Arc::new(build_inventory_as_deployed(cluster));
-        passes.push(Pass::new(Step::CertificateChecks, Playbook::built_in("certs")?.without_backup_job(), &inventory));
+        passes.push(Pass::new(Step::Safeguards, Playbook::built_in("certs")?.without_backup_job(), &inventory));
     }
     let cannot_spare_member = cluster.members.as_ref().is_some_and(|health| health.voters() == 2);
     let is_outage = cannot_spare_member && request.take_over == TakeOver::WithOutage;
     // The pass for new addresses restarts no member.
     for pass in passes.iter_mut().filter(|pass| pass.applies_inventory() && pass.step != Step::PeerAddresses) {
-        set_checks(cluster, checks, pass);
+        set_safeguards(cluster, safeguards, pass);
         pass.outage |= is_outage;
     }
     Ok(())
 }
 
-fn set_checks(cluster: &Cluster<'_>, checks: &CertificateChecks, pass: &mut Pass) {
+fn set_safeguards(cluster: &Cluster<'_>, safeguards: &Safeguards, pass: &mut Pass) {
     let no_facts = HostFacts::default();
     pass.edit_hosts(|entry| {
         let observed = cluster.observed().find(|(host, _)| host.is_at_place_of(entry));
         let facts = observed.map_or(&no_facts, |(_, facts)| facts);
-        entry.check_goal = CheckGoal::Exactly(fit_checks_to_member(checks, entry, facts));
+        entry.safeguard_goal = SafeguardGoal::Exactly(fit_safeguards_to_member(safeguards, entry, facts));
     });
 }

@@ -1,11 +1,11 @@
-//! The members' checks of certificates: the revocation list, and the name that admits only members to the peer port.
+//! The members' safeguards: the revocation list, and the name that admits only members to the peer port.
 //!
-//! A member keeps its checks in every pass, and a new member gets those of the others. Only a deploy adds checks.
+//! A member keeps its safeguards in every pass, and a new member gets those of the others. Only a deploy adds safeguards.
 
 mod additions;
 mod external;
 
-use self::additions::add_missing_checks;
+use self::additions::add_missing_safeguards;
 use self::external::{lift_peer_name, refuse_open_peer_port, refuse_peers_without_name};
 use super::deploy::peer_addresses::plan_checks_of;
 use super::evidence::{Evidence, Halt};
@@ -15,17 +15,17 @@ use super::pass::{Pass, Step};
 use crate::request::{Intent, Request};
 use crate::tasks::{Issued, require_tls_fit};
 use model::cluster::Cluster;
-use model::cluster::certificate_checks::{
+use model::cluster::safeguards::{
     find_required_peer_name, list_configured_members, read_external_peer_name, read_peer_name,
 };
 use model::host::{FOUND, HostFacts, LAYOUT1_MARK};
-use model::inventory::{CertificateChecks, CheckGoal, Host};
+use model::inventory::{Host, SafeguardGoal, Safeguards};
 
 const RESTORE_OPENS_PEER_PORT: &str = "this machine cannot give all members a peer certificate with the required name, so the \
     port for peers admits clients until a deploy with the CA key";
 
-/// Decides which checks the members make after each pass, and adds the passes that a deploy needs for new ones.
-pub(super) fn plan_certificate_checks(
+/// Decides which safeguards the members have after each pass, and adds the passes that a deploy needs for new ones.
+pub(super) fn plan_safeguards(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
@@ -40,14 +40,14 @@ pub(super) fn plan_certificate_checks(
         if drops_name {
             pass.warnings.push(RESTORE_OPENS_PEER_PORT.to_owned());
         }
-        give_new_members_checks_of_others(cluster, pass, drops_name);
+        give_new_members_safeguards_of_others(cluster, pass, drops_name);
     }
     if deploys_own_members(request, cluster, evidence) {
         if lift_peer_name(request, cluster, evidence, passes)? {
             return Ok(());
         }
         refuse_open_peer_port(request, cluster, evidence)?;
-        add_missing_checks(request, cluster, evidence, passes, remarks)?;
+        add_missing_safeguards(request, cluster, evidence, passes, remarks)?;
     }
     refuse_peers_without_name(cluster, passes)
 }
@@ -117,21 +117,21 @@ fn must_restore_drop_peer_name(
     Ok(find_obstacle_to_signing(request, cluster, evidence)?.is_some())
 }
 
-/// Gives the hosts of the pass that have no member the checks that the cluster's members make. With `drops_name`, all hosts get
+/// Gives the hosts of the pass that have no member the safeguards that the cluster's members have. With `drops_name`, all hosts get
 /// them without the requirement of a name.
-fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass, drops_name: bool) {
+fn give_new_members_safeguards_of_others(cluster: &Cluster<'_>, pass: &mut Pass, drops_name: bool) {
     let members = list_configured_members(cluster);
     if members.is_empty() {
         return;
     }
-    let mut checks = CertificateChecks {
-        revocation_list: members.iter().any(|(_, _, checks)| checks.revocation_list),
+    let mut safeguards = Safeguards {
+        revocation_list: members.iter().any(|(_, _, safeguards)| safeguards.revocation_list),
         peer_name: find_required_peer_name(cluster),
     };
     if drops_name {
-        checks.peer_name = None;
+        safeguards.peer_name = None;
     }
-    let is_default = is_default_for_new_members(cluster, &checks);
+    let is_default = is_default_for_new_members(cluster, &safeguards);
     let limit = pass.limit.clone();
     pass.edit_hosts(|host| {
         let is_member = members.iter().any(|(member, ..)| member.is_at_place_of(host));
@@ -143,20 +143,20 @@ fn give_new_members_checks_of_others(cluster: &Cluster<'_>, pass: &mut Pass, dro
         let is_within_limit = limit.is_empty() || limit.contains(&host.name);
         // Another entry costs the pass another observation.
         let observed = cluster.observed().find(|(known, _)| known.is_at_place_of(host));
-        let gets_checks_anyway = observed.is_some_and(|(_, facts)| match CertificateChecks::on_host(facts) {
-            Some(present) => present == checks,
+        let gets_safeguards_anyway = observed.is_some_and(|(_, facts)| match Safeguards::on_host(facts) {
+            Some(present) => present == safeguards,
             None => is_default && host.kept_certificates.is_none(),
         });
-        if is_within_limit && !is_silent && !gets_checks_anyway && (!is_member || drops_name) {
-            host.check_goal = CheckGoal::Exactly(checks.clone());
+        if is_within_limit && !is_silent && !gets_safeguards_anyway && (!is_member || drops_name) {
+            host.safeguard_goal = SafeguardGoal::Exactly(safeguards.clone());
         }
     });
 }
 
-/// Whether a host without files gets these checks, even if its entry names none.
-fn is_default_for_new_members(cluster: &Cluster<'_>, checks: &CertificateChecks) -> bool {
-    let requires_our_name = checks.peer_name.as_deref() == Some(pki::PEER_NAME);
-    cluster.inventory.issues_all_certificates() && checks.revocation_list && requires_our_name
+/// Whether a host without files gets these safeguards, even if its entry names none.
+fn is_default_for_new_members(cluster: &Cluster<'_>, safeguards: &Safeguards) -> bool {
+    let requires_our_name = safeguards.peer_name.as_deref() == Some(pki::PEER_NAME);
+    cluster.inventory.issues_all_certificates() && safeguards.revocation_list && requires_our_name
 }
 
 /// The common name of the peer certificate that a pass gives the host, unless etcd-ha issues that certificate and chooses the name.

@@ -1,18 +1,18 @@
-//! Which checks of certificates the members of a cluster make, and which they should make.
+//! Which safeguards the members of a cluster have, and which they should have.
 
 use crate::cluster::Cluster;
-use crate::desired::certificate_checks::{ALLOWED_PEER_NAMES, admits_name};
 use crate::desired::config::settings_in;
+use crate::desired::safeguards::{ALLOWED_PEER_NAMES, admits_name};
 use crate::host::HostFacts;
-use crate::inventory::{CertificateChecks, Host, Inventory};
+use crate::inventory::{Host, Inventory, Safeguards};
 use pki::{PEER_NAME, Profile};
 
 /// The hosts whose files show what the cluster runs: those with data or, if all have lost it, those that are still in service.
 #[must_use]
-pub fn list_configured_members<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts, CertificateChecks)> {
+pub fn list_configured_members<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts, Safeguards)> {
     let mut members = Vec::new();
     for (host, facts) in cluster.observed() {
-        members.extend(CertificateChecks::on_host(facts).map(|checks| (host, facts, checks)));
+        members.extend(Safeguards::on_host(facts).map(|safeguards| (host, facts, safeguards)));
     }
     if members.iter().any(|(_, facts, _)| facts.has_wal()) {
         members.retain(|(_, facts, _)| facts.has_wal());
@@ -37,14 +37,14 @@ pub fn read_external_peer_name(facts: &HostFacts) -> Option<String> {
 /// Whether the member's options name etcd-ha's revocation list, so that a revocation needs no restart.
 #[must_use]
 pub fn reads_revocation_list(facts: &HostFacts) -> bool {
-    CertificateChecks::on_host(facts).is_some_and(|checks| checks.revocation_list)
+    Safeguards::on_host(facts).is_some_and(|safeguards| safeguards.revocation_list)
 }
 
 /// The name that any member requires of its peers. A name of certificates from elsewhere counts only if all members have it.
 #[must_use]
 pub fn find_required_peer_name(cluster: &Cluster<'_>) -> Option<String> {
     let members = list_configured_members(cluster);
-    let name = members.iter().find_map(|(_, _, checks)| checks.peer_name.clone())?;
+    let name = members.iter().find_map(|(_, _, safeguards)| safeguards.peer_name.clone())?;
     let has_other_name = |facts: &HostFacts| read_peer_name(facts).is_some_and(|own| own != name);
     if name != PEER_NAME && members.iter().any(|(_, facts, _)| has_other_name(facts)) {
         return None;
@@ -52,9 +52,9 @@ pub fn find_required_peer_name(cluster: &Cluster<'_>) -> Option<String> {
     Some(name)
 }
 
-/// The checks that all members should make, before [`CertificateChecks::fitted_to`] a host.
+/// The safeguards that all members should have, before [`Safeguards::fitted_to`] a host.
 #[must_use]
-pub fn choose_checks(cluster: &Cluster<'_>) -> CertificateChecks {
+pub fn choose_safeguards(cluster: &Cluster<'_>) -> Safeguards {
     let issues_all_certificates = cluster.inventory.issues_all_certificates();
     let peer_name = if !issues_all_certificates && cluster.inventory.accepts_open_peer_port {
         None
@@ -67,34 +67,34 @@ pub fn choose_checks(cluster: &Cluster<'_>) -> CertificateChecks {
     } else {
         Some(PEER_NAME.to_owned())
     };
-    CertificateChecks { revocation_list: true, peer_name }
+    Safeguards { revocation_list: true, peer_name }
 }
 
-/// Fits the checks of the cluster to one member. With certificates from elsewhere, it gets no revocation list before a revocation.
+/// Fits the safeguards of the cluster to one member. With certificates from elsewhere, it gets no revocation list before a revocation.
 #[must_use]
-pub fn fit_checks_to_member(checks: &CertificateChecks, host: &Host, facts: &HostFacts) -> CertificateChecks {
-    let revocation_list = reads_revocation_list(facts) || (checks.revocation_list && host.tls.is_issued());
-    CertificateChecks { revocation_list, peer_name: checks.peer_name.clone() }.fitted_to(host)
+pub fn fit_safeguards_to_member(safeguards: &Safeguards, host: &Host, facts: &HostFacts) -> Safeguards {
+    let revocation_list = reads_revocation_list(facts) || (safeguards.revocation_list && host.tls.is_issued());
+    Safeguards { revocation_list, peer_name: safeguards.peer_name.clone() }.fitted_to(host)
 }
 
-/// The checks that members lack.
+/// The safeguards that members lack.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct MissingChecks {
+pub struct MissingSafeguards {
     pub revocation_list: bool,
     pub peer_name: bool,
 }
 
-impl MissingChecks {
-    /// Compares the members with [`choose_checks`]. Those that another tool has set up are left out.
+impl MissingSafeguards {
+    /// Compares the members with [`choose_safeguards`]. Those that another tool has set up are left out.
     #[must_use]
     pub fn of(cluster: &Cluster<'_>) -> Self {
-        let checks = choose_checks(cluster);
+        let safeguards = choose_safeguards(cluster);
         let mut missing = Self::default();
         for (host, facts, present) in list_configured_members(cluster) {
             if facts.installation().has_other_unit() || facts.installation().awaits_takeover() {
                 continue;
             }
-            let wanted = fit_checks_to_member(&checks, host, facts);
+            let wanted = fit_safeguards_to_member(&safeguards, host, facts);
             missing.revocation_list |= wanted.revocation_list && !present.revocation_list;
             missing.peer_name |= wanted.peer_name.is_some() && wanted.peer_name != present.peer_name;
         }
@@ -107,7 +107,7 @@ impl MissingChecks {
     }
 }
 
-impl std::fmt::Display for MissingChecks {
+impl std::fmt::Display for MissingSafeguards {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match (self.peer_name, self.revocation_list) {
             (true, true) => "the port for peers admits clients, and a revocation needs restarts",

@@ -1,8 +1,8 @@
-//! Which checks of certificates a member gets in a pass. It keeps those that it has, unless the planner says otherwise.
+//! Which safeguards a member gets in a pass. It keeps those that it has, unless the planner says otherwise.
 
 use super::config::{REVOCATION_OPTIONS, settings_in, values};
 use crate::host::{HostFacts, Installation};
-use crate::inventory::{CertificateChecks, CheckGoal, Host, Inventory, PeerScheme};
+use crate::inventory::{Host, Inventory, PeerScheme, SafeguardGoal, Safeguards};
 use pki::{HeldCertificates, PEER_NAME, PeerName, Pki, Profile};
 
 /// The option with the common names that a member accepts of its peers.
@@ -10,7 +10,7 @@ pub const ALLOWED_PEER_NAMES: &str = "peer-cert-allowed-cn";
 /// etcd does not start with both of these options.
 pub const PEER_NAME_OPTIONS: [&str; 2] = [ALLOWED_PEER_NAMES, "peer-cert-allowed-hostname"];
 
-impl CertificateChecks {
+impl Safeguards {
     /// Reads them from an environment file of etcd-ha. The same options among the user's settings do not count.
     #[must_use]
     pub fn in_environment(environment: &str) -> Self {
@@ -35,24 +35,24 @@ impl CertificateChecks {
     /// Those that the member has after the pass with this entry. `None` for a member of a new cluster.
     #[must_use]
     pub fn of_entry(host: &Host, facts: &HostFacts) -> Option<Self> {
-        let checks = match &host.check_goal {
-            CheckGoal::Exactly(checks) => checks.clone(),
-            CheckGoal::Keep | CheckGoal::Prepare => Self::on_host(facts)?,
+        let safeguards = match &host.safeguard_goal {
+            SafeguardGoal::Exactly(safeguards) => safeguards.clone(),
+            SafeguardGoal::Keep | SafeguardGoal::Prepare => Self::on_host(facts)?,
         };
-        Some(checks.fitted_to(host))
+        Some(safeguards.fitted_to(host))
     }
 
     /// Those that a member of a new cluster gets, as far as `pki` has what they need.
     #[must_use]
     pub fn of_new_cluster(inventory: &Inventory, host: &Host, pki: &Pki) -> Self {
-        let mut checks = Self { revocation_list: host.tls.is_issued() && pki.has_list(), peer_name: None };
+        let mut safeguards = Self { revocation_list: host.tls.is_issued() && pki.has_list(), peer_name: None };
         if inventory.issues_all_certificates() && pki.do_all_peers_have_name() {
-            checks.peer_name = Some(PEER_NAME.to_owned());
+            safeguards.peer_name = Some(PEER_NAME.to_owned());
         }
-        checks.fitted_to(host)
+        safeguards.fitted_to(host)
     }
 
-    /// Drops the checks for which the host has no TLS, or a setting of its own.
+    /// Drops the safeguards for which the host has no TLS, or a setting of its own.
     #[must_use]
     pub fn fitted_to(mut self, host: &Host) -> Self {
         let has_setting = |options: [&str; 2]| options.iter().any(|option| host.settings.contains_key(*option));
@@ -76,18 +76,18 @@ pub fn admits_name(allowed_names: &str, name: &str) -> bool {
 #[must_use]
 pub fn choose_peer_name(inventory: &Inventory, held: &[&HeldCertificates]) -> PeerName {
     for host in &inventory.hosts {
-        match &host.check_goal {
-            CheckGoal::Prepare => return PeerName::Required(PEER_NAME.to_owned()),
-            CheckGoal::Exactly(CertificateChecks { peer_name: Some(name), .. }) => {
+        match &host.safeguard_goal {
+            SafeguardGoal::Prepare => return PeerName::Required(PEER_NAME.to_owned()),
+            SafeguardGoal::Exactly(Safeguards { peer_name: Some(name), .. }) => {
                 return PeerName::Required(name.clone());
             }
-            CheckGoal::Exactly(_) | CheckGoal::Keep => {}
+            SafeguardGoal::Exactly(_) | SafeguardGoal::Keep => {}
         }
     }
     let of_settings: Vec<&String> =
         inventory.hosts.iter().filter_map(|host| host.settings.get(ALLOWED_PEER_NAMES)).collect();
     let of_members: Vec<&String> = held.iter().filter_map(|held| held.allowed_peer_names.as_ref()).collect();
-    let drops_name = |host: &Host| matches!(host.check_goal, CheckGoal::Exactly(_));
+    let drops_name = |host: &Host| matches!(host.safeguard_goal, SafeguardGoal::Exactly(_));
     let do_members_admit_our_name = of_members.iter().all(|allowed| admits_name(allowed, PEER_NAME));
     if of_settings.is_empty() && do_members_admit_our_name && inventory.hosts.iter().all(drops_name) {
         return PeerName::Preferred;

@@ -8,10 +8,10 @@ use crate::playbook::Playbook;
 use crate::request::{Request, TakeOver};
 use diagnosis::refusal::CertificateObstacle;
 use model::cluster::Cluster;
-use model::cluster::certificate_checks::{choose_checks, find_required_peer_name, read_external_peer_name};
-use model::desired::certificate_checks::PEER_NAME_OPTIONS;
+use model::cluster::safeguards::{choose_safeguards, find_required_peer_name, read_external_peer_name};
+use model::desired::safeguards::PEER_NAME_OPTIONS;
 use model::host::{HostFacts, HostLayout};
-use model::inventory::{CertificateChecks, CheckGoal, Host, PeerScheme};
+use model::inventory::{Host, PeerScheme, SafeguardGoal, Safeguards};
 use std::sync::Arc;
 
 /// Refuses a deploy after which a client could use the peer port to get around etcd's authentication.
@@ -27,7 +27,7 @@ pub(super) fn refuse_open_peer_port(request: &Request, cluster: &Cluster<'_>, ev
         return Ok(());
     }
     let has_open_port = cluster.observed().any(|(host, facts)| admits_clients_as_peers(host, facts));
-    if !has_open_port || choose_checks(cluster).peer_name.is_some() {
+    if !has_open_port || choose_safeguards(cluster).peer_name.is_some() {
         return Ok(());
     }
     let has_authentication = match inventory.users.auth_enabled {
@@ -84,7 +84,7 @@ pub(super) fn lift_peer_name(
     evidence: &Evidence,
     passes: &mut Vec<Pass>,
 ) -> Result<bool, Halt> {
-    let is_name_unwanted = find_required_peer_name(cluster).is_some() && choose_checks(cluster).peer_name.is_none();
+    let is_name_unwanted = find_required_peer_name(cluster).is_some() && choose_safeguards(cluster).peer_name.is_none();
     if !is_name_unwanted || !request.limit.is_empty() || evidence.done.contains(&Step::AnyPeerName) {
         return Ok(false);
     }
@@ -92,8 +92,8 @@ pub(super) fn lift_peer_name(
     let mut lifting = Pass::new(Step::AnyPeerName, Playbook::built_in("certs")?.without_backup_job(), &inventory);
     lifting.edit_hosts(|entry| {
         let Ok(facts) = cluster.facts.of(&entry.name).required() else { return };
-        let present = CertificateChecks::on_host(facts).unwrap_or_default();
-        entry.check_goal = CheckGoal::Exactly(CertificateChecks { peer_name: None, ..present });
+        let present = Safeguards::on_host(facts).unwrap_or_default();
+        entry.safeguard_goal = SafeguardGoal::Exactly(Safeguards { peer_name: None, ..present });
         entry.kept_certificates = Some(facts.tls.revocation_list.clone());
     });
     lifting.outage = request.take_over == TakeOver::WithOutage && inventory.hosts.len() == 2;
