@@ -31,7 +31,7 @@ pub fn assert_peer_ports_are_closed(site: &Site, hosts: &[usize], pair: &KeyPair
 pub fn copy_keys(site: &Site, host: usize, port: &str, label: &str) -> KeyPair {
     let copy = |suffix: &str| {
         let name = format!("{label}-{port}{suffix}.pem");
-        site.write_file(&name, &site.lab.read(&node(host), &format!("cat /etc/etcd/ssl/{port}{suffix}.pem")));
+        site.write_file(&name, &site.lab.read(&node(host), &format!("cat /etc/*etcd*/active/ssl/{port}{suffix}.pem")));
         site.path(&name)
     };
     (copy(""), copy("-key"))
