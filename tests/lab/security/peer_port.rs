@@ -27,19 +27,16 @@ pub fn assert_peer_ports_are_closed(site: &Site, hosts: &[usize], pair: &KeyPair
     }
 }
 
-/// Copies a member's `server` or `peer` certificate and key from its host, into files whose names begin with `label`.
-pub fn copy_keys(site: &Site, host: usize, port: &str, label: &str) -> KeyPair {
-    let copy = |suffix: &str| {
-        let name = format!("{label}-{port}{suffix}.pem");
-        site.write_file(&name, &site.lab.read(&node(host), &format!("cat /etc/*etcd*/active/ssl/{port}{suffix}.pem")));
-        site.path(&name)
-    };
-    (copy(""), copy("-key"))
-}
-
-/// Copies both keys of a member, as a thief would.
+/// Copies a member's server and peer key from its host, as a thief would.
 fn steal_keys(site: &Site, host: usize, label: &str) -> [KeyPair; 2] {
-    ["server", "peer"].map(|port| copy_keys(site, host, port, label))
+    ["server", "peer"].map(|port| {
+        let copy = |suffix: &str| {
+            let name = format!("{label}-{port}{suffix}.pem");
+            site.write_file(&name, &site.lab.read(&node(host), &format!("cat /etc/etcd/ssl/{port}{suffix}.pem")));
+            site.path(&name)
+        };
+        (copy(""), copy("-key"))
+    })
 }
 
 #[track_caller]

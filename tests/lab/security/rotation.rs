@@ -2,7 +2,6 @@
 
 use crate::members::{Members, node};
 use crate::mishaps::expire_certificates;
-use crate::peer_port::copy_keys;
 use crate::site::{Inventory, Ran, Site, shell};
 use crate::waiting::eventually;
 use serde_json::Value;
@@ -58,9 +57,13 @@ impl<'a> Client<'a> {
         let own = (copy("cert"), copy("key"));
         for (host, port) in HOSTS.into_iter().flat_map(|host| [(host, 2379), (host, 2380)]) {
             let ask = |pair| members.tls(host, port, pair, "GET /version HTTP/1.0\r\n\r\n");
-            let admitted =
-                if port == 2380 { Some(copy_keys(self.site, host, "peer", "control")) } else { members.admin() };
-            assert!(ask(admitted).contains("etcdserver"), "{host}:{port} answers no one");
+            // A member's certificate opens the peer port only from that member's address.
+            let as_member = format!(
+                "cd /etc/*etcd*/active/ssl; curl -sk --cert peer.pem --key peer-key.pem https://{}:2380/version",
+                self.site.lab.address(host)
+            );
+            let control = if port == 2380 { self.site.lab.read(&node(host), &as_member) } else { ask(members.admin()) };
+            assert!(control.contains("etcdserver"), "{host}:{port} answers no one");
             assert!(!ask(Some(own.clone())).contains("etcdserver"), "{host}:{port} answers {}", self.folder);
         }
     }
