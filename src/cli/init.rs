@@ -56,7 +56,7 @@ impl Init {
             }
         }
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
-        let mut release = version::for_starter();
+        let mut release = version::recommended();
         let mut keys = Vec::new();
         if let Some(imported) = &imported {
             let is_valid = |keys: &[ExtraKey]| {

@@ -100,8 +100,8 @@ impl Operation {
         limits::allow_connections(inventory.hosts.len())?;
         let upgrade = if let Intent::Deploy { upgrade, .. } = &options.intent { Some(upgrade) } else { None };
         // The members would replace the backups that the key can read. A command might ask for a passphrase at every deploy.
-        if let (Some(_), Some(_), Some(storage::SecretSource::File(_))) =
-            (upgrade, &inventory.backup.schedule, &inventory.backup.identity)
+        if let (Some(_), true, Some(storage::SecretSource::File(_))) =
+            (upgrade, inventory.backup.has_own_schedule(), &inventory.backup.identity)
         {
             storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)?;
         }
@@ -130,8 +130,8 @@ impl Operation {
             hosts: inventory.hosts.iter().map(|host| host.name.clone()).chain(named.map(str::to_owned)).collect(),
             by: Some(user.clone()),
         });
-        // Everyday deploys do not repeat them.
-        let defects = upgrade.filter(|_| options.command != "deploy");
+        // A run names them only when it installs the release.
+        let defects = upgrade.filter(|_| options.rolling.dry_run && options.command != "deploy");
         let defects = defects.and_then(|_| version::short_warning(&inventory.version));
         let advice = if upgrade.is_some() { &inventory.advice[..] } else { &[] };
         for message in inventory.warnings.iter().chain(advice).cloned().chain(defects) {

@@ -71,7 +71,11 @@ impl Status {
         })??;
         if status.verdict == Some(Verdict::Healthy) {
             let accepts_revoked = status.findings.iter().any(|finding| finding.cause == Cause::HalfRevoked);
-            let fails = accepts_revoked || !status.refused.is_empty() || (self.strict && table::has_warnings(&status));
+            let has_different_data = status.comparison.is_some_and(|last| last.has_unconfirmed_difference());
+            let fails = accepts_revoked
+                || has_different_data
+                || !status.refused.is_empty()
+                || (self.strict && table::has_warnings(&status));
             return Ok(if fails { ExitStatus::Unhealthy } else { ExitStatus::Done });
         }
         if self.watch.is_none()

@@ -11,7 +11,7 @@ const GRACE: i64 = 30;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Schedule {
     InInventory,
-    /// The inventory is an old copy, or has an edit that is not deployed.
+    /// The inventory has turned backups off: it is an old copy, or that edit is not deployed.
     OnlyOnHosts,
     NotSet,
 }
@@ -33,10 +33,10 @@ impl Schedule {
     pub fn advice(self) -> Option<&'static str> {
         match self {
             Self::InInventory => None,
-            Self::OnlyOnHosts => Some(
-                "backups: the members have a timer, which `deploy` removes unless the inventory has `backup.schedule`",
-            ),
-            Self::NotSet => Some("backups: none scheduled; set `backup.schedule` in the inventory"),
+            Self::OnlyOnHosts => {
+                Some("backups: the members have a timer, which `deploy` removes unless `backup.schedule` names a time")
+            }
+            Self::NotSet => Some("backups: none scheduled; `backup.schedule` in the inventory sets a time"),
         }
     }
 }
@@ -62,6 +62,10 @@ impl BackupStatus {
     #[must_use]
     pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
         cluster.inventory.backup.schedule.as_ref()?;
+        let is_default_job = cluster.inventory.backup.is_default_job;
+        if is_default_job && cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
+            return None;
+        }
         let mut timers = Vec::new();
         let mut unread = Vec::new();
         for host in &cluster.inventory.hosts {
@@ -82,7 +86,11 @@ impl BackupStatus {
             let problem = "`backup.schedule` has no effect with `adopted.read_only`; for kubeadm's pods, write `managed_by: kubeadm` instead";
             return Some(Self { problems: vec![problem.to_owned()], unread, ..Self::default() });
         }
-        Some(Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
+        if has_no_job && is_default_job {
+            let problem = "the members take no backups yet; `etcd-ha deploy` installs an hourly job".to_owned();
+            return Some(Self { problems: vec![problem], has_read_timers: true, unread, ..Self::default() });
+        }
+        Some(Self::of(&timers, is_default_job, cluster.local.begun.unix_timestamp()).with_unread(unread))
     }
 
     /// `taken` is the time of the newest backup at the targets that no timer took, in seconds since the epoch.
@@ -107,7 +115,7 @@ impl BackupStatus {
 
     /// Combines the timers of the hosts that answer. `now` is in seconds since the epoch.
     #[must_use]
-    pub fn of(hosts: &[(&str, Option<&BackupTimer>)], now: i64) -> Self {
+    pub fn of(hosts: &[(&str, Option<&BackupTimer>)], is_default_job: bool, now: i64) -> Self {
         let timers = || hosts.iter().filter_map(|(_, timer)| *timer);
         let newest = timers().filter(|timer| timer.good.is_some()).max_by_key(|timer| timer.good);
         let due = newest.map_or_else(|| timers().filter_map(|timer| timer.due).min(), |timer| timer.due);
@@ -122,8 +130,9 @@ impl BackupStatus {
                         (None, None) => return None,
                     };
                     Some(format!(
-                        "{host}: {what}: {why}; {}; then `etcd-ha deploy` tries it again",
-                        BackupTimer::remedy(why)
+                        "{host}: {what}: {why}; {}; {}",
+                        BackupTimer::remedy(why),
+                        BackupTimer::describe_next_attempt(is_default_job)
                     ))
                 }
             };
@@ -180,7 +189,7 @@ mod tests {
         ] {
             let failed = BackupTimer { failed: Some((500, why.into())), ..works.clone() };
             for timer in [failed, BackupTimer { untried: Some(why.into()), ..works.clone() }] {
-                let problems = BackupStatus::of(&[("a", Some(&timer)), ("b", Some(&works))], 1000).problems;
+                let problems = BackupStatus::of(&[("a", Some(&timer)), ("b", Some(&works))], false, 1000).problems;
                 assert!(matches!(&problems[..], [one] if one.contains(why) && one.contains(remedy)), "{problems:?}");
             }
         }
@@ -202,7 +211,7 @@ mod tests {
             ("a new member hides nothing", timer(Some(100), 300), timer(None, 2000), (Some(900), true, 2)),
             ("a stopped timer", timer(Some(900), 1100), BackupTimer::default(), (Some(100), false, 2)),
         ] {
-            let status = BackupStatus::of(&[("a", Some(&one)), ("b", Some(&other))], 1000);
+            let status = BackupStatus::of(&[("a", Some(&one)), ("b", Some(&other))], false, 1000);
             assert_eq!((status.age, status.is_overdue(), status.problems.len()), want, "{what}");
         }
     }
@@ -216,7 +225,7 @@ mod tests {
             (Some(950), 2000, Some(false), "50 s ago"),
         ] {
             let timer = BackupTimer { digest: "a".into(), good, due: Some(due), ..BackupTimer::default() };
-            let status = BackupStatus::of(&[("a", Some(&timer))], 1000).with_unread(vec!["b".into()]);
+            let status = BackupStatus::of(&[("a", Some(&timer))], false, 1000).with_unread(vec!["b".into()]);
             assert_eq!((status.overdue, status.line()), (overdue, format!("last good backup: {line}")));
         }
     }

@@ -7,7 +7,6 @@
 #   newest       the newest known release; later ones are supported, too
 #   chosen_before  each `newest` of an earlier etcd-ha, the latest first. Mirrors may have only these, so never delete one.
 #   end_of_life  there are no fixes after this month
-#   supported_until  the announced end of a series that still gets fixes; for 3.5, one year after the release of 3.7.0
 #   first        earlier releases are refused, because of `why_first`
 #   before_next  `least` is required before the next minor version. An upgrade from a release before `advised` makes a stopover first.
 #   defects      each with the first release that does not have it
@@ -16,11 +15,9 @@
 # The month of the newest entry.
 as_of: { year: 2026, month: 11 }
 
-# The version for new clusters whose inventories name none. It stays in its series, since such an inventory may name an archive.
-default: 3.5.36
-
-# The version that `init` writes: the newest release of the middle one of the three series that etcd maintains.
-starter: 3.6.17
+# The version for new clusters, and the one that `init` writes: the newest release of the middle one of the three series that etcd
+# maintains.
+default: 3.6.17
 
 series:
   - newest: 3.4.45
@@ -31,7 +28,6 @@ series:
 
   - newest: 3.5.36
     chosen_before: [3.5.33]
-    supported_until: July 2027
     first: 3.5.3
     why_first: 3.5.0 to 3.5.2 can corrupt data when a member is killed under load
     # 3.5.26 writes the members into the store from which 3.6 reads them, and 3.5.32 can verify that.

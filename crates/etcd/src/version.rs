@@ -13,7 +13,6 @@ use time::{Date, Month};
 struct Releases {
     as_of: YearAndMonth,
     default: Version,
-    starter: Version,
     series: Vec<Series>,
 }
 
@@ -36,7 +35,6 @@ pub struct Series {
     #[serde(default)]
     pub chosen_before: Vec<Version>,
     pub end_of_life: Option<String>,
-    supported_until: Option<String>,
     first: Option<Version>,
     #[serde(default)]
     why_first: String,
@@ -123,30 +121,10 @@ pub fn age_warning(today: Date) -> Option<String> {
          `etcd.version` to the newest patch release", known_until()))
 }
 
-/// The default for inventories that name no version.
+/// The version for a new cluster whose inventory names none, and for new inventories.
 #[must_use]
 pub fn recommended() -> Version {
     RELEASES.default.clone()
-}
-
-/// The warning for a new cluster that gets `version` because its inventory names none. `None` if etcd has announced no end of
-/// support for that series.
-#[must_use]
-pub fn describe_end_of_default_support(version: &Version) -> Option<String> {
-    let series = series(version)?;
-    let last_month = series.end_of_life.as_ref().or(series.supported_until.as_ref())?;
-    Some(format!(
-        "without `etcd.version`, a new cluster gets etcd {}.{}, which gets no fixes after {last_month}; for longer support, set it to {}",
-        version.major,
-        version.minor,
-        for_starter()
-    ))
-}
-
-/// The version for new inventories.
-#[must_use]
-pub fn for_starter() -> Version {
-    RELEASES.starter.clone()
 }
 
 /// Whether a restore by this release can bump the revision (changelogs of 3.4 and 3.5).
@@ -291,7 +269,7 @@ mod tests {
 
     #[test]
     fn new_inventories_get_one_of_the_two_maintained_series() {
-        assert!(all_series().iter().rev().take(2).any(|series| series.newest == for_starter()));
+        assert!(all_series().iter().rev().take(2).any(|series| series.newest == recommended()));
     }
 
     #[test]
@@ -336,18 +314,10 @@ mod tests {
     }
 
     #[test]
-    fn the_default_series_has_an_end_of_support_and_the_advised_one_has_none() {
-        let warning = describe_end_of_default_support(&recommended()).unwrap();
-        assert!(warning.contains("etcd 3.5, which gets no fixes after July 2027"), "{warning}");
-        assert_eq!(describe_end_of_default_support(&for_starter()), None);
-    }
-
-    #[test]
-    fn the_nightly_jobs_cover_each_series_that_is_deployed_by_default() {
+    fn the_nightly_jobs_cover_the_series_that_is_deployed_by_default() {
         let workflow = include_str!("../../../.github/workflows/nightly.yml");
-        for version in [recommended(), for_starter()] {
-            assert!(workflow.contains(&format!("\"{}.{}\"", version.major, version.minor)), "{version}");
-        }
+        let version = recommended();
+        assert!(workflow.contains(&format!("\"{}.{}\"", version.major, version.minor)), "{version}");
     }
 
     #[test]

@@ -20,13 +20,14 @@ common::scripts! {
     /// A deploy compares the digest of this text, so even a changed comment in a part replaces the job on all members.
     BackupJobScript {
         job, active, fence, database, rewound_log, endpoint, tls, cluster, member, schedule, folder, metrics, keep,
-        compress, pki_record, targets,
+        keep_periods, is_default, compress, pki_record, targets,
     } = [
         SYNC,
         OPEN_ETCDCTL,
         ENTER,
         include_str!("desired/backup_job/failure.sh"),
         include_str!("desired/backup_job/folder.sh"),
+        include_str!("desired/backup_job/space.sh"),
         include_str!("desired/backup_job/members.sh"),
         include_str!("desired/backup_job/take.sh"),
         include_str!("desired/backup_job/turns.sh"),

@@ -96,7 +96,9 @@ impl Hosts {
 
     /// The members' timers know only their own backups.
     async fn manual_backup(&self) -> Option<i64> {
-        self.inventory().backup.schedule.as_ref()?;
+        if !self.inventory().backup.has_own_schedule() {
+            return None;
+        }
         let taken = self.with_backups(&drop, watch::channel(false).1, async |backups| {
             Ok(backup::choose::find_time_of_last_manual_backup(&backups.catalog).await)
         });

@@ -119,7 +119,7 @@ pub(crate) fn release_version(text: &str) -> Result<Version, String> {
     let version = Version::parse(text).map_err(|_| {
         match Version::parse(&format!("{text}.0")).ok().as_ref().and_then(version::series) {
             Some(series) => format!("name a patch release: {} is the newest known", series.newest),
-            None => format!("expected three numbers, for example `{}`", version::for_starter()),
+            None => format!("expected three numbers, for example `{}`", version::recommended()),
         }
     })?;
     version::supported(&version)

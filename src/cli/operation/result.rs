@@ -108,9 +108,8 @@ pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
         (!inventory.pki.is_without_ca_key()).then(|| format!("back up    {} ({key})", inventory.pki.dir.display())),
         inventory
             .backup
-            .schedule
-            .is_none()
-            .then(|| "backups    none scheduled; set `backup.schedule` in the inventory".to_owned()),
+            .is_default_job
+            .then(|| format!("backups    hourly, only in {} on the members", inventory.backup.member_folder)),
         Some(format!("next       `etcd-ha status -i {file}`, `etcd-ha connect --help`")),
     ];
     notes.into_iter().flatten().collect()

@@ -154,7 +154,7 @@ fn words(advice: &Advice, file: &str) -> (&'static str, String) {
         Advice::EnableAutoCompaction => (
             "enable_auto_compaction",
             format!(
-                "auto-compaction is off: unless a client compacts, as Kubernetes does, write \
+                "the history stays for a day or longer: unless a client compacts, as Kubernetes does, write \
                  `auto-compaction-retention: 1h` {into_inventory}"
             ),
         ),

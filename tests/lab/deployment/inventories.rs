@@ -16,7 +16,7 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     let here = site.lab.address(1).replace(".55", ".");
     assert!(text.contains("10.19.0.55") && text.contains("/app/etcddata"));
     // Only `LAB_RELEASES` has the version of the example.
-    let version = etcd::version::for_starter().to_string();
+    let version = etcd::version::recommended().to_string();
     site.write_file("inventories/prod.yaml", &text.replace("10.19.0.", &here).replace(&version, &site.version));
     // Keys and known hosts in OpenSSH's default files.
     fs::create_dir_all(site.path("home/.ssh")).unwrap();

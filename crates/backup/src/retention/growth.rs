@@ -66,7 +66,7 @@ fn summarize_place(inventory: &Inventory, backups: &[Stored], now: OffsetDateTim
 
 /// Returns a warning if the members add backups to a target, and the inventory has no rule that would delete any.
 fn describe_missing_limit(inventory: &Inventory, target: &Place) -> Option<String> {
-    let gets_scheduled_backups = inventory.backup.schedule.is_some() && !matches!(target, Place::Folder(_));
+    let gets_scheduled_backups = inventory.backup.has_own_schedule() && !matches!(target, Place::Folder(_));
     if !gets_scheduled_backups || inventory.backup.keep.is_some() {
         return None;
     }

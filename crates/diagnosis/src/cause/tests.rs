@@ -124,7 +124,11 @@ fn examples() -> Vec<Cause> {
         Cause::CaExpired(ExpiredCa { host: "node01".into(), end: END, is_external: false }),
         Cause::HalfRevoked,
         Cause::ConnectionsNotClosed,
-        Cause::SafeguardsMissing(MissingSafeguards { revocation_list: true, peer_name: true }),
+        Cause::SafeguardsMissing(MissingSafeguards {
+            revocation_list: true,
+            peer_name: true,
+            ..MissingSafeguards::default()
+        }),
         Cause::KeysOfFormerMember { member: "node04".into() },
         Cause::ServesOtherCertificate { ports: "peer port 2380".into() },
         Cause::ServesWrongCertificate { ports: "peer port 2380".into() },

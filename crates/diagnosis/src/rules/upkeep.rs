@@ -47,7 +47,10 @@ fn failing_backups(observation: &Observation<'_>) -> Option<Finding> {
     if !backups.is_overdue() && backups.problems.is_empty() {
         return None;
     }
-    let finding = Finding::fault(Cause::BackupsFail).because(backups.problems.clone()).because([backups.line()]);
+    // The user has not asked for the default job, so the cluster is not at fault without it.
+    let is_default_job = observation.cluster.inventory.backup.is_default_job;
+    let finding = if is_default_job { Finding::notice(Cause::BackupsFail) } else { Finding::fault(Cause::BackupsFail) };
+    let finding = finding.because(backups.problems.clone()).because([backups.line()]);
     Some(finding.outside("remove the cause; until then, `etcd-ha backup` takes a backup from this machine"))
 }
 

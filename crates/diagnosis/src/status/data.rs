@@ -1,5 +1,6 @@
 //! The status as JSON.
 
+use super::comparison::LastComparison;
 use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Quorum;
@@ -35,6 +36,7 @@ pub fn of(status: &ClusterStatus) -> Value {
         "drift": list_drift_of_users(status),
         "ca_rotation": status.rotation.map(pki::Stage::name),
         "backup": status.backups.as_ref().map(|backups| json!({ "age_seconds": backups.age, "overdue": backups.overdue })),
+        "data_compared_age_seconds": status.comparison.and_then(LastComparison::age),
         "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
     })

@@ -1,5 +1,6 @@
 //! `etcd-ha status`: one row for each member, and one line for each finding.
 
+pub mod comparison;
 pub mod data;
 mod member;
 mod summary;

@@ -1,5 +1,6 @@
 //! The summary of a diagnosis. Hosts and members that do not answer are part of it.
 
+use super::comparison::LastComparison;
 use super::member::{MemberState, MemberStatus, row, unknown_members};
 use crate::backups::{BackupStatus, Schedule};
 use crate::cause::Cause;
@@ -47,6 +48,7 @@ pub struct ClusterStatus {
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
     pub schedule: Schedule,
+    pub comparison: Option<LastComparison>,
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.
     pub reach: Option<Reach>,
     /// The stage of the CA rotation that is under way.
@@ -144,6 +146,7 @@ impl ClusterStatus {
                 backups.with_manual(taken, cluster.local.begun.unix_timestamp())
             }),
             schedule: Schedule::of(cluster),
+            comparison: LastComparison::of(cluster),
             reach: observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.reach),
             rotation: cluster.local.rotation,
             at: cluster.local.begun,

@@ -1,5 +1,6 @@
 //! The status as a table, followed by a line for each problem.
 
+use super::comparison::LastComparison;
 use crate::certificates::EXPIRES_SOON;
 use crate::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use common::text::{Style, fold, human_seconds, table_within, visible, without_host, wrap};
@@ -86,6 +87,7 @@ pub fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> S
     if status.verdict.is_some() && !status.is_not_deployed() {
         notes.extend(status.schedule.advice().map(str::to_owned));
     }
+    notes.extend(status.comparison.map(LastComparison::line));
     notes.extend(status.reach_line());
     if !notes.is_empty() {
         text.push('\n');

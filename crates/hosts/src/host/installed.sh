@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2164
 # inputs: BIN CONFIG CONNECTION_MARK DATA INSTALL LAYOUT1_MARK MARK OLD_DATA RESTORE_DATA SPEC_FILE TRASH UNIT_FILE WAL
-# Prints a member's files, one per line: kind, kilobytes, path. `other` is a foreign file in one of our folders.
+# Prints a member's files, one per line: kind, kilobytes, path. `other` is an entry of one of our folders that does not belong
+# there, and `nested` one that is no foreign file either. A `folder` is listed whatever it has.
 t() {
   case $2 in *[[:cntrl:]]*) set -- other "${2%/*}/?";; esac
   size=$(du -sk "$2" 2>/dev/null) || :
@@ -10,17 +11,23 @@ t() {
 there() { [ -e "$1" ] || [ -L "$1" ]; }
 ours() { [ -f "$1" ] && IFS= read -r line <"$1" && { [ "$line" = "$MARK" ] || [ "$line" = "$LAYOUT1_MARK" ]; }; }
 folder() { if [ -d "$1" ] && [ ! -L "$1" ] && [ "$(stat -c %m "$1")" != "$1" ]; then t folder "$1"; fi; }
+# other PATH: one of the member's folders may be in another one, directly or further down.
+other() {
+  for own in "$INSTALL" "$CONFIG" "$DATA" "$BIN" "$WAL"; do
+    case $own/ in "$1"/*) t nested "$1"; return;; esac
+  done
+  t other "$1"
+}
 # data FOLDER NAME: prints etcd's data, which has that name in the folder, and what else is there.
 data() {
-  whole=yes
   for f in "$1"/* "$1"/.[!.]*; do
     there "$f" || continue
     case ${f##*/} in
       "$2"|"$TRASH"|wal.old|"$OLD_DATA"*|"$RESTORE_DATA"*) t data "$f";;
-      *) whole=; of_disk "${f##*/}" || t other "$f";;
+      *) if of_disk "${f##*/}"; then t nested "$f"; else other "$f"; fi;;
     esac
   done
-  if [ -n "$whole" ]; then folder "$1"; fi
+  folder "$1"
 }
 if ours "$UNIT_FILE"; then t unit "$UNIT_FILE"; fi
 if there "$UNIT_FILE.new"; then t unit "$UNIT_FILE.new"; fi
@@ -31,23 +38,25 @@ for f in etcd etcdctl etcdutl; do
   f=$BIN/$f
   if [ -L "$f" ]; then case $(readlink "$f") in "$CONFIG"/active/*) t link "$f";; "$INSTALL"/releases/*) if is_layout1; then t link "$f"; fi;; esac; fi
 done
+case $BIN in "$INSTALL"/*)
+  for f in "$BIN"/* "$BIN"/.[!.]*; do if there "$f"; then other "$f"; fi; done
+  folder "$BIN";;
+esac
 if [ -d "$INSTALL" ]; then
-  whole=yes
   for f in "$INSTALL"/releases/* "$INSTALL"/releases/.[!.]*; do
     there "$f" || continue
     case ${f##*/} in .incoming.*) t release "$f"; continue;; esac
-    if [ -f "$f/.archive" ]; then t release "$f"; else whole=; t other "$f"; fi
+    if [ -f "$f/.archive" ]; then t release "$f"; else other "$f"; fi
   done
-  if [ -n "$whole" ]; then folder "$INSTALL/releases"; fi
-  case $BIN in "$INSTALL"/*) folder "$BIN";; esac
+  folder "$INSTALL/releases"
   for f in "$INSTALL"/* "$INSTALL"/.[!.]*; do
     there "$f" || continue
-    case $f in "$INSTALL/releases"|"$BIN") ;; *) whole=; t other "$f";; esac
+    if [ "$f" != "$INSTALL/releases" ]; then other "$f"; fi
   done
-  if [ -n "$whole" ]; then folder "$INSTALL"; fi
+  folder "$INSTALL"
 fi
 if [ -d "$CONFIG" ]; then
-  whole=yes active=$(readlink "$CONFIG/active") || active=
+  active=$(readlink "$CONFIG/active") || active=
   for generation in "$CONFIG"/generations/* "$CONFIG"/generations/.[!.]*; do
     there "$generation" || continue
     if [ "$generation" != "$CONFIG/$active" ]; then t config "$generation"; continue; fi
@@ -65,13 +74,13 @@ if [ -d "$CONFIG" ]; then
       active) t record "$f";;
       fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|left-out|successors|pki-record|dependents|fence|backup-job|.*.new) t config "$f";;
       layout) t record "$f";;
-      etcd.conf) if is_layout1 || [ "$(readlink "$f")" = active/etcd.conf ]; then t record "$f"; else whole=; t other "$f"; fi;;
-      ssl) case $(readlink "$f") in active/ssl|.ssl-*) t config "$f";; *) whole=; t other "$f";; esac;;
-      .ssl-*|.next|.previous|.previous.old|.failed|.taken-back) if is_layout1; then t config "$f"; else whole=; t other "$f"; fi;;
-      *) whole=; t other "$f";;
+      etcd.conf) if is_layout1 || [ "$(readlink "$f")" = active/etcd.conf ]; then t record "$f"; else other "$f"; fi;;
+      ssl) case $(readlink "$f") in active/ssl|.ssl-*) t config "$f";; *) other "$f";; esac;;
+      .ssl-*|.next|.previous|.previous.old|.failed|.taken-back) if is_layout1; then t config "$f"; else other "$f"; fi;;
+      *) other "$f";;
     esac
   done
-  if [ -n "$whole" ]; then folder "$CONFIG"; fi
+  folder "$CONFIG"
 fi
 if [ -d "$DATA" ]; then data "$DATA" member; fi
 if [ -n "$WAL" ]; then data "${WAL%/*}" "${WAL##*/}"; fi

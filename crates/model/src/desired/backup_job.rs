@@ -51,11 +51,13 @@ impl BackupJob {
         let (job, cluster, schedule) =
             (layout.backup_folder(), &inventory.cluster, settings.schedule.as_deref().unwrap_or_default());
         let active = if host.is_pod() { layout.pod_folder() } else { layout.active() };
-        let client = if settings.client.is_some() { format!("{job}/client") } else { format!("{active}/ssl/server") };
+        let client =
+            if settings.client_of_job().is_some() { format!("{job}/client") } else { format!("{active}/ssl/server") };
         // A path has no spaces.
         let tls = format!("--cacert {active}/ssl/ca.pem --cert {client}.pem --key {client}-key.pem");
         let tls = if host.tls.serves_http() { String::new() } else { tls };
         let metrics = settings.metrics_folder.as_ref().map(|folder| format!("{folder}/{}.prom", layout.backup_unit()));
+        let keep = settings.keep_on_members();
         let script = BackupJobScript {
             job: &job,
             active: &active,
@@ -69,7 +71,9 @@ impl BackupJob {
             schedule: &schedule,
             folder: &settings.member_folder,
             metrics: &metrics.as_deref().unwrap_or_default(),
-            keep: &settings.keep.unwrap_or_default().last,
+            keep: &keep.last,
+            keep_periods: &format!("{} {} {} {}", keep.hourly, keep.daily, keep.weekly, keep.monthly),
+            is_default: &settings.is_default_job,
             compress: &settings.compress,
             pki_record: &format!("{}/pki-record", host.paths.config),
             targets: &self.senders.keys().map(|number| format!("{number} ")).collect::<String>(),

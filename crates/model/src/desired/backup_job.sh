@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2154,SC2317,SC2034
-# inputs: ACTIVE FENCE JOB SCHEDULE TARGETS
+# inputs: ACTIVE FENCE IS_DEFAULT JOB SCHEDULE TARGETS
 # Takes a backup if it is this member's turn, and copies it to the targets. A timer runs this on all members at the same time.
 # The functions of the scripts in `backup_job/` come before it. The last line of the output says why a run failed.
 set -eu
@@ -39,12 +39,15 @@ round() {
   open_folder round
   trap 'end_turn; close_folder' EXIT
   failed=0
+  yield_space
   # During a restore, and after the undo of one on a new host, there is no member to ask.
   if [ ! -e "$FENCE" ] && [ -e "$ACTIVE" ]; then
     begin_turn
     set +e; (set -e; take_in_turn); failed=$?; set -e
   fi
   if [ ! -e "$private/taken" ]; then end_turn; fi
+  # The default job has had no trial, and a member that leaves the backup to another one has nothing to prove.
+  if [ "$failed" = 0 ] && [ "$IS_DEFAULT" = true ]; then rm -f "$JOB/.untried"; fi
   note_arrival 0 || :
   # Earlier backups have to reach the targets all the more if the member is down.
   for target in $TARGETS; do if deliver "$target"; then note_arrival "$target" || :; else failed=1; fi; done
@@ -74,12 +77,22 @@ trial() {
   rm -f "$JOB/.untried"
 }
 
+# Checks what a backup needs, without a snapshot.
+check() {
+  open_folder trial
+  trap close_folder EXIT
+  if is_denied; then fail "etcdserver: permission denied"; fi
+  require_age
+  plan_space
+  rm -f "$JOB/.untried"
+}
+
 job_files() { cat "$JOB"/* | sha256sum; }
 
 case ${1:-} in
   installed) note_due; reset_deadlines; exit;;
   denied) is_denied; exit;;
-  trial) work=trial;;
+  trial|check) work=$1;;
   *) work=round;;
 esac
 started_with=$(job_files)
@@ -95,5 +108,5 @@ if [ "$code" = 0 ]; then rm -f "$JOB/.failed"; exit; fi
 why=$(printf '%s' "$messages" | tail -n 1 | head -c 300)
 kind=$(last_kind "$messages")
 note failed "$(date +%s) $why" "$kind"
-if [ "$work" = trial ] && [ -e "$JOB/.untried" ]; then note untried "$why" "$kind"; fi
+if [ "$work" != round ] && [ -e "$JOB/.untried" ]; then note untried "$why" "$kind"; fi
 exit "$code"

@@ -2,6 +2,7 @@
 
 use super::former::former_names;
 use super::safeguards::ALLOWED_PEER_NAMES;
+use crate::cluster::space::{DEFAULT_RETENTION, RETENTION};
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme, Safeguards};
 use etcd::api::{FENCE_ADDRESS, MemberAddress, url_host};
@@ -263,24 +264,27 @@ pub(super) const REVOCATIONS: &str = "crl.der";
 /// The options with which a member refuses revoked certificates. The port for peers would accept a client's, too.
 pub const REVOCATION_OPTIONS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
 
-/// Adds the options for these checks to an environment file.
+/// Adds the options for these safeguards to an environment file.
 #[must_use]
-pub fn with_safeguards(environment: &str, host: &Host, checks: &Safeguards) -> String {
+pub fn with_safeguards(environment: &str, host: &Host, safeguards: &Safeguards) -> String {
     let mut head = MARK.to_owned();
     let file = quoted(&HostLayout::of(host).certificate(REVOCATIONS));
     let ports = REVOCATION_OPTIONS.into_iter().zip([host.tls.serves_https(), host.tls.has_peer_certificate()]);
     for (option, has_tls) in ports {
-        if checks.revocation_list && has_tls {
+        if safeguards.revocation_list && has_tls {
             let _ = write!(head, "\n{}={file}", environment_name(option));
         }
     }
-    if let Some(name) = &checks.peer_name {
+    if let Some(name) = &safeguards.peer_name {
         let _ = write!(head, "\n{}={}", environment_name(ALLOWED_PEER_NAMES), quoted(name));
+    }
+    if safeguards.compaction {
+        let _ = write!(head, "\n{}={DEFAULT_RETENTION}", environment_name(RETENTION));
     }
     environment.replacen(MARK, &head, 1)
 }
 
-/// The environment file for `host` with the checks that its member keeps, in order to compare its options with the present ones.
+/// The environment file for `host` with the safeguards that its member keeps, in order to compare its options with the present ones.
 #[must_use]
 pub fn comparable_environment(host: &Host, facts: &HostFacts, version: &Version) -> String {
     // The cluster's name and ID are no options of etcd.

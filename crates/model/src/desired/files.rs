@@ -41,9 +41,9 @@ impl Desired {
         archive: Archive,
         now: OffsetDateTime,
     ) -> Option<Self> {
-        let checks = Safeguards::of_entry(host, facts);
-        let checks = checks.unwrap_or_else(|| Safeguards::of_new_cluster(inventory, host, pki));
-        let host = &Host { safeguard_goal: SafeguardGoal::Exactly(checks), ..host.clone() };
+        let safeguards = Safeguards::of_entry(host, facts);
+        let safeguards = safeguards.unwrap_or_else(|| Safeguards::of_new_cluster(inventory, host, pki));
+        let host = &Host { safeguard_goal: SafeguardGoal::Exactly(safeguards), ..host.clone() };
         let certificates = CertificateFile::all(host, facts, pki, now)?;
         Some(Self::with_certificates(inventory, host, facts, membership, archive, certificates))
     }
@@ -64,9 +64,9 @@ impl Desired {
         });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
-        let mut checks = Safeguards::of_entry(host, facts).unwrap_or_default();
-        checks.revocation_list = certificates.iter().any(|file| file.name == REVOCATIONS);
-        let environment = config::with_safeguards(&environment, host, &checks);
+        let mut safeguards = Safeguards::of_entry(host, facts).unwrap_or_default();
+        safeguards.revocation_list = certificates.iter().any(|file| file.name == REVOCATIONS);
+        let environment = config::with_safeguards(&environment, host, &safeguards);
         let unit = unit_on(host, facts);
         let digest = match find_digest_to_keep(facts, &archive, &environment, &unit, &certificates) {
             Some(digest) => digest.to_owned(),

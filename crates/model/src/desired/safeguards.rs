@@ -1,8 +1,9 @@
 //! Which safeguards a member gets in a pass. It keeps those that it has, unless the planner says otherwise.
 
 use super::config::{REVOCATION_OPTIONS, settings_in, values};
+use crate::cluster::space::{COMPACTION_MODE, DEFAULT_RETENTION, RETENTION};
 use crate::host::{HostFacts, Installation};
-use crate::inventory::{Host, Inventory, PeerScheme, SafeguardGoal, Safeguards};
+use crate::inventory::{ClientKind, Host, Inventory, PeerScheme, SafeguardGoal, Safeguards};
 use pki::{HeldCertificates, PEER_NAME, PeerName, Pki, Profile};
 
 /// The option with the common names that a member accepts of its peers.
@@ -20,6 +21,7 @@ impl Safeguards {
         Self {
             revocation_list: REVOCATION_OPTIONS.iter().any(|option| options.contains_key(*option)),
             peer_name: options.remove(ALLOWED_PEER_NAMES),
+            compaction: options.get(RETENTION).is_some_and(|retention| retention == DEFAULT_RETENTION),
         }
     }
 
@@ -45,7 +47,11 @@ impl Safeguards {
     /// Those that a member of a new cluster gets, as far as `pki` has what they need.
     #[must_use]
     pub fn of_new_cluster(inventory: &Inventory, host: &Host, pki: &Pki) -> Self {
-        let mut safeguards = Self { revocation_list: host.tls.is_issued() && pki.has_list(), peer_name: None };
+        let mut safeguards = Self {
+            revocation_list: host.tls.is_issued() && pki.has_list(),
+            peer_name: None,
+            compaction: wants_default_compaction(inventory),
+        };
         if inventory.issues_all_certificates() && pki.do_all_peers_have_name() {
             safeguards.peer_name = Some(PEER_NAME.to_owned());
         }
@@ -62,8 +68,20 @@ impl Safeguards {
         if host.tls.peers != PeerScheme::Https || has_setting(PEER_NAME_OPTIONS) {
             self.peer_name = None;
         }
+        let counts_revisions = host.settings.get(COMPACTION_MODE).is_some_and(|mode| mode == "revision");
+        if host.settings.contains_key(RETENTION) || counts_revisions {
+            self.compaction = false;
+        }
         self
     }
+}
+
+/// Whether members without a retention in their settings get the default. An API server of Kubernetes compacts by itself, and
+/// adopted members keep their options.
+#[must_use]
+pub fn wants_default_compaction(inventory: &Inventory) -> bool {
+    let serves_kubernetes = inventory.users.present_clients().any(|client| client.kind == ClientKind::Kubernetes);
+    inventory.adopted().is_none() && !serves_kubernetes
 }
 
 /// Whether a value of `peer-cert-allowed-cn`, which may be a list, admits this common name.

@@ -1,6 +1,9 @@
 //! What a host knows of the backups that its member takes.
 
 use super::job_failure::{FailureKind, JobFailure};
+use crate::host::HostFacts;
+use etcd::api::Listed;
+use etcd::identity::MemberId;
 use sha2::{Digest as _, Sha256};
 
 /// The state of a host's backup timer. Times are seconds since the epoch.
@@ -20,6 +23,40 @@ pub struct BackupTimer {
     pub untried: Option<JobFailure>,
     /// The user as whom the job logs in with a password.
     pub user: Option<String>,
+    /// The last time that the job compared the hash of this member's data with those of others.
+    pub comparison: Option<JobComparison>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JobComparison {
+    /// In seconds since the epoch.
+    pub time: i64,
+    /// The members that took part, if their data has differed. Empty if it has agreed.
+    pub disagreeing: Vec<MemberId>,
+}
+
+impl JobComparison {
+    /// Reads `TIME ID...`, with decimal IDs.
+    fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split_whitespace();
+        let time = words.next()?.parse().ok()?;
+        let disagreeing = words.filter_map(|id| id.parse().ok()).map(MemberId).collect();
+        Some(Self { time, disagreeing })
+    }
+
+    /// Whether the data has differed, and at least two of those members are still among the `listed` ones.
+    #[must_use]
+    pub fn shows_difference(&self, listed: &[Listed]) -> bool {
+        let is_listed = |id: &&MemberId| listed.iter().any(|member| member.id == **id);
+        self.disagreeing.iter().filter(is_listed).count() >= 2
+    }
+
+    /// The newest comparison that any of these hosts has noted.
+    pub fn find_newest<'f>(hosts: impl Iterator<Item = &'f HostFacts>) -> Option<&'f Self> {
+        let timers = hosts.filter_map(|facts| facts.backups.timer.as_ref());
+        let comparisons = timers.filter_map(|timer| timer.comparison.as_ref());
+        comparisons.max_by_key(|comparison| (comparison.time, comparison.disagreeing.len()))
+    }
 }
 
 impl BackupTimer {
@@ -27,6 +64,18 @@ impl BackupTimer {
     #[must_use]
     pub fn digest_of(files: impl Iterator<Item = impl AsRef<[u8]>>) -> String {
         data_encoding::HEXLOWER.encode(&files.fold(Sha256::new(), Sha256::chain_update).finalize())
+    }
+
+    /// Why the job's last attempt has failed, or why it has not worked yet.
+    #[must_use]
+    pub fn failure(&self) -> Option<&JobFailure> {
+        self.failed.as_ref().map(|(_, failure)| failure).or(self.untried.as_ref())
+    }
+
+    /// The words that follow a remedy.
+    #[must_use]
+    pub fn describe_next_attempt(is_default_job: bool) -> &'static str {
+        if is_default_job { "the job tries again each hour" } else { "then `etcd-ha deploy` tries it again" }
     }
 
     /// What to do about a job that failed for this reason.
@@ -71,6 +120,7 @@ impl BackupTimer {
                     failure.set_kind(kind);
                 }
             }
+            Some(("compared", text)) => self.comparison = JobComparison::parse(text),
             Some(("user", name)) => self.user = Some(name.to_owned()),
             Some(("paused", _)) => self.paused = true,
             _ => {}

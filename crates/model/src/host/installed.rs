@@ -4,6 +4,7 @@ use crate::host::{HostLayout, OLD_DATA, RESTORE_DATA, TRASH_DIR};
 use crate::inventory::Paths;
 use serde::Deserialize;
 use serde::de::value::StrDeserializer;
+use std::path::Path;
 
 /// The maximum number of paths that are read from a host.
 const MOST: usize = 1000;
@@ -58,16 +59,36 @@ impl InstalledFiles {
     /// Reads the script's output. The host is not trusted: a path that cannot be ours is left out.
     pub fn read(layout: &HostLayout, answer: &[u8]) -> Self {
         let mut files = Self::default();
+        let mut nested = Vec::new();
         for line in String::from_utf8_lossy(answer).lines().take(MOST) {
             let [kind, kilobytes, path] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else { continue };
             if kind == "other" {
                 files.others.push(path.to_owned());
+            } else if kind == "nested" {
+                nested.push(path.to_owned());
             } else if let Some(kind) = InstalledKind::named(kind).filter(|kind| may_be(layout, *kind, path)) {
                 let bytes = kilobytes.parse::<u64>().unwrap_or_default().saturating_mul(1024);
                 files.ours.push(InstalledFile { kind, path: path.to_owned(), bytes });
             }
         }
+        files.others.retain(|other| files.ours.iter().all(|file| file.path != *other));
+        files.keep_only_folders_that_become_empty(&nested);
         files
+    }
+
+    /// Drops the folders that have more than our files, and puts each of the others after the folders in it.
+    fn keep_only_folders_that_become_empty(&mut self, nested: &[String]) {
+        let mut folders: Vec<InstalledFile> =
+            self.ours.extract_if(.., |file| file.kind == InstalledKind::Folder).collect();
+        folders.sort_by(|one, other| other.path.cmp(&one.path));
+        folders.dedup_by(|one, other| one.path == other.path);
+        for folder in folders {
+            let is_ours = |path: &String| self.ours.iter().any(|file| file.path == *path);
+            let is_inside = |path: &&String| Path::new(path).starts_with(&folder.path) && **path != folder.path;
+            if self.others.iter().chain(nested).filter(is_inside).all(is_ours) {
+                self.ours.push(folder);
+            }
+        }
     }
 }
 

@@ -30,7 +30,7 @@ mod unit;
 
 pub use abilities::Inabilities;
 pub use access::{BECOME_ROOT, HostAccess, HostFailure};
-pub use backup_timer::BackupTimer;
+pub use backup_timer::{BackupTimer, JobComparison};
 pub use close_up::{CloseUp, Holder, JournalLine};
 pub use configured::list_unit_variables;
 pub use connection_marks::{ClosingStep, ConnectionMarks, find_ports_for_clients, identify_process};

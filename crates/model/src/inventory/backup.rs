@@ -10,8 +10,10 @@ use std::path::PathBuf;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackupSettings {
-    /// When the members take backups, as in systemd.time(7).
+    /// When the members take backups, as in systemd.time(7). `None` if they take none.
     pub schedule: Option<String>,
+    /// Whether the inventory names no schedule. The members' job then writes only to their own folders, and gets no credentials.
+    pub is_default_job: bool,
     /// Where the members keep the backups that they take.
     pub member_folder: String,
     /// Where their job writes its metrics for node_exporter.
@@ -28,6 +30,41 @@ pub struct BackupSettings {
     pub targets: Vec<BackupTarget>,
     /// Whether the members keep a longer log, and note when they apply its entries.
     pub rewind: bool,
+}
+
+/// The schedule for an inventory that names none.
+pub const DEFAULT_SCHEDULE: &str = "hourly";
+/// The schedule that turns the members' backups off.
+pub const NO_SCHEDULE: &str = "never";
+
+impl BackupSettings {
+    /// Whether the user has written a schedule. Only then does the members' job use the targets and the user's credentials.
+    #[must_use]
+    pub fn has_own_schedule(&self) -> bool {
+        self.schedule.is_some() && !self.is_default_job
+    }
+
+    /// The certificate and the key of `backup.client`, if the members' job gets them.
+    #[must_use]
+    pub fn client_of_job(&self) -> Option<&(PathBuf, PathBuf)> {
+        if self.has_own_schedule() { self.client.as_ref() } else { None }
+    }
+
+    /// The targets to which the members' job may copy its backups.
+    #[must_use]
+    pub fn targets_of_job(&self) -> &[BackupTarget] {
+        if self.is_default_job { &[] } else { &self.targets }
+    }
+
+    /// Which backups stay in each member's folder.
+    #[must_use]
+    pub fn keep_on_members(&self) -> Retention {
+        match self.keep {
+            Some(keep) => keep,
+            None if self.is_default_job => Retention { last: 5, daily: 5, ..Retention::default() },
+            None => Retention::default(),
+        }
+    }
 }
 
 /// Which backups to keep: the `last` ones, and the newest one of so many hours, days, weeks and months that have a backup.

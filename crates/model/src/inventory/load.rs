@@ -50,7 +50,12 @@ impl Inventory {
     ) -> Result<Self, DocumentError> {
         FORMAT.parse(path, text, |written: super::schema::Inventory, span, problems| {
             let has_version = written.etcd.at.as_ref().is_some_and(|etcd| etcd.value.version.at.is_some());
-            let source = Source { text: text.into(), lacks_version: !has_version, home: home.map(Path::to_path_buf) };
+            let source = Source {
+                text: text.into(),
+                lacks_version: !has_version,
+                is_version_implied: !has_version,
+                home: home.map(Path::to_path_buf),
+            };
             Self { source, ..check(path, home, written, default, &span, problems) }
         })
     }

@@ -10,6 +10,7 @@ mod edit_hosts;
 pub mod load;
 mod model;
 mod rules;
+mod safeguards;
 mod schema;
 mod select;
 mod source;
@@ -29,9 +30,10 @@ pub use model::{
     Supervisor, WHY_NOT_ROOT,
 };
 pub use rules::{is_extra_name, is_loopback, is_unit_line};
+pub use safeguards::{SafeguardGoal, Safeguards};
 pub use schema::build_usual_schema;
 pub use select::{NoSuchHost, advise_inventory_flag};
 pub use spec::{KeyChange, MemberSpec, SharedSpec, Treatment};
 pub use spellings::json_schema;
 pub use starter::{NewHost, SCHEMA_FILE, scalar, starter, starter_for};
-pub use tls::{CertificateFiles, ClientCertificates, ClientSchemes, PeerScheme, SafeguardGoal, Safeguards, Tls};
+pub use tls::{CertificateFiles, ClientCertificates, ClientSchemes, PeerScheme, Tls};

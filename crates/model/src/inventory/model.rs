@@ -1,7 +1,8 @@
 //! The checked inventory, with every default filled in.
 
 use super::backup::BackupSettings;
-use super::tls::{SafeguardGoal, Tls};
+use super::safeguards::SafeguardGoal;
+use super::tls::Tls;
 use etcd::identity::ClusterId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,8 @@ impl Inventory {
 pub struct Source {
     pub(super) text: std::sync::Arc<str>,
     pub(super) lacks_version: bool,
+    /// Whether the text names no version. Unlike `lacks_version`, this holds once a version is chosen, too.
+    pub(super) is_version_implied: bool,
     /// The folder for which `~` stands.
     pub(super) home: Option<PathBuf>,
 }

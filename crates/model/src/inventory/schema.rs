@@ -287,11 +287,13 @@ pub(super) struct Paths {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Backup {
-    /// When the members take backups by themselves, as a calendar expression of systemd: `hourly`, `*:0/15`. Default: never.
+    /// When the members take backups by themselves, as a calendar expression of systemd: `daily`, `*:0/15`, or `never`.
+    /// Default: hourly, and only into `member_folder`.
     pub(super) schedule: Field<String>,
     /// Where backups go. Default for `etcd-ha backup`: the folder `CLUSTER.backups` beside the inventory.
     pub(super) targets: Field<Vec<Field<Target>>>,
-    /// Which backups stay at each target when `etcd-ha backup prune` runs. Default: all, and the last 7 on each member.
+    /// Which backups stay on each member, and at each target when `etcd-ha backup prune` runs. Default: all at a target; on a
+    /// member the last 5 and 5 daily ones or, with a `schedule`, the last 7.
     pub(super) keep: Field<Keep>,
     /// Compress backups with gzip, before any encryption. Their names then have `.db.gz`. Default: false.
     pub(super) compress: Field<bool>,
@@ -299,9 +301,9 @@ pub(super) struct Backup {
     pub(super) encrypt: Field<Encrypt>,
     /// Folder on the members for the backups that they take. Default: /var/backups/etcd.
     pub(super) member_folder: Field<String>,
-    /// With a `schedule`: folder of node_exporter's textfile collector on the members, for metrics of backups and certificates.
+    /// Folder of node_exporter's textfile collector on the members, for metrics of backups and certificates.
     pub(super) metrics_folder: Field<String>,
-    /// Client certificate with which the members take backups. Default: each member's own certificate.
+    /// With a `schedule`: client certificate with which the members take backups. Default: each member's own certificate.
     pub(super) client: Field<Client>,
     /// Keep 2 GB of write-ahead log, unless `max-wals` is set, and note the time for `backup rewind --at`. Default: false.
     pub(super) rewind: Field<bool>,
@@ -338,7 +340,7 @@ pub(super) struct Target {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Keep {
-    /// The newest ones, also on each member. Default: 7.
+    /// The newest ones. Default: 7.
     pub(super) last: Field<u32>,
     /// Keep one backup per hour, for the last N hours that have one. Default: 0.
     pub(super) hourly: Field<u32>,

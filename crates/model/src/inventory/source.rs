@@ -41,6 +41,21 @@ impl Inventory {
         Ok(kept)
     }
 
+    /// Whether the user has left the version to etcd-ha.
+    #[must_use]
+    pub fn is_version_implied(&self) -> bool {
+        self.source.is_version_implied
+    }
+
+    /// The same inventory with another choice of the version, if the user has left that to etcd-ha.
+    ///
+    /// # Errors
+    /// Its settings do not fit that version.
+    pub fn with_implied_version(&self, version: &Version) -> Result<Self, DocumentError> {
+        let source = Source { lacks_version: self.is_version_implied(), ..self.source.clone() };
+        Self { source, ..self.clone() }.keeping(version)
+    }
+
     /// The same inventory with the hosts of a changed text.
     ///
     /// # Errors

@@ -25,7 +25,12 @@ pub fn plan_users(cluster: &Cluster<'_>, survey: &UserSurvey, limit: &[String]) 
     let wants_auth_on = inventory.users.auth_enabled == Some(true);
     let mut plan = plan_declared_users(inventory, survey, &list_recorded_passwords(cluster));
     if !wants_auth_off {
-        let logins = JobLogins::after_deploy(cluster, limit);
+        let mut logins = JobLogins::after_deploy(cluster, limit);
+        let turns_auth_on = wants_auth_on && !survey.table.is_auth_enabled;
+        if inventory.backup.is_default_job && !turns_auth_on {
+            // The default job gets its user when it is installed, where a failure does not end the deploy.
+            logins.users_by_host.retain(|_, user| user.as_ref().is_some_and(|user| survey.table.has_role(user, ROOT)));
+        }
         plan_job_users(&mut plan, &logins, survey.job_common_name.as_deref());
     }
     // A host outside of the limit may lack its job's user, or the settings that logins need.

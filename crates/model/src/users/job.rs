@@ -29,7 +29,7 @@ pub fn find_host_of_job_user(user: &str) -> Option<&str> {
 /// Whether a deploy hands etcd-ha's own password to the backup job, which then needs no other user.
 #[must_use]
 pub fn gives_job_its_password(inventory: &Inventory) -> bool {
-    inventory.auth.is_some() && inventory.backup.client.is_none()
+    inventory.auth.is_some() && inventory.backup.client.is_none() && !inventory.backup.is_default_job
 }
 
 /// Which backup jobs depend on a user of their own.

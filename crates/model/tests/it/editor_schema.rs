@@ -149,7 +149,7 @@ fn the_inventory_of_the_production_page_loads() {
     let text = documents[0].replace("age1…", RECIPIENT);
     let inventory = Inventory::parse(Path::new("prod.yaml"), &text, Some(Path::new("/home/user"))).unwrap();
     assert!(inventory.warnings.is_empty(), "{:?}", inventory.warnings);
-    assert_eq!(inventory.version, etcd::version::for_starter());
+    assert_eq!(inventory.version, etcd::version::recommended());
 }
 
 #[test]
@@ -157,5 +157,5 @@ fn the_inventory_of_the_readme_names_a_user_and_a_current_version() {
     let documents = find_documents(&locate("README.md"));
     let inventory = Inventory::parse(Path::new("prod.yaml"), &documents[0], None).unwrap();
     assert_eq!(inventory.hosts[0].ssh.user.as_deref(), Some("ubuntu"));
-    assert_eq!(inventory.version, etcd::version::for_starter());
+    assert_eq!(inventory.version, etcd::version::recommended());
 }

@@ -64,7 +64,7 @@ fn every_example_is_valid() {
         let want = if path.ends_with("single.yaml") { &[single][..] } else { &[] };
         assert_eq!(inventory.warnings, want, "{}", path.display());
         // The lab has only Debian's releases.
-        assert!(path.ends_with("lab.yaml") || inventory.version == version::for_starter(), "{}", path.display());
+        assert!(path.ends_with("lab.yaml") || inventory.version == version::recommended(), "{}", path.display());
     }
 }
 

@@ -17,6 +17,7 @@ use super::guards::credentials::{
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
+use super::known_defects::warn_of_new_release_with_defects;
 use super::maintain::plan_maintenance;
 use super::membership::former_keys::end_keys_of_former_members;
 use super::membership::{plan_remove, plan_replace};
@@ -135,6 +136,7 @@ fn plan_request(
     end_keys_of_former_members(request, cluster, evidence, &mut passes, remarks)?;
     add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
     announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;
+    warn_of_new_release_with_defects(request, cluster, &passes, remarks);
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
         pass.scope.downgrade = intent.allows_downgrade();

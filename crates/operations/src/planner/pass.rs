@@ -66,7 +66,7 @@ pub enum Step {
     PeerNames,
     /// No member requires a name of its peers, so that they can get certificates with other names.
     AnyPeerName,
-    /// All members read a revocation list, and admit only members at their peer ports.
+    /// All members have the options that etcd-ha sets by itself.
     Safeguards,
     /// All members of a cluster that is too old for a takeover are stopped.
     StopOld,

@@ -10,6 +10,7 @@ mod remembered;
 mod side_effects;
 mod traffic;
 mod undo;
+mod version;
 
 use self::from_backup::{RequestedBackup, plan_restore_of_backup};
 use self::left_out::{add_left_out_hosts, check_hosts_declared_gone, require_no_running_member};

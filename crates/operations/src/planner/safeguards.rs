@@ -1,4 +1,4 @@
-//! The members' safeguards: the revocation list, and the name that admits only members to the peer port.
+//! The members' safeguards: the revocation list, the name that admits only members to the peer port, and the default compaction.
 //!
 //! A member keeps its safeguards in every pass, and a new member gets those of the others. Only a deploy adds safeguards.
 
@@ -18,6 +18,7 @@ use model::cluster::Cluster;
 use model::cluster::safeguards::{
     find_required_peer_name, list_configured_members, read_external_peer_name, read_peer_name,
 };
+use model::desired::safeguards::wants_default_compaction;
 use model::host::{FOUND, HostFacts, LAYOUT1_MARK};
 use model::inventory::{Host, SafeguardGoal, Safeguards};
 
@@ -127,6 +128,7 @@ fn give_new_members_safeguards_of_others(cluster: &Cluster<'_>, pass: &mut Pass,
     let mut safeguards = Safeguards {
         revocation_list: members.iter().any(|(_, _, safeguards)| safeguards.revocation_list),
         peer_name: find_required_peer_name(cluster),
+        compaction: members.iter().any(|(_, _, safeguards)| safeguards.compaction),
     };
     if drops_name {
         safeguards.peer_name = None;
@@ -156,7 +158,8 @@ fn give_new_members_safeguards_of_others(cluster: &Cluster<'_>, pass: &mut Pass,
 /// Whether a host without files gets these safeguards, even if its entry names none.
 fn is_default_for_new_members(cluster: &Cluster<'_>, safeguards: &Safeguards) -> bool {
     let requires_our_name = safeguards.peer_name.as_deref() == Some(pki::PEER_NAME);
-    cluster.inventory.issues_all_certificates() && safeguards.revocation_list && requires_our_name
+    let compacts_as_usual = safeguards.compaction == wants_default_compaction(cluster.inventory);
+    cluster.inventory.issues_all_certificates() && safeguards.revocation_list && requires_our_name && compacts_as_usual
 }
 
 /// The common name of the peer certificate that a pass gives the host, unless etcd-ha issues that certificate and chooses the name.

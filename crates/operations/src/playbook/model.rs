@@ -1,6 +1,6 @@
 //! The contents of a playbook.
 
-use crate::tasks::{ControllerTaskKind, HostTaskKind, Mode};
+use crate::tasks::{ControllerTaskKind, HostTaskKind, Mode, Snapshot};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Playbook {
@@ -79,6 +79,15 @@ impl Playbook {
         let schedules = |named: &NamedTask<HostTaskKind>| matches!(named.task, HostTaskKind::ScheduleBackups(_));
         self.plays.retain(|play| !matches!(&play.tasks, Tasks::Hosts { tasks, .. } if tasks.iter().any(schedules)));
         self
+    }
+
+    /// Adds a snapshot before the first play that copies files to the hosts. A copy of a playbook cannot lack it that way.
+    pub fn take_snapshot_before_compaction(&mut self) {
+        let task = ControllerTaskKind::Snapshot(Snapshot::BEFORE_COMPACTION);
+        let plays = Self::of_task("Take a snapshot of the history", task).plays;
+        let stages_files = |play: &Play| play.has_task(|task| matches!(task, HostTaskKind::StageConfig(_)));
+        let position = self.plays.iter().position(stages_files).unwrap_or_default();
+        self.plays.splice(position..position, plays);
     }
 
     /// Whether a play stops the members on all these hosts at once, which is an outage on purpose.

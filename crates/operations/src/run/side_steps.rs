@@ -164,7 +164,7 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
             let only_hosts = request.limit.clone();
             steps.push(SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything: has_changed_anything });
         }
-        let has_changed_job = request.inventory.backup.schedule.is_some() && has_changed_anything;
+        let has_changed_job = request.inventory.backup.has_own_schedule() && has_changed_anything;
         steps.push(SideStep::CheckBackupTargets { has_changed_job });
     }
     if outcome.passes.last().is_some_and(|planned| restores_data(&planned.pass)) {

@@ -28,6 +28,7 @@ pub use access::apply_users::ApplyUsers;
 pub(crate) use access::apply_users::require_rights_to_hold;
 pub(crate) use access::{close_connections::CloseConnections, mark_connections::MarkConnections};
 pub use backup::check_backup_job::CheckBackupJob;
+pub use backup::snapshot::Snapshot;
 pub use backup::write_keys::WriteKeys;
 pub(crate) use check::check_peers::CheckPeers;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};

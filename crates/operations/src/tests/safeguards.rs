@@ -27,7 +27,7 @@ fn describe(request: &Request, scene: &Scene, evidence: &Evidence) -> String {
         let goal = match &pass.scope.inventory.hosts.last().unwrap().safeguard_goal {
             SafeguardGoal::Keep => "",
             SafeguardGoal::Prepare => " names",
-            SafeguardGoal::Exactly(Safeguards { peer_name: Some(_), revocation_list: true }) => " requires",
+            SafeguardGoal::Exactly(Safeguards { peer_name: Some(_), revocation_list: true, .. }) => " requires",
             SafeguardGoal::Exactly(_) => " lacks",
         };
         let outage = if pass.outage { " outage" } else { "" };
@@ -109,7 +109,7 @@ fn a_new_member_gets_the_checks_of_the_others_and_no_rescue_asks_for_the_ca_key(
         let passes = passes.unwrap();
         let join = passes.iter().find(|pass| matches!(pass.step, Step::Join(_))).unwrap();
         let peer_name = has_checks.then(|| pki::PEER_NAME.to_owned());
-        let checks = Safeguards { revocation_list: has_checks, peer_name };
+        let checks = Safeguards { revocation_list: has_checks, peer_name, compaction: has_checks };
         assert_eq!(join.scope.inventory.host("node04").unwrap().safeguard_goal, SafeguardGoal::Exactly(checks));
         assert!(!asked.contains(&Need::CaKey));
     }

@@ -18,11 +18,11 @@ pub fn load_backup_job(settings: &BackupSettings) -> Result<BackupJob, StorageEr
     if !settings.recipients.is_empty() {
         files.insert("recipients".to_owned(), (settings.recipients.join("\n") + "\n").into());
     }
-    if let Some((certificate, key)) = &settings.client {
+    if let Some((certificate, key)) = settings.client_of_job() {
         files.insert("client.pem".to_owned(), read("backup.client", certificate)?);
         files.insert("client-key.pem".to_owned(), read("backup.client", key)?);
     }
-    for (number, target) in (1..).zip(&settings.targets) {
+    for (number, target) in (1..).zip(settings.targets_of_job()) {
         let mut add = |name: &str, text: Zeroizing<String>| files.insert(format!("{number}.{name}"), text);
         let sender = match (&target.place, &target.member_credentials) {
             (Place::S3(bucket), Some(login)) => {

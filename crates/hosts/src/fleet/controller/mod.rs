@@ -87,8 +87,10 @@ impl Controller {
         let inventory = self.inventory.clone();
         let load = async || {
             let job = blocking(move || crate::fleet::load_backup_job(&inventory.backup)).await??;
-            let login = self.login().await?.filter(|_| self.inventory.backup.client.is_none());
-            Ok(login.into_iter().fold(job, BackupJob::with_login))
+            if !model::users::gives_job_its_password(&self.inventory) {
+                return Ok(job);
+            }
+            Ok(self.login().await?.into_iter().fold(job, BackupJob::with_login))
         };
         self.backup_job.get_or_try_init(load).await
     }

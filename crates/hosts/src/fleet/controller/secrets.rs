@@ -74,7 +74,7 @@ fn read_secrets(inventory: &Inventory, needed: NeededSecrets) -> Vec<TaskError> 
     if needed.client_passwords {
         missing.extend(inventory.users.present_clients().filter_map(|client| read_client_password(client).err()));
     }
-    if needed.member_credentials && inventory.backup.schedule.is_some() {
+    if needed.member_credentials && inventory.backup.has_own_schedule() {
         missing.extend(list_problems_of_backup_job(&inventory.backup).into_iter().map(TaskError::from));
     }
     if needed.backup_key

@@ -10,7 +10,7 @@ use model::cluster::bootstrap::Found;
 use model::cluster::compare::Comparison;
 use model::cluster::health::ClusterHealth;
 use model::cluster::space::known_quota;
-use model::host::OtherHost;
+use model::host::{JobComparison, OtherHost};
 use model::inventory::Host;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -96,7 +96,8 @@ impl HealthCache {
             self.get_health_without_misplaced_members().await?
         };
 
-        let method = choose_comparison_method(depth, &health);
+        let has_job_found_difference = has_job_found_difference(&self.facts_cache, &health);
+        let method = choose_comparison_method(if has_job_found_difference { Depth::Hashes } else { depth }, &health);
         let scope = ComparisonScope { hosts: find_readable_hosts(&health), method };
         let mut history = self.comparisons.lock().await;
         if !history.covers(&scope) {
@@ -196,6 +197,13 @@ impl HealthCache {
 
 fn has_ssh_failed(health: &ClusterHealth, host: &Host) -> bool {
     health.member(&host.name).is_some_and(|member| matches!(member.probe.report, Err(CallError::Ssh(_))))
+}
+
+/// Whether the members' backup job has found different data in its last comparison. Only hashes can confirm that.
+fn has_job_found_difference(facts_cache: &FactsCache, health: &ClusterHealth) -> bool {
+    let facts_by_host = facts_cache.current_facts_by_host();
+    let Some(comparison) = JobComparison::find_newest(facts_by_host.values().map(AsRef::as_ref)) else { return false };
+    comparison.shows_difference(health.list())
 }
 
 /// Chooses hashes if `depth` asks for them, or if the databases are so small that hashing is cheap.

@@ -86,7 +86,6 @@ async fn choose_version(
 }
 
 /// Chooses the recommended etcd version or, with a warning, a fallback if the source of releases lacks the recommended one.
-/// Also warns if the support of that version has an announced end.
 async fn choose_version_for_new_cluster(
     controller: &Controller,
     facts_cache: &FactsCache,
@@ -94,8 +93,7 @@ async fn choose_version_for_new_cluster(
     let candidates = Candidates::new(version::recommended(), &[]);
     let architectures = facts_cache.observe_architectures().await;
     let version = controller.choose_release(&candidates, architectures).await?;
-    let mut warnings = Vec::from_iter(candidates.warning(&version));
-    warnings.extend(version::describe_end_of_default_support(&version));
+    let warnings = Vec::from_iter(candidates.warning(&version));
     Ok(ImpliedVersion { version, warnings })
 }
 

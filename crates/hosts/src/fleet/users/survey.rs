@@ -91,7 +91,7 @@ pub fn read_job_common_name(inventory: &Inventory) -> io::Result<Option<String>>
     if !job_uses_tls || !model::inventory::certificates_name_users(&inventory.hosts) {
         return Ok(None);
     }
-    let Some((certificate_path, _key_path)) = &inventory.backup.client else { return Ok(None) };
+    let Some((certificate_path, _key_path)) = inventory.backup.client_of_job() else { return Ok(None) };
     let certificate = common::files::text(certificate_path, 1 << 20).map_err(|error| {
         let message = format!("cannot read `{}` of `backup.client`: {error}", certificate_path.display());
         io::Error::new(error.kind(), message)

@@ -41,7 +41,7 @@ report_backup_user() {
 
 # Reports what the backup job has noted about its runs. Each note is a file with one line; a second line has the kind of a failure.
 report_backup_results() {
-  for note in good due failed untried; do
+  for note in good due failed untried compared; do
     if [ ! -f "$BACKUP_JOB/.$note" ]; then continue; fi
     { read -r note_text && { read -r failure_kind || :; }; } <"$BACKUP_JOB/.$note" || continue
     v backup "$note $note_text"

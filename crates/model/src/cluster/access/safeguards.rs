@@ -1,10 +1,12 @@
 //! Which safeguards the members of a cluster have, and which they should have.
 
 use crate::cluster::Cluster;
-use crate::desired::config::settings_in;
-use crate::desired::safeguards::{ALLOWED_PEER_NAMES, admits_name};
+use crate::cluster::space::{RETENTION, enables_auto_compaction};
+use crate::desired::config::{settings_in, value_of, values};
+use crate::desired::safeguards::{ALLOWED_PEER_NAMES, admits_name, wants_default_compaction};
 use crate::host::HostFacts;
 use crate::inventory::{Host, Inventory, Safeguards};
+use etcd::options::environment_name;
 use pki::{PEER_NAME, Profile};
 
 /// The hosts whose files show what the cluster runs: those with data or, if all have lost it, those that are still in service.
@@ -67,14 +69,46 @@ pub fn choose_safeguards(cluster: &Cluster<'_>) -> Safeguards {
     } else {
         Some(PEER_NAME.to_owned())
     };
-    Safeguards { revocation_list: true, peer_name }
+    Safeguards { revocation_list: true, peer_name, compaction: wants_default_compaction(cluster.inventory) }
 }
 
 /// Fits the safeguards of the cluster to one member. With certificates from elsewhere, it gets no revocation list before a revocation.
 #[must_use]
 pub fn fit_safeguards_to_member(safeguards: &Safeguards, host: &Host, facts: &HostFacts) -> Safeguards {
     let revocation_list = reads_revocation_list(facts) || (safeguards.revocation_list && host.tls.is_issued());
-    Safeguards { revocation_list, peer_name: safeguards.peer_name.clone() }.fitted_to(host)
+    let compaction = safeguards.compaction && !has_retention_from_drop_in(facts);
+    Safeguards { revocation_list, peer_name: safeguards.peer_name.clone(), compaction }.fitted_to(host)
+}
+
+/// Whether the member runs with a retention that a drop-in of its unit sets. The default would override that, or be overridden.
+fn has_retention_from_drop_in(facts: &HostFacts) -> bool {
+    let variable = environment_name(RETENTION);
+    let is_in_our_file = facts.config.environment.as_deref().is_some_and(|text| value_of(text, &variable).is_some());
+    if facts.unit.drop_ins.is_empty() || is_in_our_file {
+        return false;
+    }
+    let Some(variables) = facts.process_variables() else { return false };
+    variables.iter().any(|line| line.starts_with(&format!("{variable}=")))
+}
+
+/// Whether the member compacts only because that is etcd-ha's default.
+#[must_use]
+pub fn has_default_compaction(facts: &HostFacts) -> bool {
+    Safeguards::on_host(facts).is_some_and(|safeguards| safeguards.compaction)
+}
+
+/// Whether the pass turns the default compaction on in a cluster that has kept all its history so far.
+#[must_use]
+pub fn begins_compaction(cluster: &Cluster<'_>) -> bool {
+    let mut begins = false;
+    for (host, facts) in cluster.observed().filter(|(_, facts)| facts.has_wal()) {
+        let options = values(facts.config.environment.as_deref().unwrap_or_default());
+        if options.get(RETENTION).is_some_and(|retention| enables_auto_compaction(retention)) {
+            return false;
+        }
+        begins |= Safeguards::of_entry(host, facts).is_some_and(|planned| planned.compaction);
+    }
+    begins
 }
 
 /// The safeguards that members lack.
@@ -82,6 +116,9 @@ pub fn fit_safeguards_to_member(safeguards: &Safeguards, host: &Host, facts: &Ho
 pub struct MissingSafeguards {
     pub revocation_list: bool,
     pub peer_name: bool,
+    pub compaction: bool,
+    /// Whether members have the default compaction although the inventory now has a client of Kubernetes.
+    pub end_of_compaction: bool,
 }
 
 impl MissingSafeguards {
@@ -97,23 +134,29 @@ impl MissingSafeguards {
             let wanted = fit_safeguards_to_member(&safeguards, host, facts);
             missing.revocation_list |= wanted.revocation_list && !present.revocation_list;
             missing.peer_name |= wanted.peer_name.is_some() && wanted.peer_name != present.peer_name;
+            missing.compaction |= wanted.compaction && !present.compaction;
+            missing.end_of_compaction |= !wanted.compaction && present.fitted_to(host).compaction;
         }
         missing
     }
 
     #[must_use]
     pub fn any(self) -> bool {
-        self.revocation_list || self.peer_name
+        self.revocation_list || self.peer_name || self.compaction || self.end_of_compaction
     }
 }
 
 impl std::fmt::Display for MissingSafeguards {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match (self.peer_name, self.revocation_list) {
-            (true, true) => "the port for peers admits clients, and a revocation needs restarts",
-            (true, false) => "the port for peers admits clients",
-            (false, _) => "a revocation needs restarts",
-        })
+        let consequences = [
+            (self.peer_name, "the port for peers admits clients"),
+            (self.revocation_list, "a revocation needs restarts"),
+            (self.compaction, "the members lack the default compaction"),
+            (self.end_of_compaction, "the members compact beside Kubernetes"),
+        ];
+        let present: Vec<&str> =
+            consequences.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text).collect();
+        f.write_str(&present.join(", and "))
     }
 }
 

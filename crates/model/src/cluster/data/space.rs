@@ -151,6 +151,11 @@ pub fn known_quota(report: &Report, facts: Option<&HostFacts>) -> Option<u64> {
     (report.status.db_quota.is_some() || variables.is_some()).then(|| quota_in_use(Some(report), variables))
 }
 
+/// The option that says whether [`RETENTION`] is a time or a number of revisions.
+pub const COMPACTION_MODE: &str = "auto-compaction-mode";
+/// The value of [`RETENTION`] for members whose settings have none. It is long enough for `undelete` on the next day.
+pub const DEFAULT_RETENTION: &str = "24h";
+
 /// Whether this value of [`RETENTION`] turns auto-compaction on. `0` and `0h` do not.
 #[must_use]
 pub fn enables_auto_compaction(retention: &str) -> bool {

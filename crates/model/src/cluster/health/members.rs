@@ -65,6 +65,8 @@ pub struct ClusterHealth {
     pub problems: Vec<Problem>,
     /// Why the data of members that serve could not be compared, one sentence each.
     pub not_compared: Vec<String>,
+    /// Whether the hashes of at least two members were compared in this run.
+    pub is_hashed: bool,
     /// Why the admin certificate was not used to ask them.
     pub refused_admin: Option<AccessDenial>,
     pub verdict: Verdict,
@@ -179,7 +181,14 @@ impl ClusterHealth {
         let mut members: Vec<MemberHealth> =
             members.map(|(id, probe)| MemberHealth { id, issue: probe.issue(), probe }).collect();
         members.sort_by_key(|member| (member.id.is_none(), member.id));
-        Self { members, problems, not_compared: Vec::new(), refused_admin: None, verdict: Verdict::Unhealthy }
+        Self {
+            members,
+            problems,
+            not_compared: Vec::new(),
+            is_hashed: false,
+            refused_admin: None,
+            verdict: Verdict::Unhealthy,
+        }
     }
 
     /// The health of the others, if the member on `host` has left the cluster.

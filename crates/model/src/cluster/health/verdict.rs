@@ -17,6 +17,7 @@ pub struct Findings {
     /// The contradiction, and the members between which it was found.
     contradiction: Option<(Problem, Vec<MemberId>)>,
     not_compared: Vec<String>,
+    is_hashed: bool,
     /// The hosts whose database has reached its quota.
     pub at_quota: Vec<String>,
     /// The hosts whose member serves from deleted files.
@@ -40,6 +41,7 @@ impl Findings {
             self.contradiction = found;
         }
         self.not_compared.clone_from(&comparison.unknown);
+        self.is_hashed |= comparison.hashes.len() > 1 && comparison.unknown.is_empty();
     }
 
     /// Drops what was known of a host that has changed.
@@ -96,13 +98,15 @@ impl ClusterHealth {
         });
         self.problems.extend(found);
         self.not_compared.clone_from(&findings.not_compared);
+        self.is_hashed = findings.is_hashed;
         self.judged()
     }
 
     /// The findings that this health shows.
     #[must_use]
     pub fn findings(&self) -> Findings {
-        let mut findings = Findings { not_compared: self.not_compared.clone(), ..Findings::default() };
+        let mut findings =
+            Findings { not_compared: self.not_compared.clone(), is_hashed: self.is_hashed, ..Findings::default() };
         for member in &self.members {
             // Only a comparison changes what the member itself says.
             let agrees = member.issue != Some(HealthIssue::Diverged);

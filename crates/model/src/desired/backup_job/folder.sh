@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: CLUSTER FOLDER KEEP MEMBER TARGETS
+# inputs: CLUSTER FOLDER KEEP KEEP_PERIODS MEMBER
 # This member's backups in the working folder, and which of them to delete.
 #
 # On a share, other users may write to that folder. So root writes only into a private folder, and renames the files from there.
@@ -81,7 +81,29 @@ is_break() {
   { [ -n "$1" ] && [ -n "$2" ] && [ "$2" -lt "$1" ]; } || { [ -n "$3" ] && [ -n "$4" ] && [ $(($4 * 2)) -lt "$3" ]; }
 }
 
-# expendable COUNT: prints the backups that may go if so many stay, the oldest first. These stay as well:
+# newest_of_periods FORMAT COUNT: prints the newest backup in each of the last COUNT periods that have one. FORMAT is for `date`.
+newest_of_periods() {
+  left=$2 last_period=
+  for file in $(backups); do
+    if [ "$left" = 0 ]; then break; fi
+    if is_marked_damaged "$file"; then continue; fi
+    hour=$(echo "${file#"$CLUSTER"-}" | sed 's/^\(........\)T\(..\).*/\1 \2:00/')
+    period=$(date -u -d "$hour" "+$1") || continue
+    if [ "$period" != "$last_period" ]; then echo "$file"; left=$((left - 1)); fi
+    last_period=$period
+  done
+}
+
+# kept_for_periods HOURS DAYS WEEKS MONTHS: the controller has the same rules in `retention/rules.rs`.
+kept_for_periods() {
+  newest_of_periods %Y%m%d%H "$1"
+  newest_of_periods %Y%m%d "$2"
+  newest_of_periods %G%V "$3"
+  newest_of_periods %Y%m "$4"
+}
+
+# expendable COUNT [FILES]: prints the backups that may go if so many stay, the oldest first. These stay as well:
+# - FILES, which has a name per line;
 # - all up to the newest that is read and found intact now, and the newest intact one that was compared with other members;
 # - the last intact one before each break. It gets a mark, since the backups that show the break go later;
 # - those whose manifests lack the numbers, and their neighbours, since there may be a break between them.
@@ -90,6 +112,7 @@ expendable() {
   for file in $(backups); do
     here=$(position "$file") stays=
     if [ "$kept" -lt "$1" ] || [ -z "$intact" ]; then stays=yes; fi
+    case ${2:-} in *"$file"*) stays=yes;; esac
     for other in $newer; do if is_break "$here" "$other"; then broken=yes; fi; done
     # The controller may know of a break that only the backups of other members show.
     if [ -e ".$file.before-break" ] || grep -q '"before_break":' "${file%.db*}.json"; then broken=yes; fi
@@ -129,16 +152,7 @@ rotate() {
   for file in $(all_backups); do
     if ! has_known_format "$file"; then echo "$file stays: its manifest has format $(format_of "$file"); use a newer etcd-ha" >&2; fi
   done
-  old=$(expendable "$KEEP")
+  # shellcheck disable=SC2086
+  old=$(expendable "$KEEP" "$(kept_for_periods $KEEP_PERIODS)")
   for file in $old; do delete "$file"; done
-}
-
-# to_free KIB: prints the oldest backups that have reached all targets and free that much, or nothing if they are not enough.
-to_free() {
-  lacking=$1 chosen=
-  for file in $(expendable 1); do
-    for target in $TARGETS; do if [ -e ".$file.to-$target" ]; then continue 2; fi; done
-    lacking=$((lacking - $(stat -c %s "$file") / 1024)) chosen="$chosen $file"
-    if [ "$lacking" -le 0 ]; then echo "$chosen"; return; fi
-  done
 }

@@ -116,11 +116,20 @@ opinion() {
   done
 }
 
+# note_comparison OPINIONS: for `etcd-ha status`. If the data differs, the note has the IDs of the members that took part.
+note_comparison() {
+  if [ -z "$1" ]; then return 0; fi
+  ids=
+  case $1 in *differs*) ids="$own_id $(echo "$1" | cut -d ' ' -f 2 | paste -s -d ' ')";; esac
+  note compared "$(date +%s) $ids"
+}
+
 # Fails unless most of the members that can be compared have this one's data. Sets `same` to the number of others that do.
 compare() {
   opinions=$(echo "$voters" | while read -r _ id endpoint; do
-    if [ -n "$id" ] && [ "$id" != "$own_id" ]; then opinion "$endpoint" 2>/dev/null </dev/null || :; fi
+    if [ -n "$id" ] && [ "$id" != "$own_id" ]; then opinion "$endpoint" 2>/dev/null </dev/null | sed "s/$/ $id/"; fi
   done)
+  note_comparison "$opinions"
   same=$(echo "$opinions" | grep -c same) || :
   if [ "$(echo "$opinions" | grep -c differs)" -gt "$same" ]; then fail "this member's data differs from that of the other members" data; fi
 }

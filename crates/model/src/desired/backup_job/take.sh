@@ -1,14 +1,10 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: ACTIVE CLUSTER COMPRESS DATABASE FOLDER JOB MEMBER PKI_RECORD TARGETS
+# inputs: ACTIVE CLUSTER COMPRESS JOB MEMBER PKI_RECORD TARGETS
 # Takes a snapshot, and stores it with its manifest in the working folder. The controller does the same in `take/encode.rs`.
 
-# Sets `surplus` to the backups that have to go before the next one fits. The folder may be on the disk that etcd needs.
-plan_space() {
-  size=$(stat -c %s "$DATABASE")
-  needed=$((size / 512 + 262144)) free=$(df --output=avail -k . | tail -n 1) surplus=
-  if [ "$free" -ge "$needed" ]; then return; fi
-  if [ -n "$TARGETS" ]; then surplus=$(to_free $((needed - free))); fi
-  if [ -z "$surplus" ]; then fail "$FOLDER needs $((needed / 1024)) MiB of space" space; fi
+# Fails before a plain snapshot is written that could not be encrypted.
+require_age() {
+  if [ -e "$JOB/recipients" ] && ! command -v age >/dev/null; then fail "encrypted backups need \`age\`" program; fi
 }
 
 # Saves a snapshot as `$private/db`. It is at `revision` or a little later, and has about `keys` keys.
@@ -60,8 +56,10 @@ read_certificates() {
 
 take() {
   compare
+  require_age
   plan_space
-  for file in $surplus; do echo "deleting $file to make room"; delete "$file"; done
+  # shellcheck disable=SC2086
+  delete_to_make_room $surplus
   now=$(date +%s)
   name=$CLUSTER-$(date -u -d "@$now" +%Y%m%dT%H%M%SZ)-$MEMBER
   # Never replace a backup of the same second.

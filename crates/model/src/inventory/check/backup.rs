@@ -2,7 +2,9 @@
 
 use super::checker::Checker;
 use super::host::Defaults;
-use crate::inventory::backup::{BackupSettings, BackupTarget, Place, Retention, is_recipient};
+use crate::inventory::backup::{
+    BackupSettings, BackupTarget, DEFAULT_SCHEDULE, NO_SCHEDULE, Place, Retention, is_recipient,
+};
 use crate::inventory::model::Host;
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Problem};
@@ -12,13 +14,22 @@ use std::path::Path;
 
 impl Checker<'_> {
     pub(super) fn backup(&mut self, written: schema::Backup, defaults: &Defaults, hosts: &[Host]) -> BackupSettings {
+        let is_turned_off = written.schedule.at.as_ref().is_some_and(|schedule| schedule.value == NO_SCHEDULE);
+        // Another tool decides what runs beside kubeadm's pods, and beside members that etcd-ha only reads.
+        let is_managed = !hosts.iter().any(|host| host.is_pod() || host.is_read_only());
+        let is_default_job = written.schedule.at.is_none() && is_managed;
+        let has_own_schedule = written.schedule.at.is_some() && !is_turned_off;
         if let Some(schedule) = &written.schedule.at
+            && !is_turned_off
             && !rules::is_schedule(&schedule.value)
         {
-            let help = "write it as for systemd's `OnCalendar=`: `hourly`, `*:0/15` or `Mon..Fri 02:30`";
+            let help = "write it as for systemd's `OnCalendar=`: `hourly`, `*:0/15` or `Mon..Fri 02:30`; `never` turns backups off";
             self.refuse(&schedule.span, "`backup.schedule` is no calendar expression", help);
         }
-        if let (Some(folder), None) = (&written.metrics_folder.at, &written.schedule.at) {
+        if let Some(folder) = &written.metrics_folder.at
+            && !is_default_job
+            && !has_own_schedule
+        {
             let help = "the members' backup job writes the metrics: add `schedule: hourly`, for example";
             self.refuse(&folder.span, "`backup.metrics_folder` needs `backup.schedule`", help);
         }
@@ -59,20 +70,22 @@ impl Checker<'_> {
             weekly: keep.weekly.value().unwrap_or_default(),
             monthly: keep.monthly.value().unwrap_or_default(),
         });
-        let schedule = written.schedule.value();
+        let schedule = if is_default_job {
+            Some(DEFAULT_SCHEDULE.to_owned())
+        } else {
+            written.schedule.value().filter(|_| has_own_schedule)
+        };
         let targets = written.targets.value().into_iter().flatten().filter_map(|target| target.at);
-        let targets: Vec<_> = targets.filter_map(|target| self.target(target, defaults, schedule.is_some())).collect();
-        if schedule.is_some() && targets.iter().all(|target| matches!(target.place, Place::Folder(_))) {
-            self.advise(
-                "scheduled backups stay on the members, which keep only `keep.last`: add a target with S3 or SSH"
-                    .to_owned(),
-            );
+        let targets: Vec<_> = targets.filter_map(|target| self.target(target, defaults, has_own_schedule)).collect();
+        if has_own_schedule && targets.iter().all(|target| matches!(target.place, Place::Folder(_))) {
+            self.advise("scheduled backups stay on the members: add a target with S3 or SSH".to_owned());
         }
         BackupSettings {
             targets,
             compress: written.compress.value().unwrap_or_default(),
             rewind: written.rewind.value().unwrap_or_default(),
             schedule,
+            is_default_job,
             member_folder: written
                 .member_folder
                 .value()

@@ -158,7 +158,7 @@ impl Checker<'_> {
                     series.newest
                 )),
                 None => ValueProblem::new(format!("{} is not a version", quoted(text)))
-                    .help(format!("write three numbers, for example `{}`", version::for_starter())),
+                    .help(format!("write three numbers, for example `{}`", version::recommended())),
             },
         };
         self.add(Problem::from_finding(finding, written.span.clone()));

@@ -1,6 +1,7 @@
 //! Compares specs key by key, without a list of the keys.
 
 use super::member::MemberSpec;
+use crate::inventory::backup::DEFAULT_SCHEDULE;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,7 +9,7 @@ use std::fmt;
 /// The beginning of the keys of etcd's options.
 const SETTINGS: &str = "settings.";
 /// Fields of a spec that are no keys of an inventory.
-const INTERNAL: [&str; 2] = ["tls.prepares_peers", "paths.wal_name"];
+const INTERNAL: [&str; 3] = ["tls.prepares_peers", "paths.wal_name", "backup.default"];
 
 /// A key with two values, as an inventory would write them. `None` is a key that is not set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -170,6 +171,9 @@ impl MemberSpec {
         let mut keys = BTreeMap::new();
         add_keys("", &self.to_value(), &mut keys);
         keys.retain(|key, _| !INTERNAL.contains(&key.as_str()));
+        if self.shared.backup.job.as_ref().is_some_and(|job| job.is_default) {
+            keys.insert("backup.schedule".to_owned(), format!("{DEFAULT_SCHEDULE} (default)"));
+        }
         keys
     }
 

@@ -41,15 +41,74 @@ pub struct BackupSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSpec {
     schedule: String,
+    /// Whether the inventory has named no schedule.
+    #[serde(default, rename = "default", skip_serializing_if = "std::ops::Not::not")]
+    pub is_default: bool,
     member_folder: String,
     metrics_folder: Option<String>,
     #[serde(rename = "keep.last")]
     keep: u32,
+    #[serde(default, rename = "keep.hourly", skip_serializing_if = "is_zero")]
+    keep_hourly: u32,
+    #[serde(default, rename = "keep.daily", skip_serializing_if = "is_zero")]
+    keep_daily: u32,
+    #[serde(default, rename = "keep.weekly", skip_serializing_if = "is_zero")]
+    keep_weekly: u32,
+    #[serde(default, rename = "keep.monthly", skip_serializing_if = "is_zero")]
+    keep_monthly: u32,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     compress: bool,
     #[serde(rename = "encrypt.recipients")]
     recipients: Vec<String>,
     targets: Vec<String>,
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
+}
+
+impl JobSpec {
+    /// `None` if the members take no backups.
+    fn of(backup: &BackupSettings) -> Option<Self> {
+        let BackupSettings {
+            schedule,
+            is_default_job,
+            member_folder,
+            metrics_folder,
+            compress,
+            recipients,
+            keep: _,
+            targets: _,
+            rewind: _,
+            client: _,
+            identity: _,
+        } = backup.clone();
+        let keep = backup.keep_on_members();
+        Some(Self {
+            schedule: schedule?,
+            is_default: is_default_job,
+            member_folder,
+            metrics_folder,
+            keep: keep.last,
+            keep_hourly: keep.hourly,
+            keep_daily: keep.daily,
+            keep_weekly: keep.weekly,
+            keep_monthly: keep.monthly,
+            compress,
+            recipients,
+            targets: backup.targets_of_job().iter().filter_map(describe).collect(),
+        })
+    }
+
+    fn retention(&self) -> Retention {
+        Retention {
+            last: self.keep,
+            hourly: self.keep_hourly,
+            daily: self.keep_daily,
+            weekly: self.keep_weekly,
+            monthly: self.keep_monthly,
+        }
+    }
 }
 
 /// A target with its public options, if the members send backups there.
@@ -98,33 +157,12 @@ fn pki_keys(settings: &pki::Settings) -> BTreeMap<String, String> {
 
 impl SharedSpec {
     pub(super) fn of(inventory: &Inventory) -> Self {
-        let BackupSettings {
-            schedule,
-            member_folder,
-            metrics_folder,
-            keep,
-            compress,
-            recipients,
-            targets,
-            rewind,
-            client: _,
-            identity: _,
-        } = &inventory.backup;
-        let job = schedule.clone().map(|schedule| JobSpec {
-            schedule,
-            member_folder: member_folder.clone(),
-            metrics_folder: metrics_folder.clone(),
-            keep: keep.unwrap_or_default().last,
-            compress: *compress,
-            recipients: recipients.clone(),
-            targets: targets.iter().filter_map(describe).collect(),
-        });
         let client_networks = match &inventory.client_networks {
             None => BTreeSet::new(),
             Some(ClientNetworks::All) => [ALL.to_owned()].into(),
             Some(ClientNetworks::Only(networks)) => networks.clone(),
         };
-        let backup = BackupSpec { rewind: *rewind, job };
+        let backup = BackupSpec { rewind: inventory.backup.rewind, job: JobSpec::of(&inventory.backup) };
         Self {
             firewall: inventory.firewall,
             client_networks,
@@ -145,19 +183,24 @@ impl SharedSpec {
         };
         let backup = &mut inventory.backup;
         backup.rewind = self.backup.rewind;
-        let Some(JobSpec { schedule, member_folder, metrics_folder, keep, compress, recipients, targets }) =
-            self.backup.job.clone()
-        else {
+        let Some(job) = self.backup.job.clone() else {
             backup.schedule = None;
+            backup.is_default_job = false;
             return Vec::new();
         };
+        let keep = job.retention();
+        let JobSpec { schedule, is_default, member_folder, metrics_folder, compress, recipients, targets, .. } = job;
         backup.schedule = Some(schedule);
+        backup.is_default_job = is_default;
         backup.member_folder = member_folder;
         backup.metrics_folder = metrics_folder;
         backup.compress = compress;
         backup.recipients = recipients;
-        if backup.keep.unwrap_or_default().last != keep {
-            backup.keep = Some(Retention { last: keep, ..backup.keep.unwrap_or_default() });
+        if backup.keep_on_members() != keep {
+            backup.keep = Some(keep);
+        }
+        if is_default {
+            return Vec::new();
         }
         let written: Vec<String> = backup.targets.iter().filter_map(describe).collect();
         let missing: Vec<String> = targets.iter().filter(|target| !written.contains(target)).cloned().collect();

@@ -5,6 +5,7 @@ use super::failure::describe_serving_cluster;
 use super::inventory::{choose_inventory_for_data, choose_inventory_for_restore};
 use super::record::{NewRestore, prepare_new_restore};
 use super::traffic::describe_traffic_of_restore;
+use super::version::{adopt_version_of_backup, with_implied_version};
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
@@ -47,6 +48,7 @@ pub(super) fn plan_restore_of_backup(
         None => prepare_restore_of_backup(request, cluster, evidence, wanted, gone_hosts, remarks)?,
     };
     let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
+    let inventory = with_implied_version(inventory, &restore.record.version)?;
     // The run has stored this comparison when it checked the backup against the members. A resumed restore may have none.
     let comparison_with_cluster = evidence.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
     let figures = comparison_with_cluster + &describe_traffic_of_restore(cluster, &restore);
@@ -149,7 +151,8 @@ fn prepare_restore_of_backup(
     let snapshot = evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
     check_backup_may_be_restored(cluster, evidence, wanted, snapshot, remarks)?;
 
-    let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
+    let inventory = choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
+    let inventory = &adopt_version_of_backup(inventory, cluster, evidence, snapshot)?;
     let new_restore = NewRestore { snapshot, inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     restore.supersedes = given_up_restore.is_some();

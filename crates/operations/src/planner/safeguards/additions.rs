@@ -79,9 +79,18 @@ pub(super) fn add_missing_safeguards(
         Timing::Now if needs_new_names && cluster.inventory.hosts.len() > 1 => {
             plan_names_first(cluster, evidence, passes)?
         }
+        Timing::Now if missing.compaction && !does_any_member_run(cluster) => {
+            // The snapshot of the history needs a member that runs.
+            require_safeguards(request, cluster, evidence, &Safeguards { compaction: false, ..safeguards }, passes)?;
+            decide_again_after(passes, false);
+        }
         Timing::Now => require_safeguards(request, cluster, evidence, &safeguards, passes)?,
     }
     Ok(())
+}
+
+fn does_any_member_run(cluster: &Cluster<'_>) -> bool {
+    list_configured_members(cluster).iter().any(|(_, facts, _)| facts.unit.runs())
 }
 
 fn has_data(cluster: &Cluster<'_>) -> bool {
@@ -124,7 +133,7 @@ fn choose_timing(request: &Request, cluster: &Cluster<'_>, passes: &[Pass]) -> T
     }
     let members = list_configured_members(cluster);
     let deploys_now = passes.iter().any(Pass::applies_inventory);
-    if members.iter().all(|(_, facts, _)| !facts.unit.runs()) {
+    if !does_any_member_run(cluster) {
         // The deploy starts all members anyway.
         return if deploys_now { Timing::Now } else { Timing::AfterPasses };
     }
@@ -212,12 +221,16 @@ fn require_safeguards(
         let inventory = Arc::new(build_inventory_as_deployed(cluster));
         passes.push(Pass::new(Step::Safeguards, Playbook::built_in("certs")?.without_backup_job(), &inventory));
     }
+    let begins_compaction = safeguards.compaction && MissingSafeguards::of(cluster).compaction && has_data(cluster);
     let cannot_spare_member = cluster.members.as_ref().is_some_and(|health| health.voters() == 2);
     let is_outage = cannot_spare_member && request.take_over == TakeOver::WithOutage;
     // The pass for new addresses restarts no member.
     for pass in passes.iter_mut().filter(|pass| pass.applies_inventory() && pass.step != Step::PeerAddresses) {
         set_safeguards(cluster, safeguards, pass);
         pass.outage |= is_outage;
+        if begins_compaction {
+            pass.playbook.take_snapshot_before_compaction();
+        }
     }
     Ok(())
 }

@@ -21,6 +21,10 @@ const HAS: &str = "command -v ";
 /// Each test for the host's shell, and the problem if it fails. The probe's exit status has a bit for each.
 fn tests(settings: &BackupSettings) -> Vec<(String, &'static str)> {
     let Some(schedule) = &settings.schedule else { return Vec::new() };
+    if settings.is_default_job {
+        // That job never holds up a deploy.
+        return Vec::new();
+    }
     let has = |is: fn(&Place) -> bool| settings.targets.iter().any(|target| is(&target.place));
     let (s3, ssh) = (has(|place| matches!(place, Place::S3(_))), has(|place| matches!(place, Place::Ssh { .. })));
     let calendar = format!("systemd-analyze calendar -- {}", quote(schedule));

@@ -63,6 +63,7 @@ impl ScheduleBackups {
         match (schedule, &node.facts.backups.timer) {
             // The user may have stopped it for the restore.
             (_, Some(timer)) if restores && timer.paused && timer.untried.is_none() => Decision::Nothing,
+            (Some(_), _) if self.optional && is_default_job_undeployed(node, &self.occasion) => Decision::Nothing,
             (None, Some(_)) if !stays && !restores => {
                 Decision::one(Change::Harmless, "remove the backup timer and its credentials")
             }
@@ -82,8 +83,9 @@ impl ScheduleBackups {
                 "add a user with all rights for the backup job, and try the job again",
             );
         }
-        // A finished restore has nothing left to do.
-        if self.installed(node).is_some_and(fails) && node.cluster.pass.restore.is_none() {
+        // A finished restore has nothing left to do, and the default job tries again in its next round.
+        let is_tried_again = node.cluster.pass.restore.is_none() && !is_default_job(node);
+        if self.installed(node).is_some_and(fails) && is_tried_again {
             return Decision::one(Change::Harmless, "try the backup job again");
         }
         self.file_change(node)
@@ -109,6 +111,11 @@ impl ScheduleBackups {
         context.progress("adding a user for the backup job");
         create_job_user(context.fleet, node.host, node.host).await?;
         trial(node, context).await
+    }
+
+    /// Whether the run goes on with a warning if the job cannot be installed or does not work.
+    fn may_fail(&self, node: &HostNode<'_>) -> bool {
+        self.optional || (is_default_job(node) && !self.remove)
     }
 
     fn marks_change(&self, node: &HostNode<'_>) -> Option<MarksChange> {
@@ -172,16 +179,36 @@ fn do_jobs_differ(node: &HostNode<'_>, first: &MemberSpec, second: &MemberSpec) 
     first.shared.backup != second.shared.backup || files_of(first) != files_of(second)
 }
 
+fn is_default_job(node: &HostNode<'_>) -> bool {
+    node.cluster.inventory.backup.is_default_job
+}
+
+/// Whether the inventory has the default job, and a member was deployed with another one or with none. Only a deploy changes that.
+fn is_default_job_undeployed(node: &HostNode<'_>, occasion: &Occasion) -> bool {
+    if !is_default_job(node) || *occasion == Occasion::Rollback {
+        return false;
+    }
+    let has_default_job =
+        |state: &SpecState| state.deployed.spec.shared.backup.job.as_ref().is_some_and(|job| job.is_default);
+    node.cluster.observed().any(|(_, facts)| facts.has_wal() && !facts.spec_state().is_some_and(has_default_job))
+}
+
 /// Whether the probe found that etcd's authentication keeps the job out.
 fn is_denied(node: &HostNode<'_>) -> bool {
     node.probe == Some(0)
 }
 
-/// Tries the job, and returns why it fails.
+/// Whether the job has noted that etcd's authentication keeps it out.
+fn has_noted_denial(timer: &BackupTimer) -> bool {
+    timer.failure().is_some_and(|failure| failure.kind() == FailureKind::Denied)
+}
+
+/// Tries the job, and returns why it fails. The default job only checks what it needs, and takes no snapshot.
 async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<JobFailure>, TaskError> {
     context.progress("trying the backup job");
     let job = node.layout().backup_folder();
-    let script = TryBackupJobScript { job: &job, run: &run_own(&job, "run.sh", "trial"), limit: &LIMIT.as_secs() };
+    let run = run_own(&job, "run.sh", if is_default_job(node) { "check" } else { "trial" });
+    let script = TryBackupJobScript { job: &job, run: &run, limit: &LIMIT.as_secs() };
     let text = build_note_of_cluster_id(node) + &script.text();
     let answer = context.output(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
     let mut lines = answer.lines();
@@ -205,7 +232,12 @@ impl HostTask for ScheduleBackups {
     }
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        self.installed(node).map(|_| run_own(&node.layout().backup_folder(), "run.sh", "denied"))
+        let timer = self.installed(node)?;
+        // An everyday deploy spends no round trip on the default job. A restore may have taken the job's user away.
+        if is_default_job(node) && !self.optional && !has_noted_denial(timer) {
+            return None;
+        }
+        Some(run_own(&node.layout().backup_folder(), "run.sh", "denied"))
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
@@ -214,7 +246,7 @@ impl HostTask for ScheduleBackups {
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        Ok(if self.optional { Decision::Nothing } else { self.with_marks(node, self.file_change(node)) })
+        Ok(if self.may_fail(node) { Decision::Nothing } else { self.with_marks(node, self.file_change(node)) })
     }
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
@@ -237,15 +269,22 @@ impl HostTask for ScheduleBackups {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let installed = self.installed(node);
+        let mut marks_change = self.marks_change(node);
+        if !self.optional
+            && let Some(change) = marks_change.take()
+        {
+            // The user has asked for the time marks, so their failure counts even beside the default job.
+            change.apply(node, context).await?;
+        }
         let work = async {
-            if let Some(change) = self.marks_change(node) {
+            if let Some(change) = marks_change {
                 change.apply(node, context).await?;
-                if matches!(self.job_change(node), Decision::Nothing) {
-                    return Ok(None);
-                }
+            }
+            if matches!(self.job_change(node), Decision::Nothing) {
+                return Ok(None);
             }
             if installed.is_none() {
-                if !self.optional && !self.files(node).is_empty() {
+                if !self.may_fail(node) && !self.files(node).is_empty() {
                     check_backup_identity(&context.fleet.inventory.backup).await?;
                 }
                 self.install(node, context).await?;
@@ -255,14 +294,16 @@ impl HostTask for ScheduleBackups {
         let (why, remedy) = match work.await {
             Ok(None) => return Ok(()),
             Ok(Some(failure)) => (failure.to_string(), BackupTimer::remedy(&failure)),
-            Err(error) if self.optional && !error.is_of_lock() => (line(&error), "check `backup` in the inventory"),
+            Err(error) if self.may_fail(node) && !error.is_of_lock() => {
+                (line(&error), "check `backup` in the inventory")
+            }
             Err(error) => return Err(error),
         };
         let problem = format!("its backup job does not work: {why}");
-        let hint = format!("{remedy}; then `etcd-ha deploy` tries it again");
+        let hint = format!("{remedy}; {}", BackupTimer::describe_next_attempt(is_default_job(node)));
         // A target that is down today does not hold up other changes.
         let has_worked = installed.is_some_and(|timer| timer.untried.is_none()) && !is_denied(node);
-        if self.optional || has_worked {
+        if self.may_fail(node) || has_worked {
             context.fleet.warn(context.host, format!("{problem}; {hint}"));
             return Ok(());
         }

@@ -14,6 +14,7 @@ use hosts::fleet::{
 };
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::restore::Action;
+use model::cluster::safeguards::begins_compaction;
 use model::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
 use model::host::{DataDir, HostFacts, Stage};
 use model::inventory::Host;
@@ -46,6 +47,9 @@ pub enum Occasion {
     /// As before a `destroy`, whatever follows.
     #[serde(skip)]
     Anything,
+    /// Only if the default compaction is about to begin.
+    #[serde(skip)]
+    Compaction,
 }
 
 /// The cluster whose data is at stake: for an undo the restored one, and otherwise that of most members.
@@ -144,6 +148,8 @@ fn impossible(why: &str) -> TaskError {
 }
 
 impl Snapshot {
+    pub const BEFORE_COMPACTION: Self = Self { before: Some(Occasion::Compaction) };
+
     fn is_for_upgrade(&self) -> bool {
         self.before == Some(Occasion::Upgrade)
     }
@@ -152,6 +158,7 @@ impl Snapshot {
     fn is_needless(&self, cluster: &Cluster<'_>) -> Result<bool, TaskError> {
         Ok(match self.before {
             None | Some(Occasion::Upgrade) => false,
+            Some(Occasion::Compaction) => !begins_compaction(cluster),
             Some(Occasion::Destroy | Occasion::Anything) => has_no_data(cluster) || last(cluster)?.is_some(),
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
@@ -240,6 +247,7 @@ impl ControllerTask for Snapshot {
         let before = match self.before {
             None | Some(Occasion::Anything) => String::new(),
             Some(Occasion::Upgrade) => format!(" before {}", plan.change),
+            Some(Occasion::Compaction) => " before compaction begins".to_owned(),
             Some(Occasion::Destroy) => " before anything is deleted".to_owned(),
             Some(Occasion::Restore) => " before its data is replaced".to_owned(),
         };
@@ -251,6 +259,8 @@ impl ControllerTask for Snapshot {
         let change = pending(cluster).filter(|_| self.is_for_upgrade());
         let is_due = if self.is_for_upgrade() {
             change.is_some()
+        } else if *self == Self::BEFORE_COMPACTION {
+            begins_compaction(cluster) && cluster.local.snapshot.is_none()
         } else {
             !has_no_data(cluster) && cluster.local.snapshot.is_none()
         };

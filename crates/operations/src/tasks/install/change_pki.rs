@@ -134,7 +134,7 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
     }
     let backup = &cluster.inventory.backup;
     if stage == Stage::Switch
-        && let Some((file, _)) = backup.client.as_ref().filter(|_| backup.schedule.is_some())
+        && let Some((file, _)) = backup.client_of_job()
     {
         let path = file.display().to_string();
         let text = std::fs::read_to_string(file).map_err(|error| {

@@ -15,6 +15,7 @@ use model::host::{InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR};
 use model::inventory::Paths;
 use report::human_bytes;
 use serde::Deserialize;
+use std::path::Path;
 use std::time::Duration;
 
 /// The time limit. systemd kills a member after 20 seconds, and deleting its files may take minutes.
@@ -33,12 +34,15 @@ impl RemoveMemberFiles {
     /// The files to delete. If the data is kept, the file that names its cluster is kept, too.
     pub(crate) fn to_delete<'a>(&self, node: &HostNode<'_>, installed: &'a InstalledFiles) -> Vec<&'a InstalledFile> {
         let Paths { config, data, wal, .. } = &node.host.paths;
-        let kept: Vec<&String> = [data].into_iter().chain(wal).collect();
+        let kept: Vec<&String> = [data, config].into_iter().chain(wal).collect();
+        let has_kept_folder = |folder: &str| kept.iter().any(|kept| Path::new(kept).starts_with(folder));
         let keep = !self.data && installed.ours.iter().any(|file| file.kind == InstalledKind::Data);
         let delete = |file: &&InstalledFile| match file.kind {
             InstalledKind::Data => self.data,
             InstalledKind::Record => !keep,
-            InstalledKind::Folder => !keep || !(kept.contains(&&file.path) || file.path.starts_with(config)),
+            InstalledKind::Folder => {
+                !keep || !(has_kept_folder(&file.path) || Path::new(&file.path).starts_with(config))
+            }
             InstalledKind::Unit | InstalledKind::Link | InstalledKind::Release | InstalledKind::Config => true,
         };
         installed.ours.iter().filter(delete).collect()
@@ -90,7 +94,7 @@ impl HostTask for RemoveMemberFiles {
             ));
         }
         let backup = &node.cluster.inventory.backup;
-        if self.data && !data.is_empty() && backup.schedule.is_some() {
+        if self.data && !data.is_empty() && backup.has_own_schedule() {
             warnings.push(format!("the backups that it took stay in `{}`", backup.member_folder));
         }
         let others: Vec<&str> = installed.others.iter().map(String::as_str).collect();

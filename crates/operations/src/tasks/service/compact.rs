@@ -5,6 +5,7 @@ use etcd::api::CallError;
 use etcd::options::environment_name;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::health::MemberHealth;
+use model::cluster::safeguards::has_default_compaction;
 use model::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction, has_room};
 use model::cluster::{Change, Cluster, Needs};
 use model::host::HostFacts;
@@ -55,7 +56,11 @@ impl History {
 }
 
 /// Whether the host's member compacts by itself when it leads: by the options of its process or, without those, by the inventory.
+/// The default does not count, since a day of history may be far more than the user needs.
 fn compacts_itself(host: &Host, facts: Option<&HostFacts>) -> bool {
+    if facts.is_some_and(has_default_compaction) {
+        return false;
+    }
     let variable = environment_name(RETENTION);
     let retention = match facts.and_then(HostFacts::process_variables) {
         Some(variables) => variables.iter().find_map(|line| line.strip_prefix(&variable)?.strip_prefix('=')),

@@ -1,0 +1,52 @@
+//! The version of restored members, if the inventory names none and no member has data.
+
+use crate::planner::evidence::{Evidence, Halt, Snapshot};
+use common::error::ExitStatus;
+use etcd::version;
+use hosts::fleet::TaskError;
+use model::cluster::Cluster;
+use model::desired::upgrade::Candidates;
+use model::inventory::Inventory;
+use semver::Version;
+use std::sync::Arc;
+
+/// Gives the inventory a release of the backup's minor version, so that a restore is neither refused nor an upgrade.
+pub(super) fn adopt_version_of_backup(
+    inventory: Arc<Inventory>,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    snapshot: &Snapshot,
+) -> Result<Arc<Inventory>, Halt> {
+    let Some(written_by) = &snapshot.version else { return Ok(inventory) };
+    let Some(series) = version::series(written_by) else { return Ok(inventory) };
+    let has_data = cluster.observed().any(|(_, facts)| facts.has_wal());
+    if !inventory.is_version_implied() || inventory.has_pods() || has_data {
+        return Ok(inventory);
+    }
+    // Hosts that have only lost their data keep their release, if it can read the backup.
+    let has_release = cluster.observed().any(|(_, facts)| facts.active_version().is_some());
+    let minor = inventory.version.minor;
+    if minor == written_by.minor || (has_release && minor > written_by.minor) {
+        return Ok(inventory);
+    }
+    let mut candidates = Candidates::new(series.newest.clone(), &[]);
+    if written_by.patch > 0 && version::supported(written_by).is_ok() {
+        // A mirror may have only the release that the cluster ran.
+        candidates.fallbacks.push(written_by.clone());
+    }
+    with_implied_version(inventory, &evidence.ask_for_available_release(&candidates)?)
+}
+
+/// Returns the inventory with this version, unless it names one.
+pub(super) fn with_implied_version(inventory: Arc<Inventory>, version: &Version) -> Result<Arc<Inventory>, Halt> {
+    if !inventory.is_version_implied() || inventory.version == *version {
+        return Ok(inventory);
+    }
+    match inventory.with_implied_version(version) {
+        Ok(inventory) => Ok(Arc::new(inventory)),
+        Err(error) => {
+            let problem = format!("the backup needs etcd {version}, which does not fit the inventory: {error}");
+            Err(TaskError::problem(ExitStatus::Usage, problem, "correct `etcd.settings`, or set `etcd.version`").into())
+        }
+    }
+}
