@@ -58,11 +58,15 @@ impl<'a> Client<'a> {
         for (host, port) in HOSTS.into_iter().flat_map(|host| [(host, 2379), (host, 2380)]) {
             let ask = |pair| members.tls(host, port, pair, "GET /version HTTP/1.0\r\n\r\n");
             // A member's certificate opens the peer port only from that member's address.
+            let name = node(host);
             let as_member = format!(
-                "cd /etc/*etcd*/active/ssl; curl -sk --cert peer.pem --key peer-key.pem https://{}:2380/version",
+                "cd '{}'/{name}/m/etc/*etcd*/active/ssl
+                ip netns exec lab{}-{name} curl -sk --noproxy '*' --cert peer.pem --key peer-key.pem https://{}:2380/version",
+                self.site.lab.folder().display(),
+                self.site.lab.id(),
                 self.site.lab.address(host)
             );
-            let control = if port == 2380 { self.site.lab.read(&node(host), &as_member) } else { ask(members.admin()) };
+            let control = if port == 2380 { shell(&self.site.path(""), &as_member) } else { ask(members.admin()) };
             assert!(control.contains("etcdserver"), "{host}:{port} answers no one");
             assert!(!ask(Some(own.clone())).contains("etcdserver"), "{host}:{port} answers {}", self.folder);
         }
