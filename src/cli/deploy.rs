@@ -43,10 +43,13 @@ pub(super) struct Deploy {
     /// Let `auth.enabled: false` turn etcd's authentication off.
     #[arg(long, hide_short_help = true)]
     disable_auth: bool,
+    /// Create a new, empty cluster although it has had other members, or has backups.
+    #[arg(long, hide_short_help = true)]
+    new_cluster: bool,
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
     take_over: bool,
-    /// Allow an outage: to close the peer port of one or two members, and to take over two members or etcd 3.1 or 3.2. Includes `--take-over`.
+    /// Allow an outage: to give one or two members new defaults, and to take over two members or etcd 3.1 or 3.2. Includes `--take-over`.
     #[arg(long, conflicts_with_all = ["limit", "hosts"], help_heading = "Version changes", hide_short_help = true)]
     allow_outage: bool,
 }
@@ -76,6 +79,9 @@ pub(super) struct Plan {
     /// Let `auth.enabled: false` turn etcd's authentication off.
     #[arg(long, hide_short_help = true)]
     disable_auth: bool,
+    /// Create a new, empty cluster although it has had other members, or has backups.
+    #[arg(long, hide_short_help = true)]
+    new_cluster: bool,
     /// Plan the takeover of an adopted cluster.
     #[arg(long, hide_short_help = true)]
     take_over: bool,
@@ -105,6 +111,7 @@ impl Deploy {
             take_over,
             cuts_off_clients: self.cut_off_clients,
             may_disable_auth: self.disable_auth,
+            new_cluster: self.new_cluster,
             detailed_exitcode: self.detailed_exitcode,
             provisioning: Some(self.provisioning),
             confirmation: if self.allow_outage { Confirmation::ByInventory } else { Confirmation::Restarts },
@@ -135,6 +142,7 @@ impl Plan {
             prune,
             cut_off_clients,
             disable_auth,
+            new_cluster,
             take_over,
             playbook,
         } = self;
@@ -151,6 +159,7 @@ impl Plan {
             take_over,
             cut_off_clients,
             disable_auth,
+            new_cluster,
             allow_outage: false,
         }
         .run(context)

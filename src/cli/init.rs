@@ -33,7 +33,7 @@ pub(super) struct Init {
     /// The user for SSH on the hosts that name none.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Also write hourly backups, and `confirm: always`, with which every disruptive command asks first.
+    /// Make commands ask at a terminal before they restart, remove or delete.
     #[arg(long)]
     production: bool,
     /// The file to write; by default the cluster's name with `.yaml`. `-` prints to stdout.

@@ -32,6 +32,7 @@ use etcd_ha::cluster::gate::gate;
 use etcd_ha::fleet::Purpose;
 use etcd_ha::host::RunName;
 use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::destruction;
 use etcd_ha::operations::{Intent, Request, Settings, next_pass, require_known_version};
 use etcd_ha::query::{FleetOptions, Hosts};
 use etcd_ha::report::{Activity, Event};
@@ -173,6 +174,7 @@ impl Operation {
             take_over: options.take_over,
             cuts_off_clients: options.cuts_off_clients,
             may_disable_auth: options.may_disable_auth,
+            new_cluster: options.new_cluster,
             discards_writes: options.discards_writes,
             as_inventory: options.as_inventory,
             dry_run,
@@ -197,6 +199,11 @@ impl Operation {
         };
         let mut conclusion = execution.conclude(ended.as_ref());
         let pki_changed = !dry_run && folder != Fingerprint::of(&inventory.pki);
+        if !dry_run && conclusion.exit == ExitStatus::Done {
+            conclusion
+                .notes
+                .extend(destruction::record_result(execution.request).err().map(|error| error.to_string()));
+        }
         // The notes on a new cluster name the folder already.
         let is_new =
             matches!(&ended, Some((Ok(outcome), _)) if outcome.run.founded) && conclusion.exit == ExitStatus::Done;

@@ -6,6 +6,7 @@ use crate::cli::flags::login::LoginPassword;
 use crate::cli::flags::target::Target;
 use crate::cli::query::{Patience, Query};
 use common::error::Error;
+use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::query::Hosts;
 use pki::PkiError;
@@ -22,12 +23,23 @@ pub(super) fn require_unfrozen(context: &Context, inventory: &Inventory, change:
     Ok(())
 }
 
+/// Refuses to sign if the clocks of the hosts that answer contradict this machine's.
+pub(super) fn require_right_clock(context: &Context, inventory: &Inventory) -> Result<(), TaskError> {
+    let compared =
+        briefly(context, query(&Target::default()), inventory, async |hosts| hosts.require_right_clock().await);
+    compared.unwrap_or(Ok(()))
+}
+
 /// Writes an admin certificate into a PKI folder that has none, for a command that hands its files to another program.
 /// Does nothing without a CA, with an encrypted key, or under `--frozen-pki`; the caller then reports the missing files.
 pub(super) fn issue_missing_admin(context: &Context, inventory: &Inventory) -> Result<(), PkiError> {
     let settings = &inventory.pki;
     let admin_file = settings.dir.join("admin.pem");
     if admin_file.exists() || context.global.frozen_pki || !settings.ca_files().certificate.exists() {
+        return Ok(());
+    }
+    if let Err(error) = require_right_clock(context, inventory) {
+        context.output.warn(&format!("no admin certificate is issued: {error}"));
         return Ok(());
     }
     match pki::update_folder(settings, &pki::Revocations::default(), None, time::OffsetDateTime::now_utc()) {

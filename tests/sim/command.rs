@@ -131,6 +131,7 @@ impl Command {
             take_over: TakeOver::No,
             cuts_off_clients: false,
             may_disable_auth: false,
+            new_cluster: false,
             discards_writes: false,
             as_inventory: false,
             dry_run: false,

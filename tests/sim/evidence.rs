@@ -116,6 +116,7 @@ impl operations::Site for Sim<'_> {
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::Firewalls => evidence.firewalls = Some(Default::default()),
+            Need::Destruction => evidence.destroyed_at = Some(None),
             Need::FailedDeploys => {
                 let site = self.site.borrow();
                 let mut failed_deploys = site.side_records.failed_deploys.clone();

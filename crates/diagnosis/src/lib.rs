@@ -10,6 +10,7 @@ mod backups;
 pub mod cause;
 pub mod certificates;
 pub mod check;
+pub mod clock;
 pub mod clues;
 pub mod command;
 mod drift;

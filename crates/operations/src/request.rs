@@ -20,6 +20,8 @@ pub struct Request {
     pub cuts_off_clients: bool,
     /// Whether `auth.enabled: false` may turn etcd's authentication off.
     pub may_disable_auth: bool,
+    /// Whether a deploy may create an empty cluster although that cluster has had other members, or has backups.
+    pub new_cluster: bool,
     /// Whether a member may leave although it may have writes that the others lack.
     pub discards_writes: bool,
     /// Whether restored members get the inventory's version and settings, and not those that the cluster runs.

@@ -429,6 +429,7 @@ impl Pki {
         match (&self.usable_admin, self.admin_reason()) {
             (Some(usable), _) => Ok(usable),
             (_, Some(Reason::Expired(end))) => Err(PkiError::AdminExpired { file, end: *end }),
+            (_, Some(Reason::NotYetValid(start))) => Err(PkiError::AdminNotYetValid { file, start: *start }),
             (_, Some(Reason::Revoked)) => Err(PkiError::AdminRevoked(file)),
             (_, reason) if is_missing || reason.is_some() => Err(PkiError::NoCertificates(self.folder.path.clone())),
             _ if self.revocations.has(&admin.certificate) => Err(PkiError::AdminRevoked(file)),

@@ -1,4 +1,4 @@
-//! The endpoints that `connect` has given to each client: one file `connected/NAME.KIND` with one URL per line.
+//! The endpoints that `connect` or `certs issue` has given to each client: one file `connected/NAME.KIND` with one URL per line.
 
 use super::client_name::ClientName;
 use super::error::PkiError;
@@ -11,12 +11,15 @@ pub(super) const FOLDER: &str = "connected";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Connected {
     pub name: ClientName,
-    /// The subcommand of `connect`.
+    /// The subcommand of `connect`, or [`Connected::CERTIFICATE`].
     pub kind: String,
     pub endpoints: Vec<String>,
 }
 
 impl Connected {
+    /// The kind of a client that `certs issue` has set up. Any later `connect` for that name takes its place.
+    pub const CERTIFICATE: &str = "certificate";
+
     /// Whether both describe one client, whatever its endpoints.
     #[must_use]
     pub fn is_same_client(&self, other: &Self) -> bool {

@@ -140,5 +140,9 @@ pub fn list_recorded_clients(settings: &Settings, hosts: &[&Record]) -> Result<V
         }
     }
     clients.retain(|client| !client.endpoints.is_empty());
+    let is_only_issued = |client: &Connected| client.kind == Connected::CERTIFICATE;
+    let connected_names: Vec<ClientName> =
+        clients.iter().filter(|client| !is_only_issued(client)).map(|client| client.name.clone()).collect();
+    clients.retain(|client| !is_only_issued(client) || !connected_names.contains(&client.name));
     Ok(clients)
 }

@@ -55,6 +55,8 @@ pub enum PkiError {
     NoCaKey(PathBuf),
     #[error("the admin certificate `{file}` expired on {}", format_time(*.end))]
     AdminExpired { file: PathBuf, end: OffsetDateTime },
+    #[error("the admin certificate `{file}` is not valid before {}", format_time(*.start))]
+    AdminNotYetValid { file: PathBuf, start: OffsetDateTime },
     #[error("the admin certificate `{0}` is revoked")]
     AdminRevoked(PathBuf),
     #[error("this would change the PKI folder `{dir}`: {change}")]
@@ -204,6 +206,9 @@ impl Explain for PkiError {
                  Otherwise put certificates from elsewhere into that folder: `ca.pem`, and `admin.pem` with `admin-key.pem`. Without TLS, \
                  `tls: { clients: both }` and `etcd-ha deploy` create a CA. Only if the key is lost, `etcd-ha certs rotate-ca` replaces the CA"
             }
+            Self::AdminNotYetValid { .. } => {
+                "check this machine's clock; if it is right, `etcd-ha repair` replaces the certificate"
+            }
             Self::AdminExpired { .. } => "`etcd-ha repair` renews it, and those of the members",
             Self::AdminRevoked(_) => {
                 "use the PKI folder in which it was revoked, or let `etcd-ha repair` issue a new one"
@@ -228,6 +233,7 @@ impl Explain for PkiError {
             Self::Read { .. } | Self::Write { .. } | Self::Failed { .. } => ExitStatus::Failed,
             Self::NoCertificates(_)
             | Self::AdminExpired { .. }
+            | Self::AdminNotYetValid { .. }
             | Self::AdminRevoked(_)
             | Self::Unusable { .. }
             | Self::Pkcs12 { .. } => ExitStatus::Failed,

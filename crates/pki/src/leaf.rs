@@ -4,7 +4,7 @@ use super::authority::{Authority, parse};
 use super::kind::Kind;
 use super::names::Name;
 use super::peer_name::PEER_NAME;
-use super::validity::{self, expires_soon, format_time, period};
+use super::validity::{expires_soon, format_time, period};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
@@ -134,6 +134,7 @@ pub enum Reason {
     /// There is no usable certificate. The text says why.
     Unusable(String),
     Expired(OffsetDateTime),
+    NotYetValid(OffsetDateTime),
     Revoked,
     /// The existing certificate is valid, but expires soon.
     ExpiresSoon(OffsetDateTime),
@@ -144,6 +145,7 @@ impl fmt::Display for Reason {
         match self {
             Self::Unusable(problem) => f.write_str(problem),
             Self::Expired(end) => write!(f, "it expired on {}", format_time(*end)),
+            Self::NotYetValid(start) => write!(f, "it is not valid before {}", format_time(*start)),
             Self::Revoked => f.write_str("it is revoked"),
             Self::ExpiresSoon(end) => write!(f, "it expires on {}", format_time(*end)),
         }
@@ -177,8 +179,8 @@ pub(super) fn outdated(leaf: &Leaf, desired: &Desired, renewal: Renewal) -> Opti
         format!("names differ ({})", added.chain(removed).collect::<Vec<_>>().join(", "))
     } else if now >= leaf.not_after {
         return Some(Reason::Expired(leaf.not_after));
-    } else if let Some(problem) = validity::problem(leaf.not_before, leaf.not_after, now) {
-        problem
+    } else if now < leaf.not_before {
+        return Some(Reason::NotYetValid(leaf.not_before));
     } else if expires_soon(leaf.not_before, leaf.not_after, before, now) && not_after > leaf.not_after {
         // Close to the end of the CA, a new certificate would not be valid for longer, and is not issued.
         return Some(Reason::ExpiresSoon(leaf.not_after));

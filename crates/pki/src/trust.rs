@@ -103,5 +103,6 @@ pub fn admin_accepted_by(settings: &Settings, bundle: &str, now: OffsetDateTime)
 
 pub(super) fn accepted_admin(folder: &Folder, bundle: &str, now: OffsetDateTime) -> Option<Pair> {
     let (der, pair) = folder.read_pair("admin").ok()??;
-    (now < period(&parse(&der).ok()?).1 && is_issued_by(&pair.certificate, bundle)).then_some(pair)
+    let (start, end) = period(&parse(&der).ok()?);
+    ((start..end).contains(&now) && is_issued_by(&pair.certificate, bundle)).then_some(pair)
 }

@@ -104,6 +104,20 @@ impl Hosts {
         }
     }
 
+    /// Compares this machine's clock with those of the hosts that answer soon.
+    ///
+    /// # Errors
+    /// All of them contradict it.
+    pub async fn require_right_clock(&self) -> Result<(), TaskError> {
+        self.observe_briefly().await;
+        // A PKI folder that cannot be read is reported by the command itself.
+        let Ok(cluster) = self.fleet.read_cached_and_local_state(Needs::default()).await else { return Ok(()) };
+        match diagnosis::clock::find_wrong_clock(&cluster) {
+            Some(obstacle) => Err(TaskError::refused(obstacle)),
+            None => Ok(()),
+        }
+    }
+
     async fn observe_briefly(&self) {
         let observe = |host| tokio::time::timeout(3 * self.fleet.options.call_limit, self.fleet.facts(host));
         join_all(self.inventory().hosts.iter().map(observe)).await;

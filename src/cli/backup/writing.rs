@@ -101,6 +101,7 @@ impl Writer<'_> {
             take_over: etcd_ha::operations::TakeOver::No,
             cuts_off_clients: false,
             may_disable_auth: false,
+            new_cluster: false,
             discards_writes: false,
             as_inventory: false,
             dry_run,

@@ -12,10 +12,10 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::units::duration;
 use etcd_ha::clients::{ClientTest, test_command};
-use etcd_ha::desired::config::endpoints;
+use etcd_ha::desired::config::{client_url, endpoints};
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::table;
-use pki::{self, ClientName, ClientRequest, IssuedClient, Passphrase, PkiError, format_time};
+use pki::{self, ClientName, ClientRequest, Connected, IssuedClient, Passphrase, PkiError, format_time};
 use serde_json::json;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -86,6 +86,7 @@ impl Issue {
             }
         }
         let issued = issue(context, &inventory, &request, &self.passphrase)?;
+        note_endpoints(&inventory, &request.name)?;
         pki_folder::record_clients(context, pki_folder::query(&self.target), &inventory);
         let needs = [
             ("certificate", issued.certificate.display().to_string()),
@@ -109,6 +110,17 @@ impl Issue {
         }
         Ok(ExitStatus::Done)
     }
+}
+
+/// Notes the endpoints that a new client is given, so that no later run takes all of them away. A renewal changes no record.
+fn note_endpoints(inventory: &Inventory, name: &ClientName) -> Result<(), PkiError> {
+    if Connected::all(&inventory.pki)?.iter().any(|client| client.name == *name) {
+        return Ok(());
+    }
+    let endpoints = inventory.hosts.iter().map(client_url).collect();
+    let client = Connected { name: name.clone(), kind: Connected::CERTIFICATE.to_owned(), endpoints };
+    client.write(&inventory.pki)?;
+    pki::note_endpoint_times(&inventory.pki, &[client], OffsetDateTime::now_utc())
 }
 
 /// Refuses what [`issue`] would refuse.
@@ -137,6 +149,7 @@ pub(crate) fn issue(
     passphrase: &CaPassphrase,
 ) -> Result<IssuedClient, Error> {
     require_issuable(context, inventory, request)?;
+    pki_folder::require_right_clock(context, inventory)?;
     let now = OffsetDateTime::now_utc();
     let issue = |passphrase: Option<&Passphrase>| pki::issue_client(&inventory.pki, request, passphrase, now);
     let issued = match issue(None) {

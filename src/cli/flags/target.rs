@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 const USUAL_FOLDER: &str = "inventories";
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Target {
     /// The inventory file. The default is the only inventory in this folder.
     #[arg(short, long, value_name = "FILE", env = "ETCD_HA_INVENTORY")]

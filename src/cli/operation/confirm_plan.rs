@@ -55,6 +55,7 @@ impl Confirmation {
         let loss = preview.passes.iter().find_map(|planned| planned.pass.loss.as_deref()).unwrap_or_default();
         let question = match self {
             Self::Name => Some(name_question(loss, &request.inventory.cluster)),
+            Self::Destroy { question: Some(question), .. } if !loss.is_empty() => Some(format!("{loss}\n{question}")),
             Self::Destroy { question, .. } => question.clone(),
             _ if always => Some(CONTINUE.to_owned()),
             _ => Some("Continue? [Y/n] ".to_owned()),

@@ -26,6 +26,7 @@ pub(crate) struct RunOptions<'a> {
     pub offers_takeover: bool,
     pub cuts_off_clients: bool,
     pub may_disable_auth: bool,
+    pub new_cluster: bool,
     pub discards_writes: bool,
     pub as_inventory: bool,
     /// The flag `--identity` after a space, for a printed command. Empty if it was not given.
@@ -79,6 +80,7 @@ impl RunOptions<'_> {
             offers_takeover: false,
             cuts_off_clients: false,
             may_disable_auth: false,
+            new_cluster: false,
             discards_writes: false,
             as_inventory: false,
             identity_flag: String::new(),

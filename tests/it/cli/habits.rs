@@ -181,7 +181,7 @@ fn text_fits_a_terminal() {
 }
 
 #[test]
-fn init_for_production_schedules_backups_and_asks() {
+fn init_for_production_asks_and_any_inventory_gets_backups() {
     let desk = Desk::new();
     for (name, flag, confirm) in [("a", "--production", Confirm::Always), ("b", "", Confirm::Auto)] {
         assert_eq!(
@@ -189,7 +189,7 @@ fn init_for_production_schedules_backups_and_asks() {
             0
         );
         let inventory = load_inventory(&desk.path(&format!("{name}.yaml"))).unwrap();
-        assert_eq!((inventory.confirm, inventory.backup.schedule.is_some()), (confirm, !flag.is_empty()));
+        assert_eq!((inventory.confirm, inventory.backup.schedule.is_some()), (confirm, true));
         assert!(inventory.hosts.iter().map(|host| host.ssh.user.as_deref()).eq([Some("me"), Some("ops")]));
     }
     let plain = desk.read("b.yaml");

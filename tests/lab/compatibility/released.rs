@@ -1,5 +1,6 @@
 //! Clusters that the released programs have deployed. `make compat` builds those programs, and runs these tests.
 
+use crate::defaults::{logged_retentions, run_round};
 use crate::layout1;
 use crate::members::{Members, node};
 use crate::peer_port::{answers, assert_peer_ports_are_closed, command_of_strict_status, files_of_client};
@@ -162,7 +163,10 @@ pub fn one_deploy_closes_the_peer_ports_of_fca9e81e() {
     assert_eq!(ran.stderr.matches(" restart: changed").count(), 3, "{}", ran.report());
     assert_eq!(ran.failed_writes(), 0, "{}", ran.report());
     assert_peer_ports_are_closed(&site, &[1, 2, 3], &app);
-    site.run("status --strict").exits(0);
+    assert_eq!(logged_retentions(&site, 3), ["24h0m0s"; 3]);
+    ran.says(&["before compaction begins"]);
+    run_round(&site, 3);
+    site.run("status --strict").exits(0).never_says(&["none yet"]);
 
     site.run("rollback").exits(0).is_healthy(3);
     members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);

@@ -66,6 +66,77 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     eventually("healthy after a reboot", Duration::from_secs(60), || run("health").code == Some(0));
 }
 
+/// A shipped inventory with the addresses, the release and the logins of this lab. Its settings and folders stay.
+fn fit_to_lab(site: &Site, name: &str) -> String {
+    let mut text = fs::read_to_string(format!("{}/inventories/{name}.yaml", crate::program::REPOSITORY)).unwrap();
+    let addresses = [
+        ["10.19.0.55", "192.0.2.10", "192.0.2.11", "198.51.100.1"].as_slice(),
+        &["10.19.0.56", "192.0.2.12", "198.51.100.2"],
+        &["10.19.0.57", "192.0.2.13", "203.0.113.7", "2001:db8::3"],
+        &["core-4.example.net", "198.51.100.4"],
+        &["198.51.100.5"],
+    ];
+    for (host, of_host) in (1..).zip(addresses) {
+        text = of_host.iter().fold(text, |text, address| text.replace(address, &site.lab.address(host)));
+    }
+    let keys_of_other_machines = ["release:", "url:", "sha256:", "amd64:", "arm64:", "identity:", "known_hosts:"];
+    let lacks_feature_gates = site.version.starts_with("3.5.") || site.version.starts_with("3.4.");
+    let mut fitted = String::new();
+    for line in text.lines() {
+        let key = line.split_whitespace().next().unwrap_or_default();
+        if key == "version:" {
+            fitted += &format!("  version: {}\n", site.version);
+        } else if !(keys_of_other_machines.contains(&key) || (key == "feature-gates:" && lacks_feature_gates)) {
+            fitted += &format!("{}\n", line.replace("port: 2222", "port: 22"));
+        }
+    }
+    fitted + &format!("release: {{ url: \"{}\" }}\n", release_url(&releases()))
+}
+
+/// Takes an inventory from its first deploy to its end, and checks that nothing of the members stays on the hosts.
+fn live_through(site: &Site, text: &str) {
+    site.write_file("lab.yaml", text);
+    fs::create_dir_all(site.path("home/.ssh")).unwrap();
+    fs::copy(site.lab.identity(), site.path("home/.ssh/id_ed25519")).unwrap();
+    fs::copy(site.lab.known_hosts(), site.path("home/.ssh/known_hosts")).unwrap();
+    let cluster = text.lines().find_map(|line| line.strip_prefix("cluster: ")).unwrap().trim();
+    let value = || site.run_with("etcdctl -i lab.yaml get key --print-value-only").exits(0).stdout;
+    site.run("deploy").exits(0);
+    site.run_with("etcdctl -i lab.yaml put key kept").exits(0);
+    for command in ["backup", "certs renew", "maintain", &format!("restore latest --yes-restore {cluster}")] {
+        site.run(command).exits(0);
+    }
+    site.run(&format!("destroy --yes-destroy {cluster}")).exits(0).never_says(&["not created by etcd-ha"]);
+    site.run("deploy").exits(0);
+    assert_eq!(value(), "kept\n");
+    site.run(&format!("destroy --data --yes-destroy {cluster}")).exits(0).never_says(&["not created by etcd-ha"]);
+    let folders = "ls -d /app/etcd* /opt/etcd /etc/etcd /var/lib/etcd /data/etcd /srv/etcd* 2>/dev/null || :";
+    assert_eq!(site.lab.read("node01", folders), "");
+    site.run("deploy").exits(0);
+    assert_eq!(value(), "");
+}
+
+pub fn each_shipped_inventory_lives_to_its_end() {
+    let hosts_by_name = [("five", 5), ("lab", 3), ("prod", 3), ("single", 1), ("sudo", 3)];
+    assert_eq!(
+        fs::read_dir(format!("{}/inventories", crate::program::REPOSITORY))
+            .unwrap()
+            .filter(|file| file.as_ref().unwrap().path().extension().is_some_and(|end| end == "yaml"))
+            .count(),
+        hosts_by_name.len()
+    );
+    for (name, hosts) in hosts_by_name {
+        let site = Site::up(hosts);
+        live_through(&site, &fit_to_lab(&site, name));
+    }
+}
+
+pub fn folders_in_each_other_are_destroyed() {
+    let site = Site::up(1);
+    let paths = "paths: { install: /app/etcd, config: /app/etcd/config, bin: /app/etcd/bin, data: /app/etcd/data, wal: /app/etcd/wal }\n";
+    live_through(&site, &(fit_to_lab(&site, "single") + paths));
+}
+
 pub fn a_first_deploy_says_if_anyone_can_write() {
     let site = Site::up(1);
     for (sections, is_open) in [

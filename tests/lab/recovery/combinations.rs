@@ -122,7 +122,12 @@ fn play(text: &str) -> usize {
     let controller = controller::Controller::prepare(&site, combination);
     let members = combination.members(&site);
     members.etcdctl(1, "put key the-truth");
-    site.run("backup").exits(0);
+    if combination.origin == "ours" && combination.host != 2 {
+        // Only the default job takes a backup.
+        crate::defaults::run_round(&site, 3);
+    } else {
+        site.run("backup").exits(0);
+    }
     members.etcdctl(1, "put late kept");
     // A linearizable read waits until the member has it, so that any survivor does.
     (1..=3).for_each(|host| assert_eq!(members.etcdctl(host, "get late --print-value-only"), "kept"));

@@ -94,10 +94,24 @@ impl Site {
         site
     }
 
+    /// A backup at the full hour would change what `latest` is. A test that wants a round of the default job starts its unit.
+    fn keep_hourly_backups_from_surprising_the_test(&self) {
+        const DROP_IN: &str = "[Service]\nExecCondition=/bin/sh -c \
+            '[ -z \"$$TRIGGER_UNIT\" ] || ! grep -qx OnCalendar=hourly /etc/systemd/system/etcd-backup.timer'\n";
+        for host in fs::read_dir(self.lab.folder()).unwrap() {
+            let units = host.unwrap().path().join("m/usr/lib/systemd/system");
+            if units.is_dir() {
+                fs::create_dir_all(units.join("etcd-backup.service.d")).unwrap();
+                fs::write(units.join("etcd-backup.service.d/lab.conf"), DROP_IN).unwrap();
+            }
+        }
+    }
+
     /// The site of a lab whose hosts run.
     pub fn on(lab: Lab, hosts: usize) -> Self {
         let folder = tempfile::Builder::new().prefix("etcd-ha-lab-").tempdir().unwrap();
         let site = Self { lab, version: default_version(), folder };
+        site.keep_hourly_backups_from_surprising_the_test();
         site.write(&site.inventory(1..=hosts));
         site
     }

@@ -42,6 +42,16 @@ pub enum ChangeObstacle {
     DefaultEnvironment { variable: String },
     #[error("`stop --limit` stops one member, not {hosts}; nothing was changed")]
     StopsSeveral { hosts: String },
+    #[error("this run would create a new, empty cluster, but {signs}")]
+    EmptyTwin { signs: String, restore_line: Option<String> },
+    #[error("`{host}` has kubeadm, whose `reset` empties the member's data folder `{folder}`")]
+    DataFolderOfKubeadm { host: String, folder: String },
+    #[error(
+        "this machine's clock is {difference} {direction} that of all hosts, so new certificates would not be valid"
+    )]
+    WrongClock { difference: String, direction: &'static str },
+    #[error("the new CA is not valid before {start}, since it was made with a wrong clock")]
+    NewCaNotValidYet { start: String },
 }
 
 const CHANGE_WITH_OUTAGE: &str = "To change it with an outage, stop the clients, and run `etcd-ha backup` and \
@@ -111,6 +121,22 @@ impl From<ChangeObstacle> for Refusal {
                  `systemctl daemon-reexec` on the host, then deploy again; options of etcd belong into \
                  the inventory's `etcd.settings`",
             ),
+            ChangeObstacle::EmptyTwin { restore_line, .. } => {
+                let restore = restore_line.unwrap_or_else(|| "etcd-ha restore FILE".to_owned());
+                let advice = format!(
+                    "to move a cluster that runs, keep its hosts in the inventory, and use `etcd-ha replace HOST --with \
+                     NAME=ADDRESS` for each. If its hosts are lost, `{restore}` brings the data back. \
+                     `etcd-ha deploy --new-cluster` starts without the data"
+                );
+                refusal.text(Also, advice)
+            }
+            ChangeObstacle::DataFolderOfKubeadm { .. } => {
+                refusal.text(Also, "give that host another `paths.data`, such as `/var/lib/etcd-ha`")
+            }
+            ChangeObstacle::WrongClock { .. } => refusal.text(Also, "correct the clock, and run the command again"),
+            ChangeObstacle::NewCaNotValidYet { .. } => {
+                refusal.command(Command::Rotate(pki::Stage::Abort), " drops it, after which a new rotation can begin")
+            }
             ChangeObstacle::StopsSeveral { .. } => refusal
                 .text(Also, "while one member is down, the others have to run")
                 .command(Command::STOP, " stops the whole cluster"),

@@ -19,6 +19,8 @@ pub enum ConnectionObstacle {
     CutsOffClients { lines: String, has_one_member: bool },
     #[error("`{name}` would have no endpoint left: it was given {}", .endpoints.join(", "))]
     NoEndpointLeft { name: String, endpoints: Vec<String>, remedy: String, file: String },
+    #[error("clients on {addresses} are connected only to `{member}`")]
+    ConnectedToLeavingMember { addresses: String, member: String },
     #[error("the new certificate of `{host}` would lose the names {}", .names.join(", "))]
     LosesNames { host: String, names: Vec<String> },
     #[error("{why}")]
@@ -122,8 +124,13 @@ impl From<ConnectionObstacle> for Refusal {
                 Also,
                 format!(
                     "add any new host to the inventory and deploy first; then {remedy}; if the client is \
-                 gone, delete `{file}` where `connect` has run last, or revoke the client; `--cut-off-clients` goes on nevertheless"
+                 gone, delete `{file}` where it was set up, or revoke the client; `--cut-off-clients` goes on nevertheless"
                 ),
+            ),
+            ConnectionObstacle::ConnectedToLeavingMember { .. } => refusal.text(
+                Also,
+                "no present member would stay: add the new host to the inventory and deploy, give the clients its \
+                 endpoint, and then remove this member; `--cut-off-clients` goes on nevertheless",
             ),
             ConnectionObstacle::LosesNames { names, .. } => refusal.text(
                 Also,

@@ -63,7 +63,9 @@ fn stale_endpoints(observation: &Observation<'_>, upkeep: &Upkeep) -> Vec<Findin
     let mut findings = Vec::new();
     for client in &upkeep.connected {
         let stale: Vec<String> = endpoints::stale(client, &hosts).into_iter().map(str::to_owned).collect();
-        if !stale.is_empty() {
+        // A client that has only got a certificate may use other endpoints than the printed ones.
+        let is_only_issued = client.kind == pki::Connected::CERTIFICATE;
+        if !stale.is_empty() && (!is_only_issued || stale.len() == client.endpoints.len()) {
             let cause = Cause::StaleEndpoints { client: client.name.to_string(), stale, all: client.endpoints.len() };
             let step = describe_step_for_client(&upkeep.old_endpoints, endpoints::remedy(client, cluster.inventory));
             findings.push(Finding::notice(cause).outside(step));

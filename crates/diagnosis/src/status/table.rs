@@ -286,6 +286,7 @@ mod tests {
         ClusterStatus {
             backups: None,
             schedule: crate::backups::Schedule::NotSet,
+            comparison: None,
             quorum: Quorum::Present,
             findings: Vec::new(),
             warnings: Vec::new(),

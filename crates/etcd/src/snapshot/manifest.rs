@@ -112,6 +112,16 @@ pub struct Rewound {
 }
 
 impl Manifest {
+    /// The release that the member ran. A backup that the controller has taken knows only the minor version, with the patch 0.
+    #[must_use]
+    pub fn release(&self) -> Option<Version> {
+        let release = match &self.from {
+            Some(release) => release.clone(),
+            None => self.cluster_version.as_ref()?.parse().ok()?,
+        };
+        if release.patch == 0 { None } else { Some(release) }
+    }
+
     /// The fields that every manifest has, for a snapshot that was just taken.
     #[must_use]
     pub fn new(file: String, cluster: &str, cluster_id: String, member: &str, contents: &Contents) -> Self {

@@ -120,6 +120,8 @@ pub struct LocalPki {
     pub is_rotating: bool,
     /// The SHA-256 of the CA file at the end of a rotation that has not come that far in this folder.
     pub later_ca: Option<String>,
+    /// The beginning of the validity of the CA that a rotation leads to.
+    pub new_ca_valid_from: Option<OffsetDateTime>,
     /// The ID of the rotation that is under way, and whether the folder is aborting it.
     pub rotation: Option<(String, bool)>,
     /// If a member trusts another CA: who last changed the members' certificates, and when.

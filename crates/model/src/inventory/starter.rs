@@ -72,7 +72,7 @@ etcd:
     election-timeout: 1000
     # The maximum size of the database. etcd's default is 2GiB, and it recommends 8GiB at most.
     quota-backend-bytes: 8GiB
-    # Deletes old revisions after this time; without compaction the database only grows.
+    # Deletes old revisions after this time. The default is 24h.
     auto-compaction-mode: periodic
     auto-compaction-retention: 1h
   # client_port: 2379
@@ -109,9 +109,9 @@ etcd:
 # Every command that restarts, removes or deletes shows its plan and asks first.
 {mark}confirm: always
 
-# The members take backups, and keep them on their disks. Add a target, so that a backup survives the hosts.
-{mark}backup:
-{mark}  schedule: hourly
+# By default, the members take hourly backups onto their own disks. With a schedule and a target, a backup survives the hosts.
+# backup:
+#   schedule: hourly              # or never
 #   targets: [s3://BUCKET/PREFIX]
 #   compress: true
 #   keep: {{ daily: 7, monthly: 6 }}   # members never delete at a target: run `etcd-ha backup prune` daily

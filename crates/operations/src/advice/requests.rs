@@ -114,6 +114,7 @@ pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Re
         take_over: TakeOver::No,
         cuts_off_clients: false,
         may_disable_auth: false,
+        new_cluster: false,
         discards_writes: matches!(command, Command::ReplaceDiscarding(_) | Command::RemoveDiscarding(_)),
         as_inventory: false,
         dry_run: true,

@@ -17,6 +17,7 @@ use self::rotation::{
 };
 use super::evidence::{Evidence, Halt, refused};
 use super::guards::adopted::{find_adopted_hosts, refuse_guessed_settings, require_replaceable_unit};
+use super::guards::credentials::ask_for_pki_folder;
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::take_over::plan_remaining_takeover;
@@ -25,13 +26,30 @@ use crate::playbook::Playbook;
 use crate::request::{CertificateAction, Request};
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit};
 use diagnosis::cause::Obstacle;
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::clock::find_wrong_clock;
+use diagnosis::refusal::{CertificateObstacle, ChangeObstacle};
 use diagnosis::rules::is_renewable;
 use model::cluster::Cluster;
 use model::cluster::former_members::{WorkingKeys, list_working_keys};
 use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{PkiError, Stage};
 use std::sync::Arc;
+
+/// Refuses to go on with a rotation to a CA that is not valid yet. The members would restart for nothing.
+fn require_valid_new_ca(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    if cluster.local.rotation.is_none_or(|stage| stage == Stage::Abort) {
+        return Ok(());
+    }
+    if let Some(obstacle) = find_wrong_clock(cluster) {
+        return Err(refused(obstacle));
+    }
+    match ask_for_pki_folder(cluster, evidence)?.new_ca_valid_from {
+        Some(start) if start > cluster.local.begun => {
+            Err(refused(ChangeObstacle::NewCaNotValidYet { start: pki::format_time(start) }))
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Plans the next passes of a `certs` command: a renewal, a revocation, or a step in the rotation of the CA. With `allow_outage`,
 /// all members may restart at once if they cannot do so one by one.
@@ -46,6 +64,9 @@ pub(super) fn plan_certificates(
     use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
     let inventory = &request.inventory;
     check_pki_folder_for_action(inventory, cluster, evidence, action)?;
+    if matches!(action, Rotate | Finish) {
+        require_valid_new_ca(cluster, evidence)?;
+    }
     // Members that another tool has set up may need a pass first. The planner is called again after it.
     if let Some(pass) = prepare_adopted_members(request, cluster, evidence, action, allow_outage, remarks)? {
         return Ok(vec![pass]);

@@ -91,6 +91,8 @@ pub struct Evidence {
     pub effort: Effort,
     /// When the deploys began that did not succeed, in milliseconds since the epoch.
     pub failed_deploys: Option<BTreeSet<i64>>,
+    /// When the user has destroyed the cluster, if no run has created it again since.
+    pub destroyed_at: Option<Option<time::OffsetDateTime>>,
     /// The rules of the hosts' firewalls.
     pub firewalls: Option<Inspections>,
     /// The user's answer to the offer of a takeover.
@@ -103,6 +105,7 @@ impl Evidence {
         (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
         self.own_writes.clear();
         self.failed_deploys = None;
+        self.destroyed_at = None;
         self.firewalls = None;
         self.users = None;
     }
@@ -143,6 +146,10 @@ impl Evidence {
 
     pub(crate) fn ask_for_failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
         or_ask(self.failed_deploys.as_ref(), || Need::FailedDeploys)
+    }
+
+    pub(crate) fn ask_when_cluster_was_destroyed(&self) -> Result<Option<time::OffsetDateTime>, Halt> {
+        or_ask(self.destroyed_at, || Need::Destruction)
     }
 
     pub(crate) fn ask_for_firewall_rules(&self) -> Result<&Inspections, Halt> {

@@ -26,5 +26,6 @@ pub(crate) mod restore;
 mod rollback;
 mod safeguards;
 mod single_playbook;
+mod start_order;
 pub(crate) mod take_over;
 mod users;

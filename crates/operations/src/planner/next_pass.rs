@@ -16,6 +16,7 @@ use super::guards::credentials::{
 };
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
+use super::guards::kubeadm_reset::refuse_data_folder_of_kubeadm;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
 use super::known_defects::warn_of_new_release_with_defects;
 use super::maintain::plan_maintenance;
@@ -29,6 +30,7 @@ use super::restore::plan_restore;
 use super::rollback::plan_rollback;
 use super::safeguards::plan_safeguards;
 use super::single_playbook::{plan_destroy, plan_playbook, plan_stop};
+use super::start_order::start_newest_log_first;
 use super::take_over::announce_following_takeover;
 use super::users::{add_pass_for_users, explain_change_of_own_password};
 use crate::request::{Intent, Request};
@@ -120,6 +122,7 @@ fn plan_request(
     // Check what the passes would do.
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
     require_limit_of_clients(request, cluster, evidence, &mut passes)?;
+    refuse_data_folder_of_kubeadm(request, cluster)?;
     note_unreached_hosts(cluster, evidence, &mut passes)?;
     protect_own_writes(request, cluster, evidence, &passes, remarks)?;
     protect_clients_of_leaving_members(request, cluster, evidence, &passes, remarks)?;
@@ -136,6 +139,7 @@ fn plan_request(
     end_keys_of_former_members(request, cluster, evidence, &mut passes, remarks)?;
     add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
     announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;
+    start_newest_log_first(request, cluster, evidence, &mut passes, remarks)?;
     warn_of_new_release_with_defects(request, cluster, &passes, remarks);
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
@@ -155,7 +159,7 @@ fn plan_intent(
     let passes = match &request.intent {
         Intent::Playbook(playbook) => vec![plan_playbook(request, playbook.clone())],
         Intent::Stop => vec![plan_stop(request)?],
-        Intent::Destroy { data } => vec![plan_destroy(request, *data)?],
+        Intent::Destroy { data } => vec![plan_destroy(request, cluster, evidence, *data)?],
         Intent::Maintain => vec![plan_maintenance(request, cluster)?],
         Intent::PutBack(wanted) => plan_put_back(request, cluster, evidence, wanted, remarks)?,
         Intent::Deploy { .. } if request.inventory.has_pods() => vec![plan_deploy_of_backup_job(request, remarks)?],

@@ -1,9 +1,11 @@
 //! The intents that run one playbook, whatever state the cluster is in.
 
-use super::evidence::Halt;
+use super::evidence::{Evidence, Halt};
+use super::guards::clients::describe_clients;
 use super::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use crate::request::Request;
+use model::cluster::Cluster;
 
 /// Plans one run of `playbook` on the hosts within the user's `--limit`.
 pub(super) fn plan_playbook(request: &Request, playbook: Playbook) -> Pass {
@@ -17,9 +19,15 @@ pub(super) fn plan_stop(request: &Request) -> Result<Pass, Halt> {
 }
 
 /// Plans the removal of etcd from the hosts, which is always an outage.
-pub(super) fn plan_destroy(request: &Request, deletes_data: bool) -> Result<Pass, Halt> {
+pub(super) fn plan_destroy(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    deletes_data: bool,
+) -> Result<Pass, Halt> {
     let playbook_name = if deletes_data { "destroy-data" } else { "destroy" };
     let mut pass = plan_playbook(request, Playbook::built_in(playbook_name)?);
     pass.outage = true;
+    pass.loss = describe_clients(cluster, evidence)?;
     Ok(pass)
 }

@@ -10,12 +10,14 @@ pub struct Playbook {
     /// Whether too many members stay down for a quorum, even if the playbook succeeds. No member can become healthy then, so the
     /// engine does not wait for that. Only a repair sets it.
     pub expects_no_quorum: bool,
+    /// The name of a play, and what the user is told if that play fails.
+    pub advice_after_failure: Option<(String, String)>,
 }
 
 impl Playbook {
     #[must_use]
     pub fn new(name: &str, plays: Vec<Play>) -> Self {
-        Self { name: name.to_owned(), plays, expects_no_quorum: false }
+        Self { name: name.to_owned(), plays, expects_no_quorum: false, advice_after_failure: None }
     }
 
     /// A playbook with one task on the controller.
@@ -182,6 +184,14 @@ impl Play {
     pub(crate) fn has_task(&self, is_wanted: fn(&HostTaskKind) -> bool) -> bool {
         let Tasks::Hosts { tasks, .. } = &self.tasks else { return false };
         tasks.iter().any(|named| is_wanted(&named.task))
+    }
+
+    /// The same play for only these hosts.
+    pub(crate) fn on_hosts(mut self, names: Vec<String>) -> Self {
+        if let Tasks::Hosts { hosts, .. } = &mut self.tasks {
+            *hosts = Some(names);
+        }
+        self
     }
 
     pub(crate) fn checks_health(&self) -> bool {

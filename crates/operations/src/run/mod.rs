@@ -4,6 +4,7 @@ pub(crate) mod advice_check;
 pub mod attempts;
 pub(crate) mod checked;
 pub(crate) mod consent;
+pub mod destruction;
 pub mod existing;
 pub(crate) mod outcome;
 pub(crate) mod passes;

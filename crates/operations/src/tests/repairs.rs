@@ -35,6 +35,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         take_over: crate::TakeOver::No,
         cuts_off_clients: false,
         may_disable_auth: false,
+        new_cluster: false,
         discards_writes: false,
         as_inventory: false,
         dry_run: false,

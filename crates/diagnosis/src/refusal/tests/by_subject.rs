@@ -185,6 +185,7 @@ fn connections() {
             remedy: "REMEDY".into(),
             file: "prod.yaml".into(),
         },
+        ConnectionObstacle::ConnectedToLeavingMember { addresses: "ADDRESSES".into(), member: "MEMBER".into() },
         ConnectionObstacle::LosesNames { host: "node02".into(), names: vec!["NAMES".into()] },
         ConnectionObstacle::TlsConflict { why: "WHY".into(), kind: ConflictKind::PeerUsage },
         ConnectionObstacle::PeersUseTlsNow,
@@ -241,6 +242,10 @@ fn changes() {
         ChangeObstacle::OtherClusterNeedsHost { why: "WHY".into(), host: "node02".into() },
         ChangeObstacle::DefaultEnvironment { variable: "VARIABLE".into() },
         ChangeObstacle::StopsSeveral { hosts: "HOSTS".into() },
+        ChangeObstacle::EmptyTwin { signs: "SIGNS".into(), restore_line: None },
+        ChangeObstacle::DataFolderOfKubeadm { host: "HOST".into(), folder: "FOLDER".into() },
+        ChangeObstacle::WrongClock { difference: "DIFFERENCE".into(), direction: "ahead of" },
+        ChangeObstacle::NewCaNotValidYet { start: "START".into() },
     ];
     assert_complete(include_str!("../changes.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());

@@ -86,7 +86,7 @@ impl MemberCredentials {
     /// Chooses an admin certificate when the stored one is unusable because of `problem`. `None` if there is no substitute.
     fn find_substitute_admin<'a>(&self, pki: &'a Pki, problem: &PkiError) -> Option<&'a Pair> {
         if let Some(reissued_in_memory) = pki.new_admin()
-            && (is_admin_expired_or_revoked(problem) || !pki.has_admin_file())
+            && (is_admin_invalid(problem) || !pki.has_admin_file())
         {
             return Some(reissued_in_memory);
         }
@@ -181,7 +181,7 @@ impl MemberCredentials {
             return None;
         }
         let error = pki.stored_admin(OffsetDateTime::now_utc()).err()?;
-        if !is_admin_expired_or_revoked(&error) {
+        if !is_admin_invalid(&error) {
             return None;
         }
         Some(AccessDenial::Admin { problem: error.to_string(), has_ca_key: !self.inventory.pki.is_without_ca_key() })
@@ -265,8 +265,8 @@ impl MemberCredentials {
     }
 }
 
-fn is_admin_expired_or_revoked(error: &PkiError) -> bool {
-    matches!(error, PkiError::AdminExpired { .. } | PkiError::AdminRevoked(_))
+fn is_admin_invalid(error: &PkiError) -> bool {
+    matches!(error, PkiError::AdminExpired { .. } | PkiError::AdminNotYetValid { .. } | PkiError::AdminRevoked(_))
 }
 
 /// Whether two PEM bundles have a CA in common.

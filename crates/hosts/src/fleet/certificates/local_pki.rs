@@ -118,6 +118,7 @@ fn add_changes_to_summary(summary: &mut LocalPki, pki: &Pki) {
 fn add_rotation_to_summary(summary: &mut LocalPki, rotation: &Rotation) {
     let is_aborting = rotation.stage == Stage::Abort;
     summary.is_rotating = true;
+    summary.new_ca_valid_from = pki::details(&rotation.new, time::OffsetDateTime::now_utc()).map(|ca| ca.not_before);
     summary.rotation = Some((rotation.id.clone(), is_aborting));
     // The last stage drops the old CA, so its CA file is already the final one.
     let is_last_stage = rotation.stage == Stage::Drop;

@@ -33,6 +33,7 @@ report_programs() {
   for optional in ss ip; do
     if ! has_program "$optional"; then v lacks "$optional"; fi
   done
+  if has_program kubeadm; then v has-kubeadm yes; fi
   for installer in $INSTALLERS; do
     if has_program "$installer"; then v installer "$installer"; break; fi
   done

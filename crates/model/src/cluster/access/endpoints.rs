@@ -46,7 +46,8 @@ pub fn remedy(client: &Connected, inventory: &Inventory) -> String {
         "prometheus" => "the `targets` in prometheus.yml",
         _ => "its configuration",
     };
-    let Connected { name, kind, .. } = client;
+    let name = &client.name;
+    let kind = if client.kind == Connected::CERTIFICATE { "client" } else { &client.kind };
     // The client has its credential already, so the flag accepts nothing new.
     let needs_consent = kind == "prometheus" && inventory.users.auth_enabled.is_none();
     let flag = if needs_consent { " --all-keys" } else { "" };

@@ -49,6 +49,7 @@ pub struct Programs {
     pub missing_required: Vec<String>,
     /// Missing commands without which a member still runs.
     pub missing_optional: Vec<&'static str>,
+    pub has_kubeadm: bool,
     /// The program that installs packages.
     pub installer: Option<String>,
     /// Installed packages that would interfere with the member. After the first deploy, only those that have a unit by its name.

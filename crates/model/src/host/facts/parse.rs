@@ -48,6 +48,7 @@ impl HostFacts {
                 "lacks" => {
                     facts.programs.missing_optional.extend(["ss", "ip"].into_iter().find(|program| *program == value))
                 }
+                "has-kubeadm" => facts.programs.has_kubeadm = true,
                 "installer" => facts.programs.installer = Some(value.to_owned()),
                 "selinux" => facts.selinux.lacks_semanage = value != "semanage",
                 "firewall" => facts.firewall.read(value),

@@ -1,19 +1,19 @@
-//! Announces a deploy to empty hosts. Empty hosts do not prove that the cluster does not exist: it may run on others.
+//! Checks and announces a deploy to empty hosts. Empty hosts do not prove that the cluster does not exist: it may run on others.
 
-use crate::planner::copies::{ask_for_backup_search, describe_backups_beside_new_cluster};
-use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::copies::{ask_for_backup_search, list_command, restore};
+use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::request::Request;
 use common::text::some_of;
-use diagnosis::command::Command;
+use diagnosis::refusal::ChangeObstacle;
 use model::cluster::offer::Offer;
-use model::cluster::{Cluster, endpoints};
+use model::cluster::{Cluster, DataCopy, endpoints};
 use model::desired::Membership;
 use model::host::OtherHost;
 use pki::Connected;
 
-/// Says that the passes create a cluster, if they do, and warns of each sign that it had data: other members, and backups.
+/// Says that the passes create a cluster, if they do, and refuses that if the cluster has had data: other members, or backups.
 pub(crate) fn announce_new_cluster(
     request: &Request,
     cluster: &Cluster<'_>,
@@ -27,9 +27,13 @@ pub(crate) fn announce_new_cluster(
         return Ok(());
     }
     let Some(founding_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) else { return Ok(()) };
-    let other_members = warn_of_other_members(cluster, evidence)?;
-    let backups = describe_backups_beside_new_cluster(ask_for_backup_search(cluster)?, cluster.inventory);
-    founding_pass.warnings.extend(other_members.into_iter().chain(backups));
+    if !request.new_cluster {
+        refuse_empty_twin(cluster, evidence)?;
+        if let Some(problem) = &ask_for_backup_search(cluster)?.problem {
+            let list = list_command(cluster.inventory);
+            founding_pass.warnings.push(format!("a new cluster starts empty, and {problem}; try `{list}`"));
+        }
+    }
     founding_pass.warnings.extend(warn_of_open_access(cluster));
 
     let hosts: Vec<String> = cluster.inventory.hosts.iter().map(|host| host.name.clone()).collect();
@@ -40,6 +44,34 @@ pub(crate) fn announce_new_cluster(
         remarks.push(Remark::Note(format!("{announcement}\n")));
     }
     Ok(())
+}
+
+/// Refuses to create the cluster if it has had other members, or has backups. What the user has destroyed does not count.
+fn refuse_empty_twin(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    let known = list_known_members(cluster, evidence.ask_for_recorded_clients()?);
+    let mut signs = Vec::from_iter(describe_other_members(cluster, evidence, &known)?);
+    let mut restore_line = None;
+    if let Some(backup) = find_backup_since_destruction(cluster, evidence)? {
+        signs.push(format!("backups exist, such as {backup}"));
+        restore_line = Some(restore(backup).line(&cluster.inventory.shell_path()));
+    }
+    if signs.is_empty() {
+        return Ok(());
+    }
+    Err(refused(ChangeObstacle::EmptyTwin { signs: signs.join("; "), restore_line }))
+}
+
+/// Finds the best backup or snapshot, apart from those of data that the user has destroyed.
+fn find_backup_since_destruction<'c>(
+    cluster: &'c Cluster<'_>,
+    evidence: &Evidence,
+) -> Result<Option<&'c DataCopy>, Halt> {
+    let copies = &ask_for_backup_search(cluster)?.best;
+    if copies.is_empty() {
+        return Ok(None);
+    }
+    let Some(destroyed_at) = evidence.ask_when_cluster_was_destroyed()? else { return Ok(copies.first()) };
+    Ok(copies.iter().find(|copy| copy.taken.is_some_and(|taken| taken > destroyed_at)))
 }
 
 /// Warns if the new cluster will ask clients for neither a certificate nor a login.
@@ -85,19 +117,25 @@ fn list_known_members(cluster: &Cluster<'_>, clients: &[Connected]) -> KnownMemb
     known
 }
 
-/// Returns the warning if the PKI folder or the inventory knows of members on other hosts.
+/// Says which members the cluster has or had on other hosts, by the PKI folder or the inventory.
 ///
-/// The folder keeps the certificates of removed members. So if it knows a host of the inventory, too, as after `destroy`, only
-/// members that still answer count.
-fn warn_of_other_members(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<String>, Halt> {
-    let known = list_known_members(cluster, evidence.ask_for_recorded_clients()?);
+/// The folder may have the certificates of removed members. So if it knows a host of the inventory, too, only members that still
+/// answer count.
+fn describe_other_members(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    known: &KnownMembers,
+) -> Result<Option<String>, Halt> {
     let answers = evidence.ask_for_answering_members(&known.others)?;
     let answering: Vec<String> = answers.iter().map(|(host, _)| host.address.clone()).collect();
-    let sign = if !answering.is_empty() {
-        format!("members of this cluster still answer at {}, which the inventory lacks", some_of(&answering))
-    } else if known.has_own_host {
+    if !answering.is_empty() {
+        let addresses = some_of(&answering);
+        return Ok(Some(format!("members of this cluster still answer at {addresses}, which the inventory lacks")));
+    }
+    if known.has_own_host {
         return Ok(None);
-    } else if !known.others.is_empty() {
+    }
+    let sign = if !known.others.is_empty() {
         let addresses: Vec<String> = known.others.iter().map(|host| host.address.clone()).collect();
         format!("the PKI folder knows members of this cluster at {}, which the inventory lacks", some_of(&addresses))
     } else if let Some(adopted) = cluster.inventory.adopted() {
@@ -105,9 +143,6 @@ fn warn_of_other_members(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<O
     } else {
         return Ok(None);
     };
-    let replace = Command::ReplaceWithNew("HOST".to_owned()).line(&cluster.inventory.shell_path());
-    Ok(Some(format!(
-        "{sign}. The new, empty cluster gets none of that data. To move a cluster, keep its hosts in the inventory, and use \
-         `replace --with` for each: `{replace}`"
-    )))
+    let is_destroyed = evidence.ask_when_cluster_was_destroyed()?.is_some();
+    Ok(if is_destroyed { None } else { Some(sign) })
 }

@@ -42,6 +42,8 @@ pub enum Need {
     NewerBackup(Box<Host>, Option<i64>),
     OwnWrites(Box<Suspect>),
     FailedDeploys,
+    /// When the user has destroyed the cluster.
+    Destruction,
     /// The rules of the hosts' firewalls.
     Firewalls,
     /// Whether the user agrees to a takeover that the request lacks.

@@ -38,6 +38,8 @@ pub struct Snapshot {
     pub keys: u64,
     /// The minor version that wrote it.
     pub version: Option<Version>,
+    /// The release of the member that it was taken from, if its manifest tells that.
+    pub release: Option<Version>,
     /// The version that the members ran, if an upgrade has taken it as its way back.
     pub before_upgrade_from: Option<Version>,
     pub peer_urls: Vec<String>,

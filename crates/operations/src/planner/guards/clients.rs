@@ -41,24 +41,53 @@ pub(crate) fn protect_clients_of_leaving_members(
         return Ok(());
     }
     let recorded_clients = evidence.ask_for_recorded_clients()?;
-    require_endpoint_for_each_client(request, recorded_clients, &leaving_hosts, &staying_hosts, remarks)?;
-    check_connections_to_leaving_members(health, evidence, leaving_hosts, remarks)
-}
-
-/// Warns of clients that are connected only to leaving members. Members that do not serve are skipped.
-fn check_connections_to_leaving_members(
-    health: &ClusterHealth,
-    evidence: &Evidence,
-    mut leaving_hosts: Vec<Host>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    leaving_hosts.retain(|host| has_serving_member(health, host));
-    if leaving_hosts.is_empty() {
+    let serving_hosts: Vec<Host> =
+        leaving_hosts.iter().filter(|host| has_serving_member(health, host)).cloned().collect();
+    for client in recorded_clients.iter().filter(|client| loses_last_endpoint(client, &leaving_hosts, &staying_hosts)) {
+        let obstacle = ConnectionObstacle::NoEndpointLeft {
+            name: client.name.to_string(),
+            endpoints: client.endpoints.clone(),
+            remedy: remedy(client, &request.inventory),
+            file: client.file(&request.inventory.pki).display().to_string(),
+        };
+        // A client whose members are all dead has nothing left to lose.
+        if has_endpoint_among(client, &serving_hosts) && !request.cuts_off_clients {
+            return Err(refused(obstacle));
+        }
+        remarks.push(Remark::Warning(obstacle.to_string()));
+    }
+    if serving_hosts.is_empty() {
         return Ok(());
     }
-    let connections_by_host = evidence.ask_for_client_connections(&leaving_hosts)?;
-    warn_of_clients_with_one_member(connections_by_host, &leaving_hosts, remarks);
+    let connections_by_host = evidence.ask_for_client_connections(&serving_hosts)?;
+    let keeps_old_endpoint = staying_hosts.iter().any(|host| is_in_member_list(health, host));
+    for (member, addresses) in list_clients_with_one_member(connections_by_host, &serving_hosts) {
+        let obstacle = ConnectionObstacle::ConnectedToLeavingMember { addresses, member };
+        // A client may know other members than the one that it uses, as Patroni does. But it cannot know a new one.
+        if !keeps_old_endpoint && !request.cuts_off_clients {
+            return Err(refused(obstacle));
+        }
+        remarks.push(Remark::Warning(format!("{obstacle}; check that they know another endpoint")));
+    }
     Ok(())
+}
+
+/// Names the clients that are connected to any member, and those that were given endpoints. `None` if there are none.
+pub(crate) fn describe_clients(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<String>, Halt> {
+    let mut sentences = Vec::new();
+    if cluster.observed().any(|(_, facts)| facts.unit.runs()) {
+        let connections = evidence.ask_for_client_connections(&[])?.values().flatten();
+        let addresses: BTreeSet<String> = connections.map(|connection| connection.client.to_string()).collect();
+        if !addresses.is_empty() {
+            sentences.push(format!("Clients are connected from {}.", Vec::from_iter(addresses).join(", ")));
+        }
+    }
+    let recorded_clients = evidence.ask_for_recorded_clients()?;
+    let names: BTreeSet<String> = recorded_clients.iter().map(|client| client.name.to_string()).collect();
+    if !names.is_empty() {
+        sentences.push(format!("These clients were given its endpoints: {}.", Vec::from_iter(names).join(", ")));
+    }
+    Ok(if sentences.is_empty() { None } else { Some(sentences.join("\n")) })
 }
 
 /// Returns the hosts that leave the cluster in these passes, and that are still in etcd's member list.
@@ -108,35 +137,6 @@ fn find_remaining_endpoints(
     staying_hosts
 }
 
-/// Refuses to take the last endpoint from a client that `etcd-ha connect` has set up.
-///
-/// If the user allows cutting clients off, the refusal becomes a warning.
-fn require_endpoint_for_each_client(
-    request: &Request,
-    clients: &[Connected],
-    leaving_hosts: &[Host],
-    staying_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    for client in clients {
-        if !loses_last_endpoint(client, leaving_hosts, staying_hosts) {
-            continue;
-        }
-        let obstacle = ConnectionObstacle::NoEndpointLeft {
-            name: client.name.to_string(),
-            endpoints: client.endpoints.clone(),
-            remedy: remedy(client, &request.inventory),
-            file: client.file(&request.inventory.pki).display().to_string(),
-        };
-        let user_accepts_cut_off = request.cuts_off_clients;
-        if !user_accepts_cut_off {
-            return Err(refused(obstacle));
-        }
-        remarks.push(Remark::Warning(obstacle.to_string()));
-    }
-    Ok(())
-}
-
 /// Whether the client has an endpoint on a leaving host, and none on a staying host.
 fn loses_last_endpoint(client: &Connected, leaving_hosts: &[Host], staying_hosts: &[Host]) -> bool {
     has_endpoint_among(client, leaving_hosts) && !has_endpoint_among(client, staying_hosts)
@@ -148,14 +148,13 @@ fn has_endpoint_among(client: &Connected, hosts: &[Host]) -> bool {
     endpoints_elsewhere.len() < client.endpoints.len()
 }
 
-/// Warns of remote clients that are connected to a leaving member, and to no member that stays. This is no refusal, since such a
-/// client may know other members: Patroni always uses one at a time.
-fn warn_of_clients_with_one_member(
+/// Lists each leaving member that has remote clients which no staying member has, with the addresses of those clients.
+fn list_clients_with_one_member(
     connections_by_host: &BTreeMap<String, BTreeSet<ClientConnection>>,
     leaving_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) {
+) -> Vec<(String, String)> {
     let clients_of_staying_hosts = list_clients_of_staying_hosts(connections_by_host, leaving_hosts);
+    let mut members = Vec::new();
     for Host { name, .. } in leaving_hosts {
         let Some(connections) = connections_by_host.get(name) else { continue };
         let remote_connections = connections.iter().filter(|connection| !connection.is_local());
@@ -163,12 +162,10 @@ fn warn_of_clients_with_one_member(
         let clients_only_here: Vec<String> =
             clients.difference(&clients_of_staying_hosts).map(ToString::to_string).collect();
         if !clients_only_here.is_empty() {
-            let addresses = clients_only_here.join(", ");
-            remarks.push(Remark::Warning(format!(
-                "clients on {addresses} are connected only to `{name}`; check that they know another endpoint"
-            )));
+            members.push((name.clone(), clients_only_here.join(", ")));
         }
     }
+    members
 }
 
 /// Returns the addresses of the clients that are connected to any host other than `leaving_hosts`.

@@ -8,4 +8,5 @@ pub(crate) mod credentials;
 pub(crate) mod edits;
 pub(crate) mod found_certificates;
 pub(crate) mod kubeadm;
+pub(super) mod kubeadm_reset;
 pub(crate) mod own_writes;

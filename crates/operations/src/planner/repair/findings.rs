@@ -1,6 +1,7 @@
 //! The diagnosis, with the remedies that this machine can apply and has not tried yet.
 
 use super::credentials::drop_fixes_needing_credentials;
+use super::start_order::hold_back_older_logs;
 use super::{choices, suspects};
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::found_certificates::drop_fixes_needing_certificates;
@@ -61,6 +62,7 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
         findings.iter_mut().filter(|finding| finding.cause.is_of_quorum()).for_each(|finding| finding.remedies.clear());
         return Ok(findings);
     }
+    hold_back_older_logs(cluster, evidence, &mut findings)?;
     choices::add(cluster, evidence, &mut findings)?;
     Ok(findings)
 }

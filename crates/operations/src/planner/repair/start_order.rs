@@ -1,5 +1,10 @@
-//! Decides how many stopped members a repair starts at once.
+//! Decides which stopped members a repair starts, and how many at once.
 
+use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::start_order::DifferingLogs;
+use diagnosis::command::Command;
+use diagnosis::finding::Finding;
+use diagnosis::remedy::{Fix, Remedy};
 use model::cluster::Cluster;
 use model::cluster::health::quorum;
 
@@ -15,4 +20,43 @@ pub(super) fn keep_running_members_in_election(cluster: &Cluster<'_>, hosts_to_s
     if is_minority_running && hosts_to_start.len() >= quorum_size {
         hosts_to_start.truncate(quorum_size - running_voters);
     }
+}
+
+fn starts_member(fix: Fix) -> bool {
+    matches!(fix, Fix::Start | Fix::RollBack | Fix::RestoreFiles | Fix::Restart)
+}
+
+/// Keeps a repair from starting members with older logs before the one with the newest log runs. If no fix starts that member, the
+/// start of the others is the user's choice.
+pub(super) fn hold_back_older_logs(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    findings: &mut [Finding],
+) -> Result<(), Halt> {
+    let has_stopped_member = cluster.observed().any(|(_, facts)| facts.has_wal() && !facts.unit.runs());
+    if !has_stopped_member {
+        return Ok(());
+    }
+    let Some(logs) = DifferingLogs::find(cluster, evidence)? else { return Ok(()) };
+    if logs.is_newest_running() {
+        return Ok(());
+    }
+    let is_about_newest = |finding: &Finding| finding.host() == Some(&logs.newest);
+    let fixes_of_newest = findings.iter().filter(|finding| is_about_newest(finding)).filter_map(Finding::fix);
+    let fix_of_newest = fixes_of_newest.filter(|fix| starts_member(*fix)).min();
+    let others: Vec<String> = logs.stopped.iter().filter(|name| **name != logs.newest).cloned().collect();
+    for finding in findings.iter_mut().filter(|finding| !is_about_newest(finding)) {
+        let is_stopped = others.iter().any(|name| finding.host() == Some(name));
+        let is_only_stopped = finding.fix().is_none_or(|fix| fix == Fix::Start);
+        // A pass with one fix for several hosts orders them by itself.
+        if !is_stopped || (fix_of_newest.is_some() && finding.fix() == fix_of_newest) {
+            continue;
+        }
+        if fix_of_newest.is_some() {
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Repair(fix) if starts_member(*fix)));
+        } else if is_only_stopped {
+            finding.remedies = vec![Remedy::Choose(Command::Start(others.clone()), logs.describe_loss())];
+        }
+    }
+    Ok(())
 }

@@ -25,14 +25,16 @@ pub(super) fn adopt_version_of_backup(
     }
     // Hosts that have only lost their data keep their release, if it can read the backup.
     let has_release = cluster.observed().any(|(_, facts)| facts.active_version().is_some());
-    let minor = inventory.version.minor;
-    if minor == written_by.minor || (has_release && minor > written_by.minor) {
+    if has_release && inventory.version.minor >= written_by.minor {
         return Ok(inventory);
     }
     let mut candidates = Candidates::new(series.newest.clone(), &[]);
-    if written_by.patch > 0 && version::supported(written_by).is_ok() {
+    if let Some(release) = &snapshot.release
+        && release.minor == written_by.minor
+        && version::supported(release).is_ok()
+    {
         // A mirror may have only the release that the cluster ran.
-        candidates.fallbacks.push(written_by.clone());
+        candidates.fallbacks.push(release.clone());
     }
     with_implied_version(inventory, &evidence.ask_for_available_release(&candidates)?)
 }

@@ -15,6 +15,7 @@ use backup::restore::{
 use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
+use etcd::snapshot::Manifest;
 use futures::future::join_all;
 use hosts::fleet::{
     Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, list_connected_clients,
@@ -108,6 +109,9 @@ impl Remote<'_> {
             }
             Need::FailedDeploys => {
                 evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
+            }
+            Need::Destruction => {
+                evidence.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await)
             }
             Need::Firewalls => {
                 evidence.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)
@@ -270,6 +274,7 @@ impl Remote<'_> {
             compacted: keys.compacted,
             keys: keys.count(),
             version: keys.version.clone(),
+            release: manifest.and_then(Manifest::release),
             peer_urls: opened.peer_urls().to_vec(),
             auth: keys.auth.clone(),
             before_upgrade_from: manifest

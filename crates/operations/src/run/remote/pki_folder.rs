@@ -1,6 +1,8 @@
 //! Brings this machine's copy of the PKI folder up to date after a run. Copies differ, so that is no part of a plan.
 
+use diagnosis::clock::find_wrong_clock;
 use hosts::fleet::{Fleet, TaskError};
+use model::cluster::Needs;
 use time::OffsetDateTime;
 
 /// Writes what the folder lacks, and returns a line for each change. The CA key is not fetched merely for an admin certificate
@@ -18,6 +20,9 @@ pub(super) async fn update_pki_folder(fleet: &Fleet) -> Result<Vec<String>, Task
     let works_without_folder = settings.defers_ca_key() && !pki.has_admin_file();
     if !needs_upkeep || works_without_folder {
         return Ok(done);
+    }
+    if let Some(obstacle) = find_wrong_clock(&fleet.read_cached_and_local_state(Needs::default()).await?) {
+        return Err(TaskError::refused(obstacle));
     }
     fleet.controller.update_pki_folder().await?;
     for change in pki.changes().iter().filter(|change| change.is_upkeep()) {

@@ -50,6 +50,9 @@ impl ControllerTask for Certificates {
         if pki.changes_folder || (self.admin && !pki.upkeep.is_empty()) {
             require_unfrozen(cluster, &changes.join("; "))?;
         }
+        if !changes.is_empty() {
+            require_right_clock(cluster)?;
+        }
         Ok(Decision::all(Change::Harmless, changes.iter().map(Summary::new).collect()))
     }
 
@@ -64,6 +67,14 @@ impl ControllerTask for Certificates {
         fleet.controller.keep_issued(pki).await?;
         fleet.forget_certificates().await;
         Ok(())
+    }
+}
+
+/// Refuses to sign anything while this machine's clock is wrong.
+pub(crate) fn require_right_clock(cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    match diagnosis::clock::find_wrong_clock(cluster) {
+        Some(obstacle) => Err(TaskError::refused(obstacle)),
+        None => Ok(()),
     }
 }
 

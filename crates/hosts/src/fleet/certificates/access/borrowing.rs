@@ -1,8 +1,6 @@
 //! The credentials that stand in for an admin certificate which the PKI folder lacks, or which the members refuse.
 
-use super::{
-    BorrowedAccess, MemberCredentials, access_with, copy_without_login, have_common_ca, is_admin_expired_or_revoked,
-};
+use super::{BorrowedAccess, MemberCredentials, access_with, copy_without_login, have_common_ca, is_admin_invalid};
 use crate::fleet::TaskError;
 use crate::fleet::certificates::member_certificate::{MemberTlsFiles, read_member_tls_files};
 use crate::fleet::certificates::pki_record::{is_configured_for_cluster, is_rotation_aborted_elsewhere};
@@ -36,7 +34,7 @@ impl MemberCredentials {
     /// Whether the certificates in the PKI folder are missing or damaged, or its admin certificate has expired or is revoked.
     async fn does_folder_lack_valid_certificates(&self) -> bool {
         let Err(TaskError::Pki(error)) = self.load_from_pki_folder().await else { return false };
-        error.is_of_lost_files() || is_admin_expired_or_revoked(&error)
+        error.is_of_lost_files() || is_admin_invalid(&error)
     }
 
     /// Switches to credentials from a member's host if the `rejected` ones come from an outdated copy of the PKI folder.

@@ -1,0 +1,136 @@
+//! The order in which stopped members start if their logs differ.
+//!
+//! Raft trusts each disk. If the disks of a quorum were set back, those members elect a leader without the newest log, and that
+//! leader drops acknowledged writes. So no quorum runs before the member with the newest log is part of it.
+
+use super::evidence::{Evidence, Halt};
+use super::next_pass::Remark;
+use super::pass::Pass;
+use crate::playbook::{Play, Tasks};
+use crate::request::{Intent, Request};
+use crate::tasks::HostTaskKind;
+use diagnosis::command::Command;
+use model::cluster::Cluster;
+use model::cluster::health::quorum;
+use model::desired::Membership;
+use std::cmp::Reverse;
+
+/// The members of a cluster without a quorum, in which those with older logs could form one.
+pub(super) struct DifferingLogs {
+    /// The host whose member has the newest log.
+    pub newest: String,
+    running: Vec<String>,
+    /// The best candidates first: by their logs, and those that have crashed last.
+    pub stopped: Vec<String>,
+    /// How many more members have to run for a quorum.
+    lacking: usize,
+}
+
+impl DifferingLogs {
+    /// Returns `None` if the order of the starts does not matter.
+    pub fn find(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Self>, Halt> {
+        let Some(health) = cluster.members.as_deref() else { return Ok(None) };
+        let is_one_cluster = matches!(cluster.membership, Some(Ok(Membership::Standing(_))));
+        if health.has_quorum() || !is_one_cluster || cluster.unfinished_restore().is_some() {
+            return Ok(None);
+        }
+        let mut members: Vec<_> =
+            cluster.observed().filter(|(_, facts)| facts.has_wal() && !facts.is_retired()).collect();
+        let quorum_size = quorum(health.voters());
+        let running_count = members.iter().filter(|(_, facts)| facts.unit.runs()).count();
+        if running_count >= quorum_size || members.len() <= quorum_size {
+            return Ok(None);
+        }
+        let logs = evidence.ask_for_readable_raft_logs()?;
+        let end_of = |name: &str| logs.get(name).map(|log| log.end.last());
+        members.sort_by_key(|(host, facts)| (Reverse(end_of(&host.name)), !facts.unit.runs(), facts.unit.crashed()));
+        let newest = members[0].0.name.clone();
+        let older_count = members.iter().filter(|(host, _)| end_of(&host.name) < end_of(&newest)).count();
+        if older_count < quorum_size {
+            return Ok(None);
+        }
+        members.sort_by_key(|(host, facts)| host.name != newest && facts.unit.crashed());
+        let mut found = Self { newest, running: Vec::new(), stopped: Vec::new(), lacking: quorum_size - running_count };
+        for (host, facts) in members {
+            let names = if facts.unit.runs() { &mut found.running } else { &mut found.stopped };
+            names.push(host.name.clone());
+        }
+        Ok(Some(found))
+    }
+
+    pub fn is_newest_running(&self) -> bool {
+        self.running.contains(&self.newest)
+    }
+
+    /// What a start of the others loses.
+    pub fn describe_loss(&self) -> String {
+        format!("loses any writes that only {} has", self.newest)
+    }
+}
+
+fn starts_members(play: &Play) -> bool {
+    let is_for_all_hosts = matches!(play.tasks, Tasks::Hosts { hosts: None, .. });
+    is_for_all_hosts
+        && play.has_task(|task| match task {
+            HostTaskKind::Start(start) => !start.new,
+            HostTaskKind::Restart(_) => true,
+            _ => false,
+        })
+}
+
+/// Has the first pass that starts members begin with the newest log, and with only as many others as the quorum lacks.
+pub(super) fn start_newest_log_first(
+    request: &Request,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    passes: &mut [Pass],
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    let Some(pass) = passes.iter_mut().find(|pass| pass.playbook.plays.iter().any(starts_members)) else {
+        return Ok(());
+    };
+    if pass.scope.restore.is_some() || pass.outage {
+        return Ok(());
+    }
+    let Some(logs) = DifferingLogs::find(cluster, evidence)? else { return Ok(()) };
+    let hosts: Vec<String> = pass.hosts_within_limit().map(|host| host.name.clone()).collect();
+    let mut to_start = logs.stopped.clone();
+    to_start.retain(|name| hosts.contains(name));
+    if !logs.is_newest_running() && !to_start.contains(&logs.newest) {
+        // The user has chosen these hosts. That is also the way out if the newest member does not come up.
+        if to_start.len() >= logs.lacking && !matches!(request.intent, Intent::Repair) {
+            remarks.push(Remark::Warning(format!(
+                "{} has the newest log, so this start {}",
+                logs.newest,
+                logs.describe_loss()
+            )));
+        }
+        return Ok(());
+    }
+    if to_start.len() <= logs.lacking {
+        return Ok(());
+    }
+    let held_back = to_start.split_off(logs.lacking);
+    let advice = format!(
+        "the run has not started {}, so that older logs cannot outvote {}. If the first members do not come up, `{}` starts the \
+         others, and {}",
+        held_back.join(", "),
+        logs.newest,
+        Command::Start(held_back.clone()).line(&request.inventory.shell_path()),
+        logs.describe_loss()
+    );
+    let (first_hosts, later_hosts) =
+        hosts.into_iter().partition(|name| logs.running.contains(name) || to_start.contains(name));
+    split_starting_play(pass, first_hosts, later_hosts, advice);
+    Ok(())
+}
+
+/// Runs the play that starts members twice. The engine ends a play once its members serve, and stops after one that has failed.
+fn split_starting_play(pass: &mut Pass, first_hosts: Vec<String>, later_hosts: Vec<String>, advice: String) {
+    let plays = &mut pass.playbook.plays;
+    let Some(position) = plays.iter().position(starts_members) else { return };
+    let first_play = Play { name: "Start a quorum with the newest log".to_owned(), ..plays[position].clone() };
+    plays[position] = plays[position].clone().on_hosts(later_hosts);
+    pass.playbook.advice_after_failure = Some((first_play.name.clone(), advice));
+    plays.insert(position, first_play.on_hosts(first_hosts));
+}

@@ -1,0 +1,68 @@
+//! Remembers that the user has destroyed a cluster, so that the next deploy may create a new one in spite of its backups.
+//!
+//! The hosts' logs tell that to every controller. A file on this machine tells it for other hosts, too.
+
+use crate::request::{Intent, Request};
+use common::error::{ExitStatus, line};
+use futures::future::join_all;
+use hosts::fleet::{Fleet, Note, read_past_runs};
+use report::{cluster_folder, state_folder};
+use std::path::PathBuf;
+use std::{fs, io};
+use time::OffsetDateTime;
+
+/// The commands after which a cluster has data again.
+const CREATING_COMMANDS: [&str; 5] = ["deploy", "upgrade", "restore", "recover", "run"];
+
+#[derive(Debug, thiserror::Error)]
+#[error("cannot update `{}`, which tells a later deploy whether the cluster was destroyed: {source}", .path.display())]
+pub struct MarkError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+/// The empty file whose time of modification is that of the destruction. `None` without a state folder.
+fn find_path_of_mark(cluster: &str) -> Option<PathBuf> {
+    let state = state_folder(|name| std::env::var_os(name))?;
+    Some(cluster_folder(&state, cluster).join("destroyed"))
+}
+
+/// Notes on this machine that a successful request has deleted the cluster's data, or has brought the cluster back.
+///
+/// # Errors
+/// The state folder cannot be written.
+pub fn record_result(request: &Request) -> Result<(), MarkError> {
+    let Some(path) = find_path_of_mark(&request.inventory.cluster) else { return Ok(()) };
+    let result = match request.intent {
+        Intent::Destroy { data: true } => fs::write(&path, ""),
+        Intent::Deploy { .. } | Intent::Restore { .. } if path.exists() => fs::remove_file(&path),
+        _ => Ok(()),
+    };
+    result.map_err(|source| MarkError { path, source })
+}
+
+/// Returns when the cluster was destroyed, unless a run has created it again since.
+pub(crate) async fn find_last_destruction(fleet: &Fleet) -> Option<OffsetDateTime> {
+    let cluster = &fleet.inventory.cluster;
+    let hosts = &fleet.inventory.hosts;
+    let logs = join_all(hosts.iter().map(|host| read_past_runs(&fleet.connections, cluster, host))).await;
+    let mut runs = Vec::new();
+    for (host, log) in hosts.iter().zip(logs) {
+        match log {
+            Ok(notes) => runs.extend(notes),
+            Err(error) => fleet.warn(&host.name, format!("its log of runs cannot be read: {}", line(&error))),
+        }
+    }
+    let mark = find_path_of_mark(cluster).and_then(|path| path.metadata().ok());
+    let marked_at = mark.and_then(|mark| mark.modified().ok()).map(OffsetDateTime::from);
+    find_lasting_destruction(&runs, marked_at)
+}
+
+fn find_lasting_destruction(runs: &[Note], marked_at: Option<OffsetDateTime>) -> Option<OffsetDateTime> {
+    let destructions = runs.iter().filter(|run| run.command == "destroy").map(|run| run.time);
+    let destroyed_at = destructions.chain(marked_at).max()?;
+    let has_created_cluster =
+        |run: &Note| CREATING_COMMANDS.contains(&run.command.as_str()) && run.exit == Some(ExitStatus::Done.code());
+    let is_created_again = runs.iter().any(|run| run.time > destroyed_at && has_created_cluster(run));
+    if is_created_again { None } else { Some(destroyed_at) }
+}

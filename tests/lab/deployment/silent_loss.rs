@@ -1,0 +1,138 @@
+//! Runs that would lose data or cut clients off without a word.
+
+use crate::members::{Members, node};
+use crate::rotation::Client;
+use crate::site::{Site, shell};
+use crate::terminal::Terminal;
+use crate::waiting::eventually;
+use std::time::Duration;
+
+/// Stops all members after a write that the disks of node01 and node02 lack. node03 takes 12 s to start.
+fn set_two_disks_back(site: &Site, key: &str) {
+    site.run("stop --yes").exits(0);
+    for host in ["node01", "node02"] {
+        site.lab.read(host, "rm -rf /root/old; cp -a /var/lib/etcd/member /root/old");
+    }
+    site.lab.read("node03", "rm -f /etc/systemd/system/etcd.service.d/slow.conf; systemctl daemon-reload");
+    site.run("start").exits(0);
+    Members::of(site, 3).etcdctl(3, &format!("put {key} acknowledged"));
+    site.run("stop --yes").exits(0);
+    for host in ["node01", "node02"] {
+        site.lab.read(host, "rm -r /var/lib/etcd/member; cp -a /root/old /var/lib/etcd/member");
+    }
+    delay_start(site, "/bin/sleep 12");
+}
+
+fn delay_start(site: &Site, command: &str) {
+    let script = format!(
+        "cd /etc/systemd/system; mkdir -p etcd.service.d
+        printf '[Service]\\nExecStartPre={command}\\n' >etcd.service.d/slow.conf; systemctl daemon-reload"
+    );
+    site.lab.read("node03", &script);
+}
+
+pub fn older_logs_do_not_outvote_the_newest() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    for command in ["start", "repair", "deploy"] {
+        set_two_disks_back(&site, command);
+        site.run(command).exits(0);
+        for host in 1..=3 {
+            assert_eq!(members.etcdctl(host, &format!("get {command} --print-value-only")), "acknowledged");
+        }
+    }
+
+    set_two_disks_back(&site, "lost");
+    delay_start(&site, "/bin/false");
+    let ran = site.run("start --health-timeout 10");
+    assert_ne!(ran.code, Some(0));
+    assert_eq!([site.pid(1), site.pid(2)].iter().filter(|pid| **pid != 0).count(), 1);
+    let line = ran.line_with("`etcd-ha start");
+    let command = line.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();
+    site.run("repair --health-timeout 10").exits(3).says(&[command]);
+    site.run_printed_line(command).exits(0).says(&["node03 has the newest log"]);
+    members.etcdctl(1, "put key served");
+}
+
+pub fn a_client_of_certs_issue_keeps_an_endpoint() {
+    let site = Site::up(3).with_release();
+    site.write(&site.inventory(1..=1));
+    site.run("deploy").exits(0);
+    site.run("certs issue --name app").exits(0);
+    let app = Client::with_files_of(&site, "app", "app");
+    let replace = format!("replace node01 --with node02={}", site.lab.address(2));
+    site.run(&replace).exits(4).says(&["`app` would have no endpoint left"]);
+    app.assert_is_served();
+
+    // A client that no record knows is seen by its connection.
+    let files = "--cacert lab.pki/ca.pem --cert lab.pki/admin.pem --key lab.pki/admin-key.pem";
+    let mut watch = std::process::Command::new(crate::site::local_etcdctl(&site))
+        .args(format!("{files} --endpoints https://{}:2379 watch key", site.lab.address(1)).split(' '))
+        .current_dir(site.path(""))
+        .env("NO_PROXY", "*")
+        .spawn()
+        .unwrap();
+    let is_connected = || {
+        !site
+            .lab
+            .read("node01", "ss -Htn state established '( sport = :2379 )' | grep '[.]1:' | grep -v 127 || :")
+            .is_empty()
+    };
+    eventually("the watch is connected", Duration::from_secs(30), is_connected);
+    let (_, question) = Terminal::open(&site, "etcd-ha destroy -i lab.yaml").answer(&[(", to continue: ", "no\n")]);
+    shell(&site.path("lab.pki"), "rm connected/app.certificate");
+    let unrecorded = site.run(&replace);
+    watch.kill().unwrap();
+    watch.wait().unwrap();
+    assert!(question.contains("Clients are connected from ") && question.contains("its endpoints: app."), "{question}");
+    unrecorded.exits(4).says(&["are connected only to `node01`"]);
+
+    // A dead member serves no client, so its replacement takes nothing away.
+    site.run("certs issue --name other").exits(0);
+    site.write(&site.inventory(1..=3));
+    site.run("deploy").exits(0).is_healthy(3);
+    site.run("remove node01").exits(4).says(&["`other` would have no endpoint left"]);
+    site.lab.run(&["kill", "node01"]);
+    let removal = site.run("remove node01").exits(0);
+    site.run_printed_line(
+        removal.line_with("for `other`").split("`etcd-ha ").nth(1).unwrap().split('`').next().unwrap(),
+    )
+    .exits(0);
+    site.run("status").exits(0).never_says(&["`other`"]);
+}
+
+pub fn a_wrong_clock_leaves_the_pki_folder_alone() {
+    let site = Site::deployed();
+    let folder = || shell(&site.path("lab.pki"), "find . -type f | sort | xargs sha256sum");
+    let before = folder();
+    // The hosts share this machine's clock, so their `date` stands in for a controller that is ahead.
+    let late = "printf '#!/bin/sh\\nexec /usr/bin/date -d \"-3 hours\" \"$@\"\\n' >/usr/local/bin/date; chmod 755 /usr/local/bin/date";
+    (1..=3).for_each(|host| _ = site.lab.read(&node(host), late));
+    for command in
+        ["certs rotate-ca", "certs renew --ca", "certs renew", "certs issue --name app", "connect client --name app"]
+    {
+        site.run(command).exits(4).says(&["this machine's clock is", "ahead of"]);
+        assert_eq!(folder(), before, "{command}");
+    }
+    (1..=3).for_each(|host| _ = site.lab.read(&node(host), "rm /usr/local/bin/date"));
+
+    let from_the_future = r#"set -e; mkdir ../future; cd ../future; : >index; echo 01 >serial
+        printf '[ca]\ndefault_ca=c\n[c]\ndatabase=index\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\npolicy=p\ncopy_extensions=copyall\n[p]\ncommonName=supplied\n' >config
+        openssl x509 -x509toreq -in ../lab.pki/admin.pem -signkey ../lab.pki/admin-key.pem -copy_extensions copyall -out request
+        openssl ca -batch -notext -config config -cert ../lab.pki/ca.pem -keyfile ../lab.pki/ca-key.pem -in request \
+          -startdate "$(date -u -d '+2 days' +%y%m%d%H%M%SZ)" -days 900 -out ../lab.pki/admin.pem 2>/dev/null"#;
+    shell(&site.path("lab.pki"), from_the_future);
+    site.run("status").says(&["is not valid before", "etcd-ha repair"]).never_says(&["no quorum"]);
+    site.run("repair").exits(0);
+    let members = Members::of(&site, 3);
+    assert!(crate::peer_port::answers(&site, 1, 2379, &members.admin().unwrap()));
+}
+
+pub fn no_new_member_gets_the_folder_that_kubeadm_empties() {
+    let site = Site::up(1).with_release();
+    site.lab.read("node01", "ln -s /bin/true /usr/local/bin/kubeadm");
+    site.run("deploy").exits(4).says(&["has kubeadm", "paths.data"]);
+    assert_eq!(site.pid(1), 0);
+    crate::adoption::edit(&site, "hosts:\n", "paths: { data: /var/lib/etcd-ha }\nhosts:\n");
+    site.run("deploy").exits(0).is_healthy(1);
+}
