@@ -200,9 +200,7 @@ impl Operation {
         let mut conclusion = execution.conclude(ended.as_ref());
         let pki_changed = !dry_run && folder != Fingerprint::of(&inventory.pki);
         if !dry_run && conclusion.exit == ExitStatus::Done {
-            conclusion
-                .notes
-                .extend(destruction::record_result(execution.request).err().map(|error| error.to_string()));
+            conclusion.notes.extend(destruction::record_result(execution.request).err().map(|error| error.to_string()));
         }
         // The notes on a new cluster name the folder already.
         let is_new =

@@ -244,11 +244,15 @@
   edits:
     - { name: rewind, edit: { backup: { rewind: true } }, says: ["backup.rewind: false → true"] }
 
-- keys: [backup.schedule, backup.keep.last, backup.member_folder, backup.metrics_folder, backup.compress, backup.encrypt.recipients]
+- keys:
+    [backup.schedule, backup.keep.last, backup.keep.hourly, backup.keep.daily, backup.keep.weekly, backup.keep.monthly, backup.member_folder,
+     backup.metrics_folder, backup.compress, backup.encrypt.recipients]
   treatment: applied
-  does: The members get a new backup job, which the deploy tests. Nothing restarts, and earlier backups stay where they are.
+  does: The members get a new backup job, which the deploy tests if it has a schedule. Nothing restarts, and earlier backups stay where they are.
   edits:
-    - { name: schedule, edit: &schedule { backup: { schedule: "2099-01-01" } }, restarts: false, says: ["backup.schedule: none → 2099-01-01"] }
+    - { name: schedule, edit: &schedule { backup: { schedule: "2099-01-01" } }, restarts: false, says: ["backup.schedule: hourly (default) → 2099-01-01"] }
+    - { name: no-backups, edit: { backup: { schedule: never } }, restarts: false, says: ["backup.schedule: hourly (default) → none"] }
+    - { name: keep-weekly, edit: { backup: { keep: { weekly: 4 } } }, restarts: false, says: ["backup.keep.weekly: none → 4"] }
     - { name: compress, base: *schedule, edit: { backup: { compress: true } }, restarts: false, says: ["backup.compress: none → true"] }
     - name: job
       base: *schedule
@@ -339,7 +343,7 @@
   treatment: none
   does: Only the controller reads this key, before it asks a question.
 
-- keys: [backup.keep.hourly, backup.keep.daily, backup.keep.weekly, backup.keep.monthly, backup.encrypt.identity, backup.targets.credentials, backup.targets.ssh]
+- keys: [backup.encrypt.identity, backup.targets.credentials, backup.targets.ssh]
   treatment: none
   does: Only commands on the controller read these keys, when they store, prune or open backups.
 

@@ -79,7 +79,7 @@ impl BackupStatus {
             }
         }
         if timers.is_empty() {
-            return (!unread.is_empty()).then(|| Self { unread, ..Self::default() });
+            return (!unread.is_empty() && !is_default_job).then(|| Self { unread, ..Self::default() });
         }
         let has_no_job = timers.iter().all(|(_, timer)| timer.is_none());
         if has_no_job && cluster.inventory.hosts.iter().any(|host| host.is_read_only()) {

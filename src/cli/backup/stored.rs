@@ -139,7 +139,7 @@ pub(super) fn report(context: &Context, error: TaskError) -> ExitStatus {
 impl List {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let has_schedule = inventory.backup.schedule.is_some();
+        let has_schedule = inventory.backup.has_own_schedule();
         let (listing, searched) = with_backups(self.query, context, inventory.clone(), async |backups| {
             let catalog = backups.catalog;
             if !self.places.is_empty() {
@@ -190,11 +190,9 @@ impl List {
         }
         let mut exit = ExitStatus::Done;
         for (place, error) in failures {
-            // Without a schedule, the command also has to work on a machine that reaches no host.
+            // Without a schedule of the user's, the command also has to work on a machine that reaches no host.
             if matches!(place, Place::Member { .. }) && !has_schedule {
-                context
-                    .output
-                    .warn(&visible(&format!("{}; backups of an earlier schedule may be there", line(&error))));
+                context.output.warn(&visible(&format!("{}; its member may have backups there", line(&error))));
             } else {
                 exit = exit.max(report(context, error));
             }

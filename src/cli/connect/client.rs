@@ -48,9 +48,13 @@ impl<'a> Connecting<'a> {
             endpoints: inventory.hosts.iter().map(endpoint).collect(),
         };
         let records = Connected::all(&inventory.pki).unwrap_or_default();
-        let is_recorded = records.iter().any(|record| record.name == *name && record.kind == kind);
+        let is_of_kind =
+            |record: &Connected| record.kind == kind || (kind == "client" && record.kind == Connected::CERTIFICATE);
+        let is_recorded = records.iter().any(|record| record.name == *name && is_of_kind(record));
         if !records.contains(&client) {
             require_unfrozen(context, inventory, &format!("note the endpoints of `{name}`"))?;
+            // Of two records of a client, the later one counts.
+            crate::cli::pki_folder::require_right_clock(context, inventory)?;
         }
         Ok(Self {
             context,

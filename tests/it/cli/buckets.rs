@@ -220,7 +220,9 @@ fn in_ireland(answer: impl Fn(&Request) -> Answer) -> impl Fn(&Request) -> Answe
 
 /// Uploads the file `file` as a member does. Returns why that fails.
 fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), String> {
-    let inventory = load_inventory(&desk.path("prod.yaml")).unwrap();
+    let mut inventory = load_inventory(&desk.path("prod.yaml")).unwrap();
+    // Only a job with a schedule of the user's copies to targets.
+    inventory.backup.is_default_job = false;
     let files = etcd_ha::fleet::load_backup_job(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
     files.iter().for_each(|(name, text)| desk.write(name, text));
     let functions = files["run.sh"].split_once("\ncase ${1:-} in").unwrap().0;

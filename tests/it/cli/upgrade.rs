@@ -23,8 +23,8 @@ fn invalid_versions() {
             ),
         ),
         (
-            "deploy --via 3.5.36 -i prod.yaml",
-            "error: etcd 3.5.36 is no intermediate version on the way to 3.5.36\n\nhint: an intermediate version is a release of an earlier minor \
+            "deploy --via 3.6.17 -i prod.yaml",
+            "error: etcd 3.6.17 is no intermediate version on the way to 3.6.17\n\nhint: an intermediate version is a release of an earlier minor \
              version\n"
                 .to_owned(),
         ),

@@ -6,14 +6,14 @@ use crate::versions::version_of;
 use crate::waiting::eventually;
 use std::time::Duration;
 
-const WIPE: &str = "systemctl disable -q --now etcd etcd-backup.timer; rm -r /etc/systemd/system/etcd* /etc/etcd /opt/etcd \
+const WIPE: &str = "systemctl disable -q --now etcd etcd-ha-backup.timer; rm -r /etc/systemd/system/etcd* /etc/etcd /opt/etcd \
     /var/lib/etcd; systemctl daemon-reload";
 
 /// Does what the timers do at the full hour, and waits for the end.
 pub fn run_round(site: &Site, hosts: usize) {
     std::thread::scope(|scope| {
         for host in 1..=hosts {
-            scope.spawn(move || site.lab.exec(&node(host), "systemctl reset-failed; systemctl start etcd-backup"));
+            scope.spawn(move || site.lab.exec(&node(host), "systemctl reset-failed; systemctl start etcd-ha-backup"));
         }
     });
 }
@@ -34,7 +34,7 @@ pub fn the_shortest_inventory_compacts_and_survives_the_loss_of_all_data() {
     let members = Members::of(&site, 3);
     assert_eq!(logged_retentions(&site, 3), ["24h0m0s"; 3]);
     for host in 1..=3 {
-        let timer = site.lab.read(&node(host), "systemctl show etcd-backup.timer -p ActiveState -p TimersCalendar");
+        let timer = site.lab.read(&node(host), "systemctl show etcd-ha-backup.timer -p ActiveState -p TimersCalendar");
         assert!(timer.contains("ActiveState=active") && timer.contains("*-*-* *:00:00"), "{timer}");
     }
     members.etcdctl(1, "put key kept");
@@ -69,14 +69,15 @@ pub fn the_inventory_wins_over_the_defaults() {
         });
     };
     write("auto-compaction-retention: 0", "backup: { schedule: never }\n");
-    site.run("deploy").exits(0);
+    let defects = etcd::version::short_warning(&site.version.parse().unwrap());
+    assert_eq!(site.run("deploy").exits(0).contains("has known defects"), defects.is_some());
     assert_eq!(logged_retentions(&site, 1), ["0s"]);
     assert_eq!(site.lab.read("node01", "ls /etc/systemd/system | grep etcd"), "etcd.service");
     Members::of(&site, 1).etcdctl(1, "put key value");
 
     write("", "");
     site.run("plan").exits(0).says(&["before compaction begins", "auto-compaction-retention", "backup timer (hourly)"]);
-    site.run("deploy").exits(0).says(&["before compaction begins"]);
+    site.run("deploy").exits(0).says(&["before compaction begins"]).never_says(&["has known defects"]);
     assert_eq!(logged_retentions(&site, 1), ["24h0m0s"]);
     site.run("deploy").exits(0).is_unchanged(1);
     site.run("rollback").exits(0);
@@ -172,8 +173,7 @@ pub fn the_job_finds_wrong_data_in_a_large_database() {
 pub fn a_restore_onto_empty_hosts_takes_the_version_of_the_backup() {
     let version = version_of("bookworm");
     let site = Site::up_with(1, &version);
-    site.run("deploy").exits(0).says(&["has known defects"]);
-    site.run("deploy").exits(0).never_says(&["has known defects"]);
+    site.run("deploy").exits(0);
     let members = Members::of(&site, 1);
     members.etcdctl(1, "put key kept");
     run_round(&site, 1);
@@ -182,7 +182,7 @@ pub fn a_restore_onto_empty_hosts_takes_the_version_of_the_backup() {
     site.run("restore latest --yes-restore lab").exits(0);
     assert_eq!(members.etcdctl(1, "get key --print-value-only"), "kept");
     assert!(members.etcdctl(1, "endpoint status").contains(&version));
-    assert_eq!(site.lab.read("node01", "systemctl is-active etcd-backup.timer"), "active");
+    assert_eq!(site.lab.read("node01", "systemctl is-active etcd-ha-backup.timer"), "active");
     assert_eq!(members.variable(1, "ETCD_AUTO_COMPACTION_RETENTION").as_deref(), Some("24h"));
     site.run("deploy").exits(0).is_unchanged(1);
 }

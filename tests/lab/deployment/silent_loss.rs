@@ -1,7 +1,7 @@
 //! Runs that would lose data or cut clients off without a word.
 
 use crate::members::{Members, node};
-use crate::rotation::Client;
+use crate::peer_port::{answers, files_of_client};
 use crate::site::{Site, shell};
 use crate::terminal::Terminal;
 use crate::waiting::eventually;
@@ -59,10 +59,9 @@ pub fn a_client_of_certs_issue_keeps_an_endpoint() {
     site.write(&site.inventory(1..=1));
     site.run("deploy").exits(0);
     site.run("certs issue --name app").exits(0);
-    let app = Client::with_files_of(&site, "app", "app");
     let replace = format!("replace node01 --with node02={}", site.lab.address(2));
     site.run(&replace).exits(4).says(&["`app` would have no endpoint left"]);
-    app.assert_is_served();
+    assert!(answers(&site, 1, 2379, &files_of_client(&site, "app")));
 
     // A client that no record knows is seen by its connection.
     let files = "--cacert lab.pki/ca.pem --cert lab.pki/admin.pem --key lab.pki/admin-key.pem";
@@ -125,7 +124,7 @@ pub fn a_wrong_clock_leaves_the_pki_folder_alone() {
     site.run("status").says(&["is not valid before", "etcd-ha repair"]).never_says(&["no quorum"]);
     site.run("repair").exits(0);
     let members = Members::of(&site, 3);
-    assert!(crate::peer_port::answers(&site, 1, 2379, &members.admin().unwrap()));
+    assert!(answers(&site, 1, 2379, &members.admin().unwrap()));
 }
 
 pub fn no_new_member_gets_the_folder_that_kubeadm_empties() {

@@ -97,12 +97,12 @@ impl Site {
     /// A backup at the full hour would change what `latest` is. A test that wants a round of the default job starts its unit.
     fn keep_hourly_backups_from_surprising_the_test(&self) {
         const DROP_IN: &str = "[Service]\nExecCondition=/bin/sh -c \
-            '[ -z \"$$TRIGGER_UNIT\" ] || ! grep -qx OnCalendar=hourly /etc/systemd/system/etcd-backup.timer'\n";
+            '[ -z \"$$TRIGGER_UNIT\" ] || ! grep -qx OnCalendar=hourly /etc/systemd/system/etcd-ha-backup.timer'\n";
         for host in fs::read_dir(self.lab.folder()).unwrap() {
             let units = host.unwrap().path().join("m/usr/lib/systemd/system");
             if units.is_dir() {
-                fs::create_dir_all(units.join("etcd-backup.service.d")).unwrap();
-                fs::write(units.join("etcd-backup.service.d/lab.conf"), DROP_IN).unwrap();
+                fs::create_dir_all(units.join("etcd-ha-backup.service.d")).unwrap();
+                fs::write(units.join("etcd-ha-backup.service.d/lab.conf"), DROP_IN).unwrap();
             }
         }
     }

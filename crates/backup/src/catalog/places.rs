@@ -42,10 +42,11 @@ impl BackupPlaces<'_> {
         if named.is_empty() { self.targets() } else { self.complete_all(named) }
     }
 
-    /// Where new backups appear: at the targets and, if backups are scheduled, in a folder on each member's host.
+    /// Where new backups appear: at the targets and, with a schedule of the user's, in a folder on each member's host. The
+    /// hosts name the folders of the default job when they are asked, so that a dead host fails no command.
     pub(crate) fn written(&self) -> Vec<Place> {
         let mut places = self.targets();
-        if self.inventory.backup.schedule.is_some() {
+        if self.inventory.backup.has_own_schedule() {
             for host in &self.inventory.hosts {
                 places.push(Place::Member {
                     host: host.name.clone(),

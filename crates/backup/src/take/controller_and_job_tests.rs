@@ -69,7 +69,7 @@ fn run_job(shell: &str, home: &Path, script: &str) {
     let (_main_part, functions) = BackupJobScript::DEFINITION.parts.split_last().unwrap();
     let set_up = format!(
         r#"CLUSTER={CLUSTER} MEMBER=a FOLDER=$PWD/backups JOB=$PWD ACTIVE=$PWD PKI_RECORD=$PWD/pki-record DATABASE='{SNAPSHOT}' TARGETS=
-        cluster_id=c1 own= same=1 endpoints=
+        KEEP_PERIODS='0 0 0 0' cluster_id=c1 own= same=1 endpoints=
         fail() {{ echo "$1" >&2; exit 1; }}; sync() {{ :; }}; compare() {{ :; }}; plan_space() {{ surplus=; }}
         count_keys() {{ printf '"Revision" : 7\n"Count" : 3\n'; }}
         ctl() {{ cp "$DATABASE" "$private/db"; }}
@@ -188,6 +188,27 @@ fn write_history(folder: &Path, newest_first: &[Stored]) -> Vec<String> {
         names.push(manifest.file);
     }
     names
+}
+
+#[test]
+fn both_keep_the_same_backups_of_hours_days_weeks_and_months() {
+    // Two in one hour, and then further and further back, across the turn of a year.
+    let hours_ago = [0, 0, 1, 5, 23, 25, 49, 100, 170, 340, 800, 1500, 9000];
+    let newest_first: Vec<Stored> =
+        (0..).zip(hours_ago).map(|(number, hours)| crate::testing::backup("a:1:9", 30 - number - 60 * hours)).collect();
+    for [hourly, daily, weekly, monthly] in [[3, 0, 0, 0], [0, 4, 0, 0], [0, 0, 3, 0], [0, 0, 0, 3], [2, 2, 2, 9]] {
+        let expired = predict_expired(&newest_first, Retention { last: 1, hourly, daily, weekly, monthly });
+        let home = tempfile::tempdir().unwrap();
+        let folder = home.path().join("backups");
+        let names = write_history(&folder, &newest_first);
+        run_job("sh", home.path(), &format!("KEEP=1 KEEP_PERIODS='{hourly} {daily} {weekly} {monthly}'; rotate"));
+        let deleted = names.iter().rev().enumerate().filter(|(_, name)| !folder.join(name).exists());
+        let mut expired_by_job: Vec<usize> = deleted.map(|(position, _)| position).collect();
+        assert!(!expired.is_empty() && expired.len() < hours_ago.len() - 2);
+        expired_by_job.retain(|position| !expired.contains(position));
+        assert_eq!(expired_by_job, [0; 0], "{hourly} {daily} {weekly} {monthly}");
+        assert_eq!(fs::read_dir(&folder).unwrap().count(), 2 * (hours_ago.len() - expired.len()));
+    }
 }
 
 #[test]

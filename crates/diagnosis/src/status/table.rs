@@ -339,7 +339,7 @@ node01  voter   healthy  3.5.16   24K of 2G  364 d  no
 node02  leader  healthy  3.5.16   24K of 2G  364 d  no
 node03  voter   healthy  3.5.16   24K of 2G  364 d  no
 
-backups: none scheduled; set `backup.schedule` in the inventory
+backups: none scheduled; `backup.schedule` in the inventory sets a time
 ";
         for columns in [80, 200, usize::MAX] {
             assert_eq!(of(&healthy(), false, Style::default(), columns), text, "{columns}");
@@ -371,7 +371,7 @@ node03  voter   NOSPACE      3.5.16   24K of 2G  expired  no
 
 node01: no answer from `10.19.0.55:22` within 2 s
 node02: its server certificate ends on 2026-11-30
-backups: none scheduled; set `backup.schedule` in the inventory
+backups: none scheduled; `backup.schedule` in the inventory sets a time
 "
         );
         let narrow = of(&unhealthy(), false, Style::default(), 40);

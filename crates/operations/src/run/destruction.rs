@@ -66,3 +66,32 @@ fn find_lasting_destruction(runs: &[Note], marked_at: Option<OffsetDateTime>) ->
     let is_created_again = runs.iter().any(|run| run.time > destroyed_at && has_created_cluster(run));
     if is_created_again { None } else { Some(destroyed_at) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_destruction_lasts_until_a_run_has_created_the_cluster_again() {
+        let at = |second: i64| OffsetDateTime::from_unix_timestamp(second).unwrap();
+        for (runs, marked_at, expected) in [
+            (&[("deploy", 0)][..], None, None),
+            (&[("deploy", 0), ("destroy", 0)], None, Some(1)),
+            (&[("destroy", 0), ("deploy", 1)], None, Some(0)),
+            (&[("destroy", 0), ("deploy", 0)], None, None),
+            (&[("destroy", 0), ("restore", 0)], None, None),
+            (&[("destroy", 0), ("backup", 0)], None, Some(0)),
+            (&[], Some(5), Some(5)),
+            (&[("destroy", 0), ("deploy", 0)], Some(0), None),
+        ] {
+            let note = |(second, (command, exit)): (i64, &(&str, u8))| {
+                let text = serde_json::json!({
+                    "time": "1970-01-01T00:00:00Z", "run": "", "by": "", "command": command, "version": "", "exit": exit,
+                });
+                Note { time: at(second), ..serde_json::from_value(text).unwrap() }
+            };
+            let notes: Vec<Note> = (0..).zip(runs).map(note).collect();
+            assert_eq!(find_lasting_destruction(&notes, marked_at.map(at)), expected.map(at), "{runs:?}");
+        }
+    }
+}

@@ -66,7 +66,9 @@ impl Folder {
         let fail = "fail() { echo \"$1\" >&2; exit 1; }; sync() { :; }";
         run_in(
             shell,
-            &format!("CLUSTER=c MEMBER=m FOLDER='{folder}'\n{fail}\n{functions}open_folder test\n{text}"),
+            &format!(
+                "CLUSTER=c MEMBER=m KEEP_PERIODS='0 0 0 0' FOLDER='{folder}'\n{fail}\n{functions}open_folder test\n{text}"
+            ),
             b"",
             None,
         )
@@ -125,7 +127,9 @@ fn only_delivered_backups_make_room_and_only_if_that_is_enough() {
         let folder = Folder::new();
         (0..4).for_each(|number| folder.add(number, (Plain, 1, 9, 10)));
         fs::write(folder.path(".", 0, "db.to-1"), "").unwrap();
-        let free = |kib| folder.after(shell, &format!("TARGETS=1; for f in $(to_free {kib}); do delete $f; done"));
+        let free = |kib| {
+            folder.after(shell, &format!("TARGETS=1; if choose_oldest {kib}; then delete_to_make_room $chosen; fi"))
+        };
         assert_eq!(free(3), [0, 1, 2, 3]);
         assert_eq!(free(1), [0, 2, 3]);
     }
@@ -139,22 +143,25 @@ fn a_member_needs_the_majority_of_those_that_can_be_compared() {
         rest=${1#*/}
         case $* in *hashkv*) echo "{\"hash\":${1##*/},\"compact_revision\":${rest%/*}}";; *) echo "\"Revision\" : ${1%%/*}";; esac
     }"#;
-    for (members, status) in [
-        ("5/0/1", 0),
-        ("5/0/1 5/0/1 5/0/2", 0),
-        ("5/0/2 5/0/1 5/0/1", 1),
-        ("5/0/2 5/0/1 down", 1),
-        ("5/0/1 down down", 0),
-        ("2/0/1 179818083200004/0/1 179818083200004/0/1", 1),
-        ("6/0/1 5/0/1 5/0/1", 1),
-        ("5/0/1 5/3/2 5/3/2", 0),
-        ("5/0/2 5/0/2 5/0/1 5/0/1 5/0/1", 1),
+    for (members, status, noted) in [
+        ("5/0/1", 0, ""),
+        ("5/0/1 5/0/1 5/0/1", 0, "7"),
+        ("5/0/1 5/0/1 5/0/2", 0, "7 0 1 2"),
+        ("5/0/2 5/0/1 5/0/1", 1, "7 0 1 2"),
+        ("5/0/2 5/0/1 down", 1, "7 0 1"),
+        ("5/0/1 down down", 0, ""),
+        ("2/0/1 179818083200004/0/1 179818083200004/0/1", 1, "7 0 1 2"),
+        ("6/0/1 5/0/1 5/0/1", 1, "7 0 1 2"),
+        ("5/0/1 5/3/2 5/3/2", 0, ""),
+        ("5/0/2 5/0/2 5/0/1 5/0/1 5/0/1", 1, "7 0 1 2 3 4"),
     ] {
         let voters: String = members.split(' ').enumerate().map(|(id, one)| format!("follower {id} {one}\n")).collect();
-        let text = format!("{etcdctl}\nset -- {members}; ENDPOINT=$1 own_id=0 voters='{voters}'; compare");
+        let note = "note() { echo \"$2\" >&2; }; date() { echo 7; }";
+        let text = format!("{etcdctl}\n{note}\nset -- {members}; ENDPOINT=$1 own_id=0 voters='{voters}'; compare");
         for shell in shells(&SHELLS) {
             let ran = Folder::new().run(shell, &text);
             assert_eq!((ran.status, ran.stderr.contains("differs")), (status, status == 1), "{members}, {shell}");
+            assert_eq!(ran.stderr.lines().next().unwrap_or_default().trim(), noted, "{members}, {shell}");
         }
     }
 }

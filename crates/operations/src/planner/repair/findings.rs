@@ -55,6 +55,7 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
         findings.push(finding);
     }
     suspects::leave_own_writes_to_user(cluster, evidence, &mut findings)?;
+    hold_back_older_logs(cluster, evidence, &mut findings)?;
     // The members that start first would decide which data clients get.
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
     if !has_quorum && findings.iter().any(|finding| finding.cause == Cause::OwnWrites) {
@@ -62,7 +63,6 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
         findings.iter_mut().filter(|finding| finding.cause.is_of_quorum()).for_each(|finding| finding.remedies.clear());
         return Ok(findings);
     }
-    hold_back_older_logs(cluster, evidence, &mut findings)?;
     choices::add(cluster, evidence, &mut findings)?;
     Ok(findings)
 }
