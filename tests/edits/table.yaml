@@ -252,7 +252,7 @@
   edits:
     - { name: schedule, edit: &schedule { backup: { schedule: "2099-01-01" } }, restarts: false, says: ["backup.schedule: hourly (default) → 2099-01-01"] }
     - { name: no-backups, edit: { backup: { schedule: never } }, restarts: false, says: ["backup.schedule: hourly (default) → none"] }
-    - { name: keep-weekly, edit: { backup: { keep: { weekly: 4 } } }, restarts: false, says: ["backup.keep.weekly: none → 4"] }
+    - { name: keep-periods, edit: { backup: { keep: { hourly: 2, daily: 3, weekly: 4, monthly: 5 } } }, restarts: false, says: ["backup.keep.weekly: none → 4"] }
     - { name: compress, base: *schedule, edit: { backup: { compress: true } }, restarts: false, says: ["backup.compress: none → true"] }
     - name: job
       base: *schedule

@@ -179,10 +179,7 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
         desk.run("status -i prod.yaml"),
         said(
             3,
-            &asked(
-                "no member answers, the quorum is unknown",
-                "backups: none scheduled; set `backup.schedule` in the inventory\n"
-            ),
+            &asked("no member answers, the quorum is unknown", ""),
             "hint: node01: check that sshd runs there and listens on port 1\n\
              hint: to see why, run `etcd-ha explain -i prod.yaml`\n"
         )

@@ -99,6 +99,8 @@ pub(super) fn start_newest_log_first(
     if !logs.is_newest_running() && !to_start.contains(&logs.newest) {
         // The user has chosen these hosts. That is also the way out if the newest member does not come up.
         if to_start.len() >= logs.lacking && !matches!(request.intent, Intent::Repair) {
+            // The check of all members would wait for that one.
+            pass.playbook = pass.playbook.clone().without_health();
             remarks.push(Remark::Warning(format!(
                 "{} has the newest log, so this start {}",
                 logs.newest,

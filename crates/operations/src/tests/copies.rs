@@ -52,8 +52,8 @@ fn only_requests_that_need_the_login_are_refused_for_it() {
     }
 }
 
-/// The warnings of a deploy to the empty hosts 10.19.0.55 to 57. The members at the addresses in `answering` serve.
-fn warnings_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str) -> String {
+/// The refusal of a deploy to the empty hosts 10.19.0.55 to 57. The members at the addresses in `answering` serve.
+fn refusal_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str, is_destroyed: bool) -> String {
     let endpoints = endpoints.iter().map(ToString::to_string).collect();
     let client = pki::Connected { name: "db".parse().unwrap(), kind: "patroni".into(), endpoints };
     let mut evidence = Evidence { clients: Some(vec![client]), connections: Some([].into()), ..Evidence::default() };
@@ -67,6 +67,14 @@ fn warnings_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str) 
                     evidence.answers.insert(host, report);
                 }
             }
+            Err(Halt::Needs(Need::Destruction)) => {
+                evidence.destroyed_at = Some(is_destroyed.then_some(time::OffsetDateTime::UNIX_EPOCH));
+            }
+            Err(Halt::Refused(error)) => {
+                let overridden = Request { new_cluster: true, ..request(scene, deploy(false)) };
+                assert!(!matches!(next_pass(&overridden, &scene.cluster(), &evidence).passes, Err(Halt::Refused(_))));
+                return format!("{error:?}");
+            }
             passes => {
                 let announcement = "this deploy creates a new, empty cluster on node01, node02, node03\n";
                 assert!(next.remarks.contains(&Remark::Note(announcement.to_owned())), "{passes:?}");
@@ -77,7 +85,7 @@ fn warnings_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str) 
 }
 
 #[test]
-fn a_deploy_to_empty_hosts_warns_of_other_members() {
+fn a_deploy_to_empty_hosts_is_refused_beside_other_members() {
     const OWN: &str = "10.19.0.55";
     const OLD: &str = "10.19.0.70";
     let old_endpoint = ["https://10.19.0.70:2379"];
@@ -101,7 +109,9 @@ fn a_deploy_to_empty_hosts_warns_of_other_members() {
             let adopted = crate::tasks::tests::adopted::found(super::adopted::TLS).inventory.hosts[0].adopted;
             scene.inventory.hosts.iter_mut().for_each(|host| host.adopted = adopted);
         }
-        let said = warnings_of_first_deploy(&scene, endpoints, answering);
-        assert!(said.contains(want) && said.contains("replace --with") != want.is_empty(), "{what}: {said}");
+        let said = refusal_of_first_deploy(&scene, endpoints, answering, false);
+        assert!(said.contains(want) && said.contains("replace HOST --with") != want.is_empty(), "{what}: {said}");
+        let after_destroy = refusal_of_first_deploy(&scene, endpoints, answering, true);
+        assert_eq!(after_destroy.is_empty(), answering.is_empty(), "{what}: {after_destroy}");
     }
 }

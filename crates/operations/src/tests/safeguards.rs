@@ -10,7 +10,9 @@ const STATES: [State; 3] = [Leads, Follows, Follows];
 /// Takes the checks out of the member's files, and gives it a peer certificate with its own name.
 fn as_of_layout2(facts: &mut HostFacts) {
     let environment = facts.config.environment.take().unwrap();
-    let lines = environment.lines().filter(|line| !line.contains("_CRL_FILE=") && !line.contains("_ALLOWED_CN="));
+    let lines = environment
+        .lines()
+        .filter(|line| !["_CRL_FILE=", "_ALLOWED_CN=", "_RETENTION="].iter().any(|end| line.contains(end)));
     facts.config.environment = Some(lines.map(|line| format!("{line}\n")).collect());
     facts.tls.certificates.insert("peer".to_owned(), pki().member("node01").unwrap().server.certificate.clone());
 }

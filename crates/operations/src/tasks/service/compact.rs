@@ -6,7 +6,7 @@ use etcd::options::environment_name;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::health::MemberHealth;
 use model::cluster::safeguards::has_default_compaction;
-use model::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction, has_room};
+use model::cluster::space::{DEFAULT_RETENTION, Database, KEPT, RETENTION, enables_auto_compaction, has_room};
 use model::cluster::{Change, Cluster, Needs};
 use model::host::HostFacts;
 use model::inventory::Host;
@@ -58,15 +58,13 @@ impl History {
 /// Whether the host's member compacts by itself when it leads: by the options of its process or, without those, by the inventory.
 /// The default does not count, since a day of history may be far more than the user needs.
 fn compacts_itself(host: &Host, facts: Option<&HostFacts>) -> bool {
-    if facts.is_some_and(has_default_compaction) {
-        return false;
-    }
     let variable = environment_name(RETENTION);
     let retention = match facts.and_then(HostFacts::process_variables) {
         Some(variables) => variables.iter().find_map(|line| line.strip_prefix(&variable)?.strip_prefix('=')),
         None => host.settings.get(RETENTION).map(String::as_str),
     };
-    retention.is_some_and(enables_auto_compaction)
+    let is_default = retention == Some(DEFAULT_RETENTION) && facts.is_some_and(has_default_compaction);
+    !is_default && retention.is_some_and(enables_auto_compaction)
 }
 
 /// Whether the cluster refuses writes, and free pages alone do not make room.

@@ -49,6 +49,7 @@ fn compact() -> Vec<Case> {
         ("an API server compacts", usual(), kubernetes, nothing()),
         ("the same near the quota", sized(HEALTHY, 2000, 2000), kubernetes, nothing()),
         ("etcd compacts", retention(usual(), "1h"), long, nothing()),
+        ("only by the default", retention(usual(), "24h"), long, some()),
         ("that is turned off", retention(usual(), "0h"), long, some()),
         ("that is not deployed yet", wanting(usual(), "auto-compaction-retention", "1h"), long, some()),
         ("it is full", full(), short, all()),
