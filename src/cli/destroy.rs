@@ -78,6 +78,9 @@ fn describe_loss(inventory: &Inventory, deletes_data: bool, snapshots: &Snapshot
     let data_folders: BTreeSet<&str> = inventory.hosts.iter().map(|host| host.paths.data.as_str()).collect();
     let data_folders = Vec::from_iter(data_folders).join(", ");
     text += &format!("It will permanently delete everything listed above, including all data in {data_folders}.");
+    if inventory.backup.schedule.is_some() {
+        text += &format!("\nThe members' backups stay in {}.", inventory.backup.member_folder);
+    }
     match snapshots {
         SnapshotPlace::Folder(folder) => text += &format!("\nA snapshot is saved first, in {}.", folder.display()),
         SnapshotPlace::Unwanted => text += "\nNo snapshot is taken first.",

@@ -13,6 +13,8 @@ pub fn find_wrong_clock(cluster: &Cluster<'_>) -> Option<ChangeObstacle> {
     if least_skew.abs() <= MAX_SKEW {
         return None;
     }
-    let direction = if least_skew < 0.0 { "ahead of" } else { "behind" };
+    // The skew is the host's time minus this machine's.
+    let is_this_machine_ahead = least_skew < 0.0;
+    let direction = if is_this_machine_ahead { "ahead of" } else { "behind" };
     Some(ChangeObstacle::WrongClock { difference: whole_seconds(least_skew.abs()), direction })
 }

@@ -55,7 +55,7 @@ pub fn the_shortest_inventory_compacts_and_survives_the_loss_of_all_data() {
     site.run("deploy --new-cluster").exits(0).is_healthy(3);
     site.run("destroy --data --yes-destroy lab").exits(0);
     // The hosts tell that to a colleague, too.
-    crate::site::shell(&site.path(""), "find . -name destroyed -delete");
+    crate::site::shell(&site.path(""), "find . -name 'destroyed-*' -delete");
     site.run("deploy").exits(0).is_healthy(3);
 }
 

@@ -42,6 +42,22 @@ pub fn older_logs_do_not_outvote_the_newest() {
         }
     }
 
+    // One of the older members runs already, and the other one comes first in the inventory.
+    set_two_disks_back(&site, "beside");
+    site.lab.read("node01", "systemctl start --no-block etcd");
+    site.run("repair").exits(0);
+    assert_eq!(members.etcdctl(2, "get beside --print-value-only"), "acknowledged");
+
+    // A process that hangs does not make a second attempt start the others.
+    set_two_disks_back(&site, "hanging");
+    delay_start(&site, "/bin/true");
+    site.lab.read("node03", "systemctl start --no-block etcd; until pkill -STOP -x etcd; do sleep 0.1; done");
+    assert_ne!(site.run("start --health-timeout 5").code, Some(0));
+    site.run("start").exits(4).says(&["has the newest log", "start -i lab.yaml --limit"]);
+    site.lab.read("node03", "pkill -CONT -x etcd");
+    eventually("there is a quorum", Duration::from_secs(60), || site.run("start").code == Some(0));
+    assert_eq!(members.etcdctl(2, "get hanging --print-value-only"), "acknowledged");
+
     set_two_disks_back(&site, "lost");
     delay_start(&site, "/bin/false");
     let ran = site.run("start --health-timeout 10");

@@ -44,6 +44,8 @@ pub enum ChangeObstacle {
     StopsSeveral { hosts: String },
     #[error("this run would create a new, empty cluster, but {signs}")]
     EmptyTwin { signs: String, restore_line: Option<String> },
+    #[error("`{newest}` has the newest log, and has not come up; the others could outvote it")]
+    NewestLogNotUp { newest: String, others: Vec<String> },
     #[error("`{host}` has kubeadm, whose `reset` empties the member's data folder `{folder}`")]
     DataFolderOfKubeadm { host: String, folder: String },
     #[error(
@@ -129,6 +131,12 @@ impl From<ChangeObstacle> for Refusal {
                      `etcd-ha deploy --new-cluster` starts without the data"
                 );
                 refusal.text(Also, advice)
+            }
+            ChangeObstacle::NewestLogNotUp { newest, others } => {
+                refusal.text(Also, "wait for it, or have `etcd-ha explain` say why it hangs").command(
+                    Command::Start(others),
+                    &format!(" starts the others, and loses any writes that only {newest} has"),
+                )
             }
             ChangeObstacle::DataFolderOfKubeadm { .. } => {
                 refusal.text(Also, "give that host another `paths.data`, such as `/var/lib/etcd-ha`")

@@ -3,13 +3,14 @@
 //! Raft trusts each disk. If the disks of a quorum were set back, those members elect a leader without the newest log, and that
 //! leader drops acknowledged writes. So no quorum runs before the member with the newest log is part of it.
 
-use super::evidence::{Evidence, Halt};
+use super::evidence::{Evidence, Halt, refused};
 use super::next_pass::Remark;
 use super::pass::Pass;
 use crate::playbook::{Play, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::HostTaskKind;
 use diagnosis::command::Command;
+use diagnosis::refusal::ChangeObstacle;
 use model::cluster::Cluster;
 use model::cluster::health::quorum;
 use model::desired::Membership;
@@ -23,7 +24,7 @@ pub(super) struct DifferingLogs {
     /// The best candidates first: by their logs, and those that have crashed last.
     pub stopped: Vec<String>,
     /// How many more members have to run for a quorum.
-    lacking: usize,
+    votes_needed: usize,
 }
 
 impl DifferingLogs {
@@ -38,7 +39,11 @@ impl DifferingLogs {
             cluster.observed().filter(|(_, facts)| facts.has_wal() && !facts.is_retired()).collect();
         let quorum_size = quorum(health.voters());
         let running_count = members.iter().filter(|(_, facts)| facts.unit.runs()).count();
-        if running_count >= quorum_size || members.len() <= quorum_size {
+        if running_count == members.len() || members.len() <= quorum_size {
+            return Ok(None);
+        }
+        if members.iter().filter(|(_, facts)| facts.unit.ready()).count() >= quorum_size {
+            // They have had a quorum, and only this machine may be unable to ask them.
             return Ok(None);
         }
         let logs = evidence.ask_for_readable_raft_logs()?;
@@ -46,11 +51,17 @@ impl DifferingLogs {
         members.sort_by_key(|(host, facts)| (Reverse(end_of(&host.name)), !facts.unit.runs(), facts.unit.crashed()));
         let newest = members[0].0.name.clone();
         let older_count = members.iter().filter(|(host, _)| end_of(&host.name) < end_of(&newest)).count();
-        if older_count < quorum_size {
+        let has_newest_come_up = members[0].1.unit.ready();
+        if older_count < quorum_size || (has_newest_come_up && running_count >= quorum_size) {
             return Ok(None);
         }
         members.sort_by_key(|(host, facts)| host.name != newest && facts.unit.crashed());
-        let mut found = Self { newest, running: Vec::new(), stopped: Vec::new(), lacking: quorum_size - running_count };
+        let mut found = Self {
+            newest,
+            running: Vec::new(),
+            stopped: Vec::new(),
+            votes_needed: quorum_size.saturating_sub(running_count),
+        };
         for (host, facts) in members {
             let names = if facts.unit.runs() { &mut found.running } else { &mut found.stopped };
             names.push(host.name.clone());
@@ -58,8 +69,9 @@ impl DifferingLogs {
         Ok(Some(found))
     }
 
-    pub fn is_newest_running(&self) -> bool {
-        self.running.contains(&self.newest)
+    /// Whether the newest member runs, and only waits for more votes. If enough members run, it is stuck instead.
+    pub fn is_newest_coming_up(&self) -> bool {
+        self.running.contains(&self.newest) && self.votes_needed > 0
     }
 
     /// What a start of the others loses.
@@ -96,23 +108,22 @@ pub(super) fn start_newest_log_first(
     let hosts: Vec<String> = pass.hosts_within_limit().map(|host| host.name.clone()).collect();
     let mut to_start = logs.stopped.clone();
     to_start.retain(|name| hosts.contains(name));
-    if !logs.is_newest_running() && !to_start.contains(&logs.newest) {
-        // The user has chosen these hosts. That is also the way out if the newest member does not come up.
-        if to_start.len() >= logs.lacking && !matches!(request.intent, Intent::Repair) {
-            // The check of all members would wait for that one.
-            pass.playbook = pass.playbook.clone().without_health();
-            remarks.push(Remark::Warning(format!(
-                "{} has the newest log, so this start {}",
-                logs.newest,
-                logs.describe_loss()
-            )));
+    if !hosts.contains(&logs.newest) && !logs.is_newest_coming_up() {
+        // A repair has left the start of such members to the user.
+        let starts_quorum = !to_start.is_empty() && to_start.len() >= logs.votes_needed;
+        if starts_quorum && !matches!(request.intent, Intent::Repair) {
+            start_without_newest(pass, &logs, remarks);
         }
         return Ok(());
     }
-    if to_start.len() <= logs.lacking {
+    if to_start.len() <= logs.votes_needed {
         return Ok(());
     }
-    let held_back = to_start.split_off(logs.lacking);
+    if logs.votes_needed == 0 && !pass.applies_inventory() {
+        // The first members have been started already, and this pass has nothing that would help them.
+        return Err(refused(ChangeObstacle::NewestLogNotUp { newest: logs.newest, others: to_start }));
+    }
+    let held_back = to_start.split_off(logs.votes_needed);
     let advice = format!(
         "the run has not started {}, so that older logs cannot outvote {}. If the first members do not come up, `{}` starts the \
          others, and {}",
@@ -125,6 +136,14 @@ pub(super) fn start_newest_log_first(
         hosts.into_iter().partition(|name| logs.running.contains(name) || to_start.contains(name));
     split_starting_play(pass, first_hosts, later_hosts, advice);
     Ok(())
+}
+
+/// Goes on with the hosts that the user has chosen. That is also the way out if the newest member does not come up.
+fn start_without_newest(pass: &mut Pass, logs: &DifferingLogs, remarks: &mut Vec<Remark>) {
+    // The check of all members would wait for the newest one.
+    pass.playbook = pass.playbook.clone().without_health();
+    let warning = format!("{} has the newest log, so this start {}", logs.newest, logs.describe_loss());
+    remarks.push(Remark::Warning(warning));
 }
 
 /// Runs the play that starts members twice. The engine ends a play once its members serve, and stops after one that has failed.

@@ -6,6 +6,8 @@ use crate::request::{Intent, Request};
 use common::error::{ExitStatus, line};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, Note, read_past_runs};
+use model::desired::sha256;
+use model::inventory::Inventory;
 use report::{cluster_folder, state_folder};
 use std::path::PathBuf;
 use std::{fs, io};
@@ -21,21 +23,23 @@ pub struct MarkError {
     source: io::Error,
 }
 
-/// The empty file whose time of modification is that of the destruction. `None` without a state folder.
-fn find_path_of_mark(cluster: &str) -> Option<PathBuf> {
+/// The empty file whose time of modification is that of the destruction. Each inventory has its own, since a rehearsal on spare hosts
+/// has the real cluster's name. `None` without a state folder.
+fn find_path_of_mark(inventory: &Inventory) -> Option<PathBuf> {
     let state = state_folder(|name| std::env::var_os(name))?;
-    Some(cluster_folder(&state, cluster).join("destroyed"))
+    let digest = sha256(inventory.path.canonicalize().ok()?.as_os_str().as_encoded_bytes());
+    Some(cluster_folder(&state, &inventory.cluster).join(format!("destroyed-{digest}")))
 }
 
-/// Notes on this machine that a successful request has deleted the cluster's data, or has brought the cluster back.
+/// Notes on this machine that a successful request has deleted the cluster's data, or has found the cluster in service.
 ///
 /// # Errors
 /// The state folder cannot be written.
 pub fn record_result(request: &Request) -> Result<(), MarkError> {
-    let Some(path) = find_path_of_mark(&request.inventory.cluster) else { return Ok(()) };
+    let Some(path) = find_path_of_mark(&request.inventory) else { return Ok(()) };
     let result = match request.intent {
         Intent::Destroy { data: true } => fs::write(&path, ""),
-        Intent::Deploy { .. } | Intent::Restore { .. } if path.exists() => fs::remove_file(&path),
+        _ if request.intent.ends_in_service() && path.exists() => fs::remove_file(&path),
         _ => Ok(()),
     };
     result.map_err(|source| MarkError { path, source })
@@ -53,7 +57,7 @@ pub(crate) async fn find_last_destruction(fleet: &Fleet) -> Option<OffsetDateTim
             Err(error) => fleet.warn(&host.name, format!("its log of runs cannot be read: {}", line(&error))),
         }
     }
-    let mark = find_path_of_mark(cluster).and_then(|path| path.metadata().ok());
+    let mark = find_path_of_mark(&fleet.inventory).and_then(|path| path.metadata().ok());
     let marked_at = mark.and_then(|mark| mark.modified().ok()).map(OffsetDateTime::from);
     find_lasting_destruction(&runs, marked_at)
 }

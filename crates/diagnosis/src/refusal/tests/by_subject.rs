@@ -243,6 +243,7 @@ fn changes() {
         ChangeObstacle::DefaultEnvironment { variable: "VARIABLE".into() },
         ChangeObstacle::StopsSeveral { hosts: "HOSTS".into() },
         ChangeObstacle::EmptyTwin { signs: "SIGNS".into(), restore_line: None },
+        ChangeObstacle::NewestLogNotUp { newest: "NEWEST".into(), others: vec!["OTHER".into()] },
         ChangeObstacle::DataFolderOfKubeadm { host: "HOST".into(), folder: "FOLDER".into() },
         ChangeObstacle::WrongClock { difference: "DIFFERENCE".into(), direction: "ahead of" },
         ChangeObstacle::NewCaNotValidYet { start: "START".into() },

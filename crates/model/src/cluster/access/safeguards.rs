@@ -80,7 +80,7 @@ pub fn fit_safeguards_to_member(safeguards: &Safeguards, host: &Host, facts: &Ho
     Safeguards { revocation_list, peer_name: safeguards.peer_name.clone(), compaction }.fitted_to(host)
 }
 
-/// Whether the member runs with a retention that a drop-in of its unit sets. The default would override that, or be overridden.
+/// Whether the member runs with a retention that a drop-in of its unit sets. That is the user's value, too.
 fn has_retention_from_drop_in(facts: &HostFacts) -> bool {
     let variable = environment_name(RETENTION);
     let is_in_our_file = facts.config.environment.as_deref().is_some_and(|text| value_of(text, &variable).is_some());

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: CLUSTER FOLDER KEEP KEEP_PERIODS MEMBER
+# inputs: CLUSTER FOLDER IS_DEFAULT KEEP KEEP_PERIODS MEMBER
 # This member's backups in the working folder, and which of them to delete.
 #
 # On a share, other users may write to that folder. So root writes only into a private folder, and renames the files from there.
@@ -51,9 +51,11 @@ has_known_format() {
   case $1 in *.db.gz|*.db.gz.age) [ "$(format_of "$1")" -le 2 ];; *) [ "$(format_of "$1")" -le 1 ];; esac
 }
 
-# The backups without those of a newer etcd-ha, which are neither copied nor deleted.
+# The backups without those of a newer etcd-ha, which are neither copied nor deleted. The default job sees only its own, since
+# the user may want to keep those of an earlier schedule.
 backups() {
   for file in $(all_backups); do
+    if [ "$IS_DEFAULT" = true ] && [ ! -e ".$file.by-default-job" ]; then continue; fi
     if has_known_format "$file"; then echo "$file"; fi
   done
 }

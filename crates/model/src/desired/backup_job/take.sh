@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: ACTIVE CLUSTER COMPRESS JOB MEMBER PKI_RECORD TARGETS
+# inputs: ACTIVE CLUSTER COMPRESS IS_DEFAULT JOB MEMBER PKI_RECORD TARGETS
 # Takes a snapshot, and stores it with its manifest in the working folder. The controller does the same in `take/encode.rs`.
 
 # Fails before a plain snapshot is written that could not be encrypted.
@@ -87,6 +87,7 @@ take() {
 }
 END
   for target in $TARGETS; do mark "$file" "to-$target"; done
+  if [ "$IS_DEFAULT" = true ]; then mark "$file" by-default-job; fi
   if [ "$same" = 0 ] && [ "$endpoints" != "${endpoints#* }" ]; then mark "$file" uncompared; fi
   stat -c %s "$private/db" >"$private/size"
   sync "$private/db" "$private/json"

@@ -67,7 +67,7 @@ impl Folder {
         run_in(
             shell,
             &format!(
-                "CLUSTER=c MEMBER=m KEEP_PERIODS='0 0 0 0' FOLDER='{folder}'\n{fail}\n{functions}open_folder test\n{text}"
+                "CLUSTER=c MEMBER=m IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' FOLDER='{folder}'\n{fail}\n{functions}open_folder test\n{text}"
             ),
             b"",
             None,
@@ -118,6 +118,16 @@ fn rotation_keeps_what_may_be_the_last_good_backup() {
             history.iter().enumerate().for_each(|(number, backup)| folder.add(number, *backup));
             assert_eq!(folder.after(shell, "KEEP=1; rotate"), want, "{what}, {shell}");
         }
+    }
+}
+
+#[test]
+fn the_default_job_leaves_the_backups_of_an_earlier_schedule() {
+    for shell in shells(&SHELLS) {
+        let folder = Folder::new();
+        (0..5).for_each(|number| folder.add(number, (Plain, 1, 9, 10)));
+        (2..5).for_each(|number| fs::write(folder.path(".", number, "db.by-default-job"), "").unwrap());
+        assert_eq!(folder.after(shell, "IS_DEFAULT=true KEEP=1; rotate"), [0, 1, 4], "{shell}");
     }
 }
 

@@ -86,7 +86,7 @@ fn warn_of_open_access(cluster: &Cluster<'_>) -> Option<String> {
 
 /// The hosts that the PKI folder knows as members, by their certificates and by the endpoints of the clients.
 struct KnownMembers {
-    /// Whether a host of the inventory is among them.
+    /// Whether it has the certificate of a host of the inventory.
     has_own_host: bool,
     /// Those that the inventory lacks.
     others: Vec<OtherHost>,
@@ -96,10 +96,11 @@ fn list_known_members(cluster: &Cluster<'_>, clients: &[Connected]) -> KnownMemb
     let hosts = &cluster.inventory.hosts;
     let mut known = KnownMembers { has_own_host: false, others: Vec::new() };
     // Only an endpoint has the port, so those come first.
+    // A client gets the inventory's hosts even before they have members, so its endpoints do not show that they ever had any.
     for target in clients.iter().flat_map(endpoints::list_targets) {
-        if hosts.iter().any(|host| host.address == target.address || host.extra_names.contains(&target.address)) {
-            known.has_own_host = true;
-        } else if known.others.iter().all(|other| other.address != target.address) {
+        let is_own =
+            hosts.iter().any(|host| host.address == target.address || host.extra_names.contains(&target.address));
+        if !is_own && known.others.iter().all(|other| other.address != target.address) {
             known.others.push(target);
         }
     }

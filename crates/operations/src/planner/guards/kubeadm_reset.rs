@@ -14,7 +14,7 @@ pub(crate) fn refuse_data_folder_of_kubeadm(request: &Request, cluster: &Cluster
     }
     for (host, facts) in cluster.observed() {
         let is_within_limit = request.limit.is_empty() || request.limit.contains(&host.name);
-        let gets_new_member = is_within_limit && facts.is_new();
+        let gets_new_member = is_within_limit && facts.is_new() && facts.config.join.is_none();
         if gets_new_member && facts.programs.has_kubeadm && host.paths.data == FOLDER_OF_KUBEADM {
             let folder = FOLDER_OF_KUBEADM.to_owned();
             return Err(refused(ChangeObstacle::DataFolderOfKubeadm { host: host.name.clone(), folder }));

@@ -3,7 +3,7 @@
 use super::deployed::{build_deployed_inventory, build_deployed_inventory_for_host};
 use super::findings::{blocks_success, findings};
 use super::report::RepairChoices;
-use super::start_order::keep_running_members_in_election;
+use super::start_order::{keep_running_members_in_election, put_newest_log_first};
 use super::takeover::{leave_takeover_fixes_to_user, needs_takeover};
 use super::waits::{build_waiting_playbook, can_fix_bring_quorum};
 use crate::planner::as_running::find_later_version_needed_to_join;
@@ -51,7 +51,7 @@ pub(crate) fn plan_repair(
     }
     announced_findings.clone_from(&findings);
     let Some(fix) = most_urgent_fix else { return plan_end_of_repair(request, cluster, evidence, &findings, remarks) };
-    let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, &findings, fix))?;
+    let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, evidence, &findings, fix)?)?;
     check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
     Ok(pass)
 }
@@ -197,9 +197,15 @@ fn check_adopted_hosts_in_fix(
 }
 
 /// Returns the names of the hosts that need `fix`, as far as one pass can treat them together. The others follow in later passes.
-fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -> Vec<String> {
+fn select_hosts_for_fix(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    findings: &[Finding],
+    fix: Fix,
+) -> Result<Vec<String>, Halt> {
     let findings_with_fix = findings.iter().filter(|finding| finding.fix() == Some(fix));
     let mut host_names: Vec<String> = findings_with_fix.map(|finding| finding.subject.name().to_owned()).collect();
+    put_newest_log_first(cluster, evidence, fix, &mut host_names)?;
     match fix {
         // These are safe on all hosts at once.
         Fix::Resume | Fix::OpenPorts | Fix::Wait => {}
@@ -214,7 +220,7 @@ fn select_hosts_for_fix(cluster: &Cluster<'_>, findings: &[Finding], fix: Fix) -
         // All other fixes treat one host at a time.
         _ => host_names.truncate(1),
     }
-    host_names
+    Ok(host_names)
 }
 
 /// Keeps only the hosts for which a repair uses the same version of etcd as for the first host.

@@ -26,6 +26,21 @@ fn starts_member(fix: Fix) -> bool {
     matches!(fix, Fix::Start | Fix::RollBack | Fix::RestoreFiles | Fix::Restart)
 }
 
+/// Puts the member with the newest log first, so that no shorter list of these hosts lacks it.
+pub(super) fn put_newest_log_first(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    fix: Fix,
+    host_names: &mut [String],
+) -> Result<(), Halt> {
+    if starts_member(fix)
+        && let Some(logs) = DifferingLogs::find(cluster, evidence)?
+    {
+        host_names.sort_by_key(|name| *name != logs.newest);
+    }
+    Ok(())
+}
+
 /// Keeps a repair from starting members with older logs before the one with the newest log runs. If no fix starts that member, the
 /// start of the others is the user's choice.
 pub(super) fn hold_back_older_logs(
@@ -33,12 +48,8 @@ pub(super) fn hold_back_older_logs(
     evidence: &Evidence,
     findings: &mut [Finding],
 ) -> Result<(), Halt> {
-    let has_stopped_member = cluster.observed().any(|(_, facts)| facts.has_wal() && !facts.unit.runs());
-    if !has_stopped_member {
-        return Ok(());
-    }
     let Some(logs) = DifferingLogs::find(cluster, evidence)? else { return Ok(()) };
-    if logs.is_newest_running() {
+    if logs.is_newest_coming_up() {
         return Ok(());
     }
     let is_about_newest = |finding: &Finding| finding.host() == Some(&logs.newest);
@@ -47,16 +58,20 @@ pub(super) fn hold_back_older_logs(
     let others: Vec<String> = logs.stopped.iter().filter(|name| **name != logs.newest).cloned().collect();
     for finding in findings.iter_mut().filter(|finding| !is_about_newest(finding)) {
         let is_stopped = others.iter().any(|name| finding.host() == Some(name));
-        let is_only_stopped = finding.fix().is_none_or(|fix| fix == Fix::Start);
-        // A pass with one fix for several hosts orders them by itself.
+        // Of the hosts with one fix, the newest member comes first anyway.
         if !is_stopped || (fix_of_newest.is_some() && finding.fix() == fix_of_newest) {
             continue;
         }
         if fix_of_newest.is_some() {
             finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Repair(fix) if starts_member(*fix)));
-        } else if is_only_stopped {
-            finding.remedies = vec![Remedy::Choose(Command::Start(others.clone()), logs.describe_loss())];
+            continue;
         }
+        let command = match finding.fix() {
+            None | Some(Fix::Start) => Command::Start(others.clone()),
+            Some(fix) if starts_member(fix) => Command::Deploy(others.clone()),
+            Some(_) => continue,
+        };
+        finding.remedies = vec![Remedy::Choose(command, logs.describe_loss())];
     }
     Ok(())
 }
