@@ -149,7 +149,7 @@ fn files_on_the_hosts(site: &Site) {
             "cd /etc/etcd; ls -A . generations | tr '\\n' ' '; ls -A /opt/etcd /opt/etcd/releases | tr '\\n' ' '",
         );
         let wanted = format!(
-            ".: active etcd.conf generations layout pki-record ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: {version} ",
+            ".: active backup-job etcd.conf generations layout pki-record ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: {version} ",
             "generations",
             generation.trim_start_matches("generations/")
         );
@@ -209,7 +209,7 @@ pub fn a_second_run_changes_nothing() {
     Members::of(&site, 3).assert_healthy();
 }
 
-pub fn a_new_cluster_beside_the_old_one_is_announced() {
+pub fn a_new_cluster_beside_the_old_one_needs_its_flag() {
     const ANNOUNCEMENT: &str = "creates a new, empty cluster";
     let site = Site::up(2).with_release();
     let old_inventory = site.inventory(1..=1);
@@ -232,23 +232,22 @@ pub fn a_new_cluster_beside_the_old_one_is_announced() {
 
     site.write(&Inventory { sections: "confirm: always\n".to_owned(), ..site.inventory(2..=2) });
     let old_member = format!("still answer at {}", site.lab.name(1));
-    let warnings = [ANNOUNCEMENT, &old_member, "replace --with", "backups exist"];
-    site.run("plan --prune").exits(0).says(&warnings);
     let before = site.manifest(2);
-    let (_, screen) = Terminal::open(&site, "etcd-ha deploy -i lab.yaml --prune").answer(&[("[y/N] ", "\n")]);
-    assert!(screen.contains("--with") && screen.contains("nothing was changed"), "{screen}");
+    for command in ["plan --prune", "deploy --prune --yes"] {
+        site.run(command).exits(4).says(&[&old_member, "replace HOST --with", "backups exist", "etcd-ha restore -i"]);
+    }
+    let (_, screen) = Terminal::open(&site, "etcd-ha deploy -i lab.yaml --new-cluster").answer(&[("[y/N] ", "\n")]);
+    assert!(screen.contains(ANNOUNCEMENT) && screen.contains("nothing was changed"), "{screen}");
     assert_same_files(&before, &site.manifest(2));
 
-    let deploy = site.run("deploy --prune --yes").exits(0);
-    for warning in warnings {
-        assert!(deploy.position(warning) < deploy.position("preflight"), "{warning}: {}", deploy.report());
-    }
+    let deploy = site.run("deploy --prune --new-cluster --yes").exits(0);
+    assert!(deploy.position(ANNOUNCEMENT) < deploy.position("preflight"), "{}", deploy.report());
     assert_eq!(members.etcdctl(1, "get kept --print-value-only"), "42");
     site.run("status").says(&["another cluster still answers"]).never_says(&["connect patroni"]);
 
-    // Without the old cluster, the client has to move. The old member is no reason to warn after a destroy either.
+    // Without the old cluster, the client has to move. The old member is no reason to refuse after a destroy either.
     site.lab.read("node01", "systemctl stop etcd");
     site.run("status").says(&["connect patroni"]);
     site.run("destroy --data --yes-destroy lab").exits(0);
-    site.run("plan").exits(0).says(&[ANNOUNCEMENT]).never_says(&["replace --with"]);
+    site.run("plan").exits(0).says(&[ANNOUNCEMENT]).never_says(&["--with"]);
 }

@@ -32,8 +32,9 @@ pub fn status_shows_the_state_and_drift_of_each_member() {
     let well = site.run("status").exits(0);
     let lines: Vec<&str> = well.stdout.lines().collect();
     assert!(lines[0].starts_with("cluster lab: healthy, 3 of 3 voters, tolerates 1 failure; leader node0"), "{well:?}");
-    assert_eq!((lines[1], lines.len()), ("", 8), "{well:?}");
-    assert!(lines[7].starts_with("backups: none scheduled"), "{well:?}");
+    assert_eq!((lines[1], lines.len()), ("", 9), "{well:?}");
+    assert!(lines[7].starts_with("last good backup: none yet"), "{well:?}");
+    assert_eq!(lines[8], "data last compared: just now", "{well:?}");
     site.run("status --strict").exits(0);
     for (line, name) in lines[3..].iter().zip(["node01", "node02", "node03"]) {
         let cells: Vec<&str> = line.split_whitespace().collect();

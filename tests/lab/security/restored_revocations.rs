@@ -98,7 +98,7 @@ pub fn all_revocations_and_the_record_reach_empty_hosts() {
     // later backup has another revocation.
     lose_host_and_laptop(&site, 2);
     on_target("cd /home/ops/etcd; head -c 5000000 /dev/zero | tr '\\0' ' ' >>\"$(ls *.json | tail -n 1)\"");
-    site.run("deploy").exits(0);
+    site.run("deploy --new-cluster").exits(0);
     site.run_printed_line("restore -i lab.yaml early/*.db.age --yes-restore lab").exits(0);
     assert_eq!(["thief", "shop", "billing"].map(|name| can_write(name, 3)), [false, false, true]);
     let incomplete = site.run("certs revoke billing --allow-outage").exits(4);

@@ -61,7 +61,7 @@ impl<'a> Client<'a> {
             let name = node(host);
             let as_member = format!(
                 "cd '{}'/{name}/m/etc/*etcd*/active/ssl
-                ip netns exec lab{}-{name} curl -sk --noproxy '*' --cert peer.pem --key peer-key.pem https://{}:2380/version",
+                ip netns exec lab{}-{name} curl -sk --http1.1 --no-alpn --noproxy '*' --cert peer.pem --key peer-key.pem https://{}:2380/version",
                 self.site.lab.folder().display(),
                 self.site.lab.id(),
                 self.site.lab.address(host)
