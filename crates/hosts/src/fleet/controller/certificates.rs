@@ -266,6 +266,10 @@ fn have_same_certificates(earlier: &Holding, later: &Holding) -> bool {
 fn is_foreseen_by(pki: &Pki, host: &Host, holding: &Holding) -> bool {
     let Holding::Certificates(held) = holding else { return pki.creates_ca() };
     let Some(chosen) = pki.member(&host.name) else { return false };
+    // The folder's certificate may have been chosen before the hosts have shown that a member has left with it.
+    if held.is_retired || !held.leaving_serials.is_empty() {
+        return false;
+    }
     // The certificates may have been chosen before any host has shown which name the members require.
     if held.allowed_peer_names.is_some() && *pki.peer_name() == pki::PeerName::Preferred {
         return false;
