@@ -53,7 +53,7 @@ pub fn older_logs_do_not_outvote_the_newest() {
     delay_start(&site, "/bin/true");
     site.lab.read("node03", "systemctl start --no-block etcd; until pkill -STOP -x etcd; do sleep 0.1; done");
     assert_ne!(site.run("start --health-timeout 5").code, Some(0));
-    site.run("start").exits(4).says(&["has the newest log", "start -i lab.yaml --limit"]);
+    site.run("start").exits(4).says(&["has the newest log", "start --limit"]);
     site.lab.read("node03", "pkill -CONT -x etcd");
     eventually("there is a quorum", Duration::from_secs(60), || site.run("start").code == Some(0));
     assert_eq!(members.etcdctl(2, "get hanging --print-value-only"), "acknowledged");

@@ -126,7 +126,7 @@ pub fn plans_use_the_releases_of_an_old_mirror() {
         site.command("init --cluster new --host 192.0.2.1 -i -").env("ETCD_HA_RELEASE", &mirror).output().unwrap();
     assert!(String::from_utf8_lossy(&init.stdout).contains("version: 3.6.14"), "{init:?}");
     edit(&site, "  version: 3.4.23\n", "");
-    run("plan").exits(0).says(&[fallback, "unpack etcd 3.5.33"]);
+    run("plan").exits(0).says(&["lacks etcd 3.6.17; using 3.6.14 instead", "unpack etcd 3.6.14"]);
     site.write(&Inventory { version: "3.5.36".to_owned(), ..site.inventory(1..=1) });
     run("plan").exits(2).never_says(&["3.5.33"]);
 
