@@ -233,8 +233,8 @@ impl HostTask for ScheduleBackups {
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let timer = self.installed(node)?;
-        // An everyday deploy spends no round trip on the default job. A restore may have taken the job's user away.
-        if is_default_job(node) && !self.optional && !has_noted_denial(timer) {
+        // The default job gets a round trip only for a reason. A restore may have taken the job's user away.
+        if is_default_job(node) && node.cluster.pass.restore.is_none() && !has_noted_denial(timer) {
             return None;
         }
         Some(run_own(&node.layout().backup_folder(), "run.sh", "denied"))
