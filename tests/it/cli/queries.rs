@@ -208,7 +208,7 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
             serde_json::json!({
                 "v": 1, "time": null, "cluster": "prod", "health": "unhealthy", "voters": 3, "healthy_members": 0,
                 "has_quorum": null, "findings": [{ "host": null, "kind": "unreachable", "fault": true }],
-                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "drift": [], "ca_rotation": null, "backup": null, "rewind": null, "members": null,
+                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "drift": [], "ca_rotation": null, "backup": null, "data_compared_age_seconds": null, "rewind": null, "members": null,
             })
         );
     }

@@ -79,7 +79,7 @@ pub fn read_and_move(site: &Site) {
         assert_old_unit(site, host, false);
         assert_eq!(
             site.lab.read(&node(host), "ls -A /etc/etcd | xargs"),
-            "active etcd.conf generations layout pki-record previous ssl"
+            "active backup-job etcd.conf generations layout pki-record previous ssl"
         );
     }
 

@@ -231,7 +231,7 @@ pub fn a_killed_deploy_over_fca9e81e_keeps_the_cluster_healthy() {
 pub fn small_clusters_of_fca9e81e_wait_for_an_outage() {
     let site = with_open_peer_ports(Site::up(2).with_release(), 2);
     let pids = [site.pid(1), site.pid(2)];
-    site.run("deploy").exits(0).is_unchanged(2).says(&["--allow-outage"]);
+    site.run("deploy").exits(0).says(&["--allow-outage", "install the backup timer", "lack the default compaction"]);
     assert_eq!([site.pid(1), site.pid(2)], pids);
     site.run_printed_line(&command_of_strict_status(&site, "deploy")).exits(0);
     assert_peer_ports_are_closed(&site, &[1, 2], &files_of_client(&site, "app"));
@@ -239,7 +239,10 @@ pub fn small_clusters_of_fca9e81e_wait_for_an_outage() {
     drop(site);
 
     let site = with_open_peer_ports(Site::up(1).with_release(), 1);
+    let pid = site.pid(1);
+    site.run("deploy").exits(0);
     site.run("deploy").exits(0).is_unchanged(1);
+    assert_eq!(site.pid(1), pid);
     write_with_users(&site, 1, "heartbeat-interval: 120");
     let ran = site.run("deploy").exits(0);
     assert_eq!(ran.stderr.matches(" restart: changed").count(), 1, "{}", ran.report());
@@ -279,6 +282,9 @@ fn deploy_with_one_restart_over(commit: &str) {
         site.write(&inventory);
         run_released(&site, commit, "deploy");
     }
+    // The default job would be a change of the spec, which the rollback would undo instead.
+    inventory.sections += "backup: { schedule: never }\n";
+    site.write(&inventory);
     let pids = site.pids();
     site.run("deploy --limit node01,node02,node03").exits(0).is_unchanged(3);
     assert_eq!(site.pids(), pids);

@@ -16,6 +16,7 @@ const BY_HAND: &str =
     "set -e; umask 022; mkdir -p /srv/etcd/ssl; cp -L /etc/etcd/active/bin/etcd /etc/etcd/active/bin/etcdctl /srv/etcd
     if [ -e /etc/etcd/active/ssl/ca.pem ]; then cp -L /etc/etcd/active/ssl/* /srv/ctl/ca-key.pem /srv/etcd/ssl; fi
     grep ^ETCD_ /etc/etcd/active/etcd.conf | sed s,/etc/etcd/active/,/srv/etcd/, >/srv/etcd/options
+    if [ -e /srv/ctl/open ]; then sed -i '/_CRL_FILE=/d; /_ALLOWED_CN=/d' /srv/etcd/options; fi
     printf '[Service]\\nType=notify\\nEnvironmentFile=/srv/etcd/options\\nExecStart=/srv/etcd/etcd\\nRestart=always\\n\
     [Install]\\nWantedBy=multi-user.target\\n' >/etc/systemd/system/etcd.service
     systemctl daemon-reload; systemctl restart etcd; rm -r /etc/etcd /opt/etcd /usr/local/bin/etcd*";
@@ -52,6 +53,9 @@ impl Combination<'_> {
         site.write(&Inventory { sections: tls.to_owned(), ..site.inventory(1..=3) });
         site.run("deploy").exits(0);
         let members = self.members(&site);
+        if self.half_done == "peer-names" {
+            (1..=3).for_each(|host| _ = site.lab.read(&node(host), "touch /srv/ctl/open"));
+        }
         match self.origin {
             "layout-1" => layout1::install(&site),
             "taken-over" => take_over(&site),
