@@ -135,8 +135,9 @@ fn wipe(site: &Site, members: &Members<'_>, good: &str) {
 
     site.run("destroy --data --no-snapshot --yes-destroy lab").exits(0);
     site.run("explain -o json").exits(3).says(&["backups-exist", good]);
-    site.run("deploy").exits(0);
-    site.run("explain").exits(0).says(&["backups exist", good]);
+    for words in ["plan -o json", "deploy", "explain"] {
+        site.run(words).exits(0).says(&["backups exist", good]);
+    }
     let replaced = backup(site, "");
     site.run("restore latest --dry-run").exits(4).says(&[good]);
     site.run(&format!("restore {good} --yes-restore lab")).exits(0);

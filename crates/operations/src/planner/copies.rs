@@ -71,6 +71,19 @@ pub(crate) fn list_command(inventory: &Inventory) -> String {
     command_line(&inventory.shell_path(), "backup list", "")
 }
 
+/// Returns a warning for a run that creates a cluster, if backups of destroyed data exist, or the search has failed.
+pub(super) fn describe_backups_beside_new_cluster(search: &BackupSearch, inventory: &Inventory) -> Option<String> {
+    let list = list_command(inventory);
+    let Some(best) = search.best.first() else {
+        let problem = search.problem.as_ref()?;
+        return Some(format!("a new cluster starts empty, and {problem}; try `{list}`"));
+    };
+    let restore = restore(best).line(&inventory.shell_path());
+    Some(format!(
+        "a new cluster starts empty, but backups exist, such as {best}; `{restore}` restores it, and `{list}` shows all"
+    ))
+}
+
 /// Before the undo of a restore whose cluster serves, names the way that keeps the writes since.
 pub(super) fn advise_put_back_before_undo(
     request: &Request,

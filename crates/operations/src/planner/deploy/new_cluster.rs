@@ -1,6 +1,6 @@
 //! Checks and announces a deploy to empty hosts. Empty hosts do not prove that the cluster does not exist: it may run on others.
 
-use crate::planner::copies::{ask_for_backup_search, list_command, restore};
+use crate::planner::copies::{ask_for_backup_search, describe_backups_beside_new_cluster, restore};
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
@@ -29,10 +29,8 @@ pub(crate) fn announce_new_cluster(
     let Some(founding_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) else { return Ok(()) };
     if !request.new_cluster {
         refuse_empty_twin(cluster, evidence)?;
-        if let Some(problem) = &ask_for_backup_search(cluster)?.problem {
-            let list = list_command(cluster.inventory);
-            founding_pass.warnings.push(format!("a new cluster starts empty, and {problem}; try `{list}`"));
-        }
+        let search = ask_for_backup_search(cluster)?;
+        founding_pass.warnings.extend(describe_backups_beside_new_cluster(search, cluster.inventory));
     }
     founding_pass.warnings.extend(warn_of_open_access(cluster));
 
