@@ -83,7 +83,7 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
 /// Whether the way from one spec to the other concerns the backup job or the firewall.
 #[must_use]
 pub fn reaches_beyond_files(from: &MemberSpec, to: &MemberSpec) -> bool {
-    const ONLY_FILES: [&str; 7] = ["version", "settings", "unit", "hardening", "paths", "certificates", "pki"];
+    const ONLY_FILES: [&str; 6] = ["version", "settings", "unit", "hardening", "paths", "pki"];
     from.changes_to(to).iter().any(|change| !ONLY_FILES.contains(&change.section()) && !change.is_about_users())
 }
 
