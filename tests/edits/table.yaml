@@ -310,7 +310,7 @@
           web: { absent: null, write: [/web/], gateway: true, password: { file: password } }
           pg-main: { absent: null, kind: patroni, scope: main, password: { command: cat password } }
           k8s: { absent: null, kind: kubernetes }
-      restarts: false
+      # The members restart, since Kubernetes ends their default compaction.
       says: ["add the user `apiserver-etcd-client` with all rights", "may read and write the keys below /service/main/"]
     - name: fewer-rights
       base: { clients: { shop: { write: [/shop/, /shared/] }, old: { read: [/] } } }

@@ -85,18 +85,14 @@ pub fn load_from_copy(sim: &Sim<'_>, workplace: &Workplace) -> Option<Rc<Pki>> {
     inventory.pki.dir = copy.path();
     let mut claims = BTreeMap::new();
     let mut holdings = BTreeMap::new();
+    let mut memory = PkiMemory::default();
     for host in &inventory.hosts {
         let Some(facts) = sim.hosts[place(&host.address)].last.borrow().clone() else { continue };
         claims.extend(NameClaim::of(host, &facts).map(|claim| (host.name.clone(), claim)));
+        memory.lists.extend(pki::Revocations::parse(facts.tls.revocation_list.clone()).map(|list| (None, list)));
         holdings.insert(host.name.clone(), describe_holding(host, &(sim.shared.show)(facts)));
     }
-    let inputs = PkiInputs {
-        inventory: inventory.into(),
-        purpose: Purpose::Plan,
-        memory: PkiMemory::default(),
-        claims,
-        holdings,
-    };
+    let inputs = PkiInputs { inventory: inventory.into(), purpose: Purpose::Plan, memory, claims, holdings };
     let pki = Rc::new(inputs.load(None).unwrap());
     copy.loaded.push((sim.scope.inventory.clone(), pki.clone()));
     Some(pki)
