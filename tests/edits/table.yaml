@@ -300,7 +300,7 @@
 
 - keys: [clients]
   treatment: applied
-  does: Users and rights change last. A lost right to read closes all client connections. Only `absent` removes a user, and a deleted entry is refused. `rollback` changes none.
+  does: Users and rights change last. A lost right to read closes all client connections. Only `absent` removes a user, and a deleted entry is refused. `rollback` changes none. A client of Kubernetes ends the default compaction, with restarts.
   edits:
     - name: new-clients
       # The inventory from before the edit is deployed again, and must not lack an entry then.
