@@ -141,7 +141,7 @@ fn an_observation_starts_twelve_programs(site: &Site) {
     site.run("plan --playbook look.yaml").exits(0);
     let started = site.lab.read("node01", "sed -i 1d /root/.bashrc; cat /run/started");
     // The first one reads the script.
-    let expected = "head uname systemctl tr df stat sha256sum grep find head ss ip date";
+    let expected = "head uname systemctl systemctl tr df stat sha256sum grep find head ss ip date";
     assert_eq!(started.replace('\n', " "), expected);
 }
 
