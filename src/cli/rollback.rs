@@ -5,7 +5,7 @@ use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::hosts::HostArguments;
 use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::operation::Operation;
-use crate::cli::operation::run_options::RunOptions;
+use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::operations::Intent;
@@ -35,6 +35,7 @@ impl Rollback {
             rolling: self.rolling,
             cuts_off_clients: self.cut_off_clients,
             provisioning: Some(self.provisioning),
+            confirmation: Confirmation::Restarts,
             on_success: Box::new(|summary| {
                 let reminder = "the inventory was not changed: the next `etcd-ha deploy` applies it again";
                 Ok((summary.outcome.run.changes > 0).then(|| reminder.to_owned()).into_iter().collect())

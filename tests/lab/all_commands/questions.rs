@@ -34,6 +34,9 @@ pub fn only_an_answer_after_the_plan_and_its_warnings_counts() {
 
     site.write_settings("heartbeat-interval: 150");
     site.run("deploy").exits(0);
+    let (code, screen) = Terminal::open(&site, "etcd-ha rollback -i lab.yaml").answer(&[(QUESTION, "n\n")]);
+    assert!(code == Some(130) && screen.contains("This undoes the deploy of"), "{screen}");
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("150"));
     site.write(&site.inventory(1..=3));
     let (code, screen) = Terminal::open(&site, "etcd-ha deploy -i lab.yaml").answer(&[(QUESTION, "y\n")]);
     let (before, after) = screen.split_once(QUESTION).unwrap();
