@@ -109,8 +109,10 @@ pub fn inventory_with(plain: &Value, parts: &[&Value], fill: impl Fn(&str, usize
         }
         merge(&mut inventory["hosts"][0], &filled(&part["first"], 0));
     }
-    // Only a cluster with authentication has the key `auth` from the start. In any other, `clients` needs `auth.enabled`.
-    if inventory.get("clients").is_some() && plain.get("auth").is_none() {
+    // Only a cluster with authentication has the key `auth` from the start. In any other, `clients` and a company's CA need
+    // `auth.enabled`.
+    let needs_choice = inventory.get("clients").is_some() || inventory["hosts"][0].get("certificates").is_some();
+    if needs_choice && plain.get("auth").is_none() {
         inventory["auth"]["enabled"] = false.into();
     }
     serde_json::to_string_pretty(&inventory).unwrap()

@@ -27,6 +27,7 @@ fn hand_out(site: &Site, names: &str, usages: &str) {
 
 fn write_inventory(site: &Site, hosts: usize) {
     let mut inventory = site.inventory(1..=hosts);
+    inventory.sections += "auth: { enabled: false }\n";
     for (name, address, more) in &mut inventory.hosts {
         *more = format!(
             "ssh: {{ address: {address} }}, certificates: {{ ca: /srv/root.pem, cert: /srv/member.pem, key: /srv/member-key.pem }}"

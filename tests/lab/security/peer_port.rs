@@ -237,14 +237,23 @@ pub fn certificates_of_a_company_close_the_peer_port_or_the_deploy_refuses() {
     site.run("deploy").exits(4).says(&["open the port for peers", "accept_open_peer_port: true"]);
     assert_eq!(site.pids(), [0; 3]);
     write("");
+    site.run("deploy").exits(4).says(&["opens all keys", "`enabled: false`"]);
+    assert_eq!(site.pids(), [0; 3]);
+    write("auth: { enabled: false }\n");
     site.run("deploy").exits(0).is_healthy(3);
     assert!(answers(&site, 1, 2380, &app));
+    write("");
+    site.run("deploy").exits(4).says(&["opens all keys"]);
 
     hand_out_certificates(&site, |_| "etcd-member".to_owned());
     write("auth: { enabled: true }\n");
     site.run("deploy --cut-off-clients").exits(0).is_healthy(3);
     assert_peer_ports_are_closed(&site, &[1, 2, 3], &app);
     site.run("deploy").exits(0).is_unchanged(3);
+    // Authentication that was turned on by hand counts, too.
+    write("");
+    site.run("plan").exits(0);
+    write("auth: { enabled: true }\n");
 
     hand_out_certificates(&site, node);
     let before = site.host_states(1..=3);

@@ -1,6 +1,6 @@
 //! Why a change would cut off clients or peers.
 
-use super::steps::Joint::{Also, Line};
+use super::steps::Joint::{Also, Line, OrElse};
 use super::steps::Refusal;
 use crate::cause::Cause;
 use common::error::ExitStatus;
@@ -85,6 +85,8 @@ pub enum ConnectionObstacle {
     WatchesStayOpen { hosts: Vec<String>, file: String },
     #[error("the rights in `clients` limit no client without authentication, and the inventory lacks `auth.enabled`")]
     RightsUnenforced { edit: AuthEdit },
+    #[error("without authentication, every client certificate of the CA in `certificates` opens all keys")]
+    WholeCaHasAccess { edit: AuthEdit },
     #[error("`clients` lacks entries that were deployed, and their users would keep all rights: {}", quote_users(.clients))]
     ClientsDropped { clients: Vec<DroppedClient>, further_edit: Option<AuthEdit> },
     /// `doubt` says why it is unknown whether authentication is on.
@@ -193,6 +195,9 @@ impl From<ConnectionObstacle> for Refusal {
                 ),
             ),
             ConnectionObstacle::RightsUnenforced { edit } => refusal.text(Also, edit.hint()).text(Also, MOVE_CLIENTS_FIRST),
+            ConnectionObstacle::WholeCaHasAccess { edit } => refusal
+                .text(Also, edit.hint())
+                .text(OrElse, "write `enabled: false` there if the CA serves only this cluster's clients"),
             ConnectionObstacle::ClientsDropped { clients, further_edit } => {
                 let mut refusal = refusal.text(Also, "put the entries back, or remove the users with these lines under `clients`:");
                 for client in clients {

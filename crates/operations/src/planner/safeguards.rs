@@ -6,7 +6,7 @@ mod additions;
 mod external;
 
 use self::additions::add_missing_safeguards;
-use self::external::{lift_peer_name, refuse_open_peer_port, refuse_peers_without_name};
+use self::external::{lift_peer_name, refuse_access_for_whole_ca, refuse_open_peer_port, refuse_peers_without_name};
 use super::deploy::peer_addresses::plan_checks_of;
 use super::evidence::{Evidence, Halt};
 use super::guards::credentials::{ask_for_pki_folder, find_obstacle_to_signing};
@@ -47,6 +47,7 @@ pub(super) fn plan_safeguards(
         if lift_peer_name(request, cluster, evidence, passes)? {
             return Ok(());
         }
+        refuse_access_for_whole_ca(cluster, evidence)?;
         refuse_open_peer_port(request, cluster, evidence)?;
         add_missing_safeguards(request, cluster, evidence, passes, remarks)?;
     }

@@ -164,6 +164,7 @@ fn connections() {
         ConnectionObstacle::ClientsUnchecked,
         ConnectionObstacle::PasswordOnMixedVersions { members: vec!["node02".into(), "node03".into()] },
         ConnectionObstacle::RightsUnenforced { edit: AuthEdit::AddSection },
+        ConnectionObstacle::WholeCaHasAccess { edit: AuthEdit::AddSection },
         ConnectionObstacle::ClientsDropped {
             clients: vec![model::users::DroppedClient { name: "k8s".into(), user: "apiserver".into() }],
             further_edit: Some(AuthEdit::AddKey),

@@ -1,4 +1,4 @@
-//! The peer port of members whose certificates etcd-ha does not issue, and whose names it therefore cannot choose.
+//! The ports of members whose certificates etcd-ha does not issue, and whose names it therefore cannot choose.
 
 use super::{find_fixed_peer_name, put_before_deploy};
 use crate::planner::certificates::build_inventory_as_deployed;
@@ -6,12 +6,12 @@ use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::pass::{Pass, Step};
 use crate::playbook::Playbook;
 use crate::request::{Request, TakeOver};
-use diagnosis::refusal::CertificateObstacle;
+use diagnosis::refusal::{AuthEdit, CertificateObstacle, ConnectionObstacle};
 use model::cluster::Cluster;
 use model::cluster::safeguards::{choose_safeguards, find_required_peer_name, read_external_peer_name};
 use model::desired::safeguards::PEER_NAME_OPTIONS;
 use model::host::{HostFacts, HostLayout};
-use model::inventory::{Host, PeerScheme, SafeguardGoal, Safeguards};
+use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme, SafeguardGoal, Safeguards};
 use std::sync::Arc;
 
 /// Refuses a deploy after which a client could use the peer port to get around etcd's authentication.
@@ -30,13 +30,46 @@ pub(super) fn refuse_open_peer_port(request: &Request, cluster: &Cluster<'_>, ev
     if !has_open_port || choose_safeguards(cluster).peer_name.is_some() {
         return Ok(());
     }
-    let has_authentication = match inventory.users.auth_enabled {
-        Some(is_enabled) => is_enabled,
-        None => {
-            or_ask(evidence.users.as_ref(), || Need::Users)?.as_ref().is_some_and(|users| users.table.is_auth_enabled)
-        }
-    };
-    if has_authentication { Err(refused(CertificateObstacle::OpenPeerPort)) } else { Ok(()) }
+    if will_have_authentication(inventory, evidence)? {
+        Err(refused(CertificateObstacle::OpenPeerPort))
+    } else {
+        Ok(())
+    }
+}
+
+/// Refuses a deploy after which each client certificate of a company's CA opens all keys, unless the inventory says so. An adopted
+/// cluster keeps the clients that it has had.
+pub(super) fn refuse_access_for_whole_ca(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    let inventory = cluster.inventory;
+    if inventory.users.auth_enabled.is_some() || inventory.adopted().is_some() {
+        return Ok(());
+    }
+    if !cluster.observed().any(|(host, facts)| admits_all_clients_of_ca(host, facts)) {
+        return Ok(());
+    }
+    // A cluster that is down cannot tell whether authentication is on, and this deploy may be its cure.
+    let has_data = cluster.observed().any(|(_, facts)| facts.has_wal());
+    let are_users_unknown = or_ask(evidence.users.as_ref(), || Need::Users)?.is_none();
+    if (has_data && are_users_unknown) || will_have_authentication(inventory, evidence)? {
+        return Ok(());
+    }
+    Err(refused(ConnectionObstacle::WholeCaHasAccess { edit: AuthEdit::of(inventory) }))
+}
+
+/// Whether a certificate of the CA in `hosts.certificates` is all that the member asks of a client.
+fn admits_all_clients_of_ca(host: &Host, facts: &HostFacts) -> bool {
+    // A host without its files has an error of its own.
+    let has_company_ca = host.tls.files.is_some() && facts.tls.sources.contains_key("ca.pem");
+    let asks_for_certificate = !host.tls.serves_http() && host.tls.client_certificates != ClientCertificates::Ignore;
+    has_company_ca && asks_for_certificate && !host.settings.contains_key("client-cert-allowed-hostname")
+}
+
+fn will_have_authentication(inventory: &Inventory, evidence: &Evidence) -> Result<bool, Halt> {
+    if let Some(is_enabled) = inventory.users.auth_enabled {
+        return Ok(is_enabled);
+    }
+    let survey = or_ask(evidence.users.as_ref(), || Need::Users)?;
+    Ok(survey.as_ref().is_some_and(|users| users.table.is_auth_enabled))
 }
 
 /// Whether the member trusts the clients' CA at its peer port, and has no setting that limits the names there.
