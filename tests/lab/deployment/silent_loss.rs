@@ -2,7 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::peer_port::{answers, files_of_client};
-use crate::site::{Site, shell};
+use crate::site::{Ran, Site, shell};
 use crate::terminal::Terminal;
 use crate::waiting::eventually;
 use std::time::Duration;
@@ -29,6 +29,24 @@ fn delay_start(site: &Site, command: &str) {
         printf '[Service]\\nExecStartPre={command}\\n' >etcd.service.d/slow.conf; systemctl daemon-reload"
     );
     site.lab.read("node03", &script);
+}
+
+/// Gives node03 the data of the others, whose log has left its own behind.
+fn rebuild_third_member(site: &Site) {
+    delay_start(site, "/bin/true");
+    site.lab.read(
+        "node03",
+        "systemctl stop --no-block etcd; pkill -KILL -x etcd; systemctl stop etcd; rm -r /var/lib/etcd/member",
+    );
+    site.run("replace node03 --yes").exits(0);
+}
+
+/// The first printed use of this subcommand for some of the hosts, without the program's name.
+fn printed_command(ran: &Ran, subcommand: &str) -> String {
+    let report = ran.report();
+    let mut commands = report.split(['`', '\n']).filter_map(|part| Some(part.split_once("etcd-ha ")?.1));
+    let found = commands.find(|command| command.starts_with(subcommand) && command.contains("--limit"));
+    found.unwrap_or_else(|| panic!("no `{subcommand} --limit` in {report}")).to_owned()
 }
 
 pub fn older_logs_do_not_outvote_the_newest() {
@@ -58,13 +76,29 @@ pub fn older_logs_do_not_outvote_the_newest() {
     eventually("there is a quorum", Duration::from_secs(60), || site.run("start").code == Some(0));
     assert_eq!(members.etcdctl(2, "get hanging --print-value-only"), "acknowledged");
 
+    // The commands that are offered instead end the outage.
+    set_two_disks_back(&site, "given-up");
+    delay_start(&site, "/bin/true");
+    site.lab.read("node03", "systemctl start --no-block etcd; until pkill -STOP -x etcd; do sleep 0.1; done");
+    assert_ne!(site.run("start --health-timeout 5").code, Some(0));
+    site.run_printed_line(&printed_command(&site.run("start").exits(4), "start")).exits(0);
+    members.etcdctl(1, "put key served");
+    rebuild_third_member(&site);
+
+    set_two_disks_back(&site, "without-files");
+    delay_start(&site, "/bin/false");
+    site.lab.read("node01", "rm /etc/systemd/system/etcd.service; systemctl daemon-reload");
+    let repair = site.run("repair --health-timeout 10").exits(3);
+    site.run_printed_line(&printed_command(&repair, "deploy")).exits(0);
+    members.etcdctl(1, "put key served");
+    rebuild_third_member(&site);
+
     set_two_disks_back(&site, "lost");
     delay_start(&site, "/bin/false");
     let ran = site.run("start --health-timeout 10");
     assert_ne!(ran.code, Some(0));
     assert_eq!([site.pid(1), site.pid(2)].iter().filter(|pid| **pid != 0).count(), 1);
-    let line = ran.line_with("`etcd-ha start");
-    let command = line.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();
+    let command = &printed_command(&ran, "start");
     site.run("repair --health-timeout 10").exits(3).says(&[command]);
     site.run_printed_line(command).exits(0).says(&["node03 has the newest log"]);
     members.etcdctl(1, "put key served");
