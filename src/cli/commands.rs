@@ -138,6 +138,7 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         bar: etcd_ha::report::Bar::default(),
         progress_lines: etcd_ha::report::ProgressLines::default(),
         secrets: std::sync::Mutex::default(),
+        is_clock_checked: false.into(),
     };
     if context.is_json() && WITHOUT_JSON.contains(&words.as_str()) {
         output.warn(&format!("`-o json` has no effect on `{words}`"));

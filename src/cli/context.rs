@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
@@ -28,6 +29,8 @@ pub(super) struct Context {
     pub old_name: bool,
     /// The secrets that were read, by the flag that names a descriptor. A command may run several playbooks.
     pub secrets: Mutex<BTreeMap<&'static str, Zeroizing<String>>>,
+    /// Whether this command has compared this machine's clock with the hosts' clocks.
+    pub is_clock_checked: AtomicBool,
 }
 
 impl Context {

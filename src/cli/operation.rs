@@ -132,8 +132,8 @@ impl Operation {
             by: Some(user.clone()),
         });
         // A run names them only when it installs the release.
-        let defects = upgrade.filter(|_| options.rolling.dry_run && options.command != "deploy");
-        let defects = defects.and_then(|_| version::short_warning(&inventory.version));
+        let previews_upgrade = upgrade.is_some() && options.rolling.dry_run && options.command != "deploy";
+        let defects = if previews_upgrade { version::short_warning(&inventory.version) } else { None };
         let advice = if upgrade.is_some() { &inventory.advice[..] } else { &[] };
         for message in inventory.warnings.iter().chain(advice).cloned().chain(defects) {
             reporter.emit(Event::Warning { host: None, message });

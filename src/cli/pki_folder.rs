@@ -6,10 +6,10 @@ use crate::cli::flags::login::LoginPassword;
 use crate::cli::flags::target::Target;
 use crate::cli::query::{Patience, Query};
 use common::error::Error;
-use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::query::Hosts;
 use pki::PkiError;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The time limit for connecting to a host, in commands that also work without the hosts.
@@ -24,10 +24,17 @@ pub(super) fn require_unfrozen(context: &Context, inventory: &Inventory, change:
 }
 
 /// Refuses to sign if the clocks of the hosts that answer contradict this machine's.
-pub(super) fn require_right_clock(context: &Context, inventory: &Inventory) -> Result<(), TaskError> {
-    let compared =
-        briefly(context, query(&Target::default()), inventory, async |hosts| hosts.require_right_clock().await);
-    compared.unwrap_or(Ok(()))
+pub(super) fn require_right_clock(context: &Context, inventory: &Inventory) -> Result<(), Error> {
+    if context.is_clock_checked.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    let compare = async |hosts: Hosts, _| {
+        hosts.ask_about_new_keys().await;
+        hosts.require_right_clock().await
+    };
+    query(&Target::default()).ask(context, inventory.clone(), Patience::of(CONNECT), compare)??;
+    context.is_clock_checked.store(true, Ordering::Relaxed);
+    Ok(())
 }
 
 /// Writes an admin certificate into a PKI folder that has none, for a command that hands its files to another program.
@@ -39,7 +46,7 @@ pub(super) fn issue_missing_admin(context: &Context, inventory: &Inventory) -> R
         return Ok(());
     }
     if let Err(error) = require_right_clock(context, inventory) {
-        context.output.warn(&format!("no admin certificate is issued: {error}"));
+        context.output.warn(&format!("no admin certificate is issued: {}", error.line()));
         return Ok(());
     }
     match pki::update_folder(settings, &pki::Revocations::default(), None, time::OffsetDateTime::now_utc()) {

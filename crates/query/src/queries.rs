@@ -110,12 +110,8 @@ impl Hosts {
     /// All of them contradict it.
     pub async fn require_right_clock(&self) -> Result<(), TaskError> {
         self.observe_briefly().await;
-        // A PKI folder that cannot be read is reported by the command itself.
-        let Ok(cluster) = self.fleet.read_cached_and_local_state(Needs::default()).await else { return Ok(()) };
-        match diagnosis::clock::find_wrong_clock(&cluster) {
-            Some(obstacle) => Err(TaskError::refused(obstacle)),
-            None => Ok(()),
-        }
+        let facts_by_host = self.fleet.facts_cache.current_facts_by_host();
+        diagnosis::clock::require_right_clock(facts_by_host.values().map(AsRef::as_ref)).map_err(TaskError::Refused)
     }
 
     async fn observe_briefly(&self) {

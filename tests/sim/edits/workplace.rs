@@ -72,8 +72,8 @@ impl Workplace {
 
     pub fn backup_job(&self, inventory: &Inventory) -> Option<&'static BackupJob> {
         inventory.backup.schedule.as_ref()?;
-        let user =
-            inventory.auth.as_ref().map(|(user, _)| user).filter(|_| model::users::gives_job_its_password(inventory));
+        let has_password = model::users::gives_job_its_password(inventory);
+        let user = if has_password { inventory.auth.as_ref().map(|(user, _)| user) } else { None };
         let load = || -> &'static BackupJob {
             let job = hosts::fleet::load_backup_job(&inventory.backup).expect("the folder has the credentials");
             let login = user.map(|user| Login { user: user.clone(), password: "of-the-simulation".to_owned().into() });

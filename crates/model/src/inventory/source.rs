@@ -47,7 +47,7 @@ impl Inventory {
         self.source.is_version_implied
     }
 
-    /// The same inventory with another choice of the version, if the user has left that to etcd-ha.
+    /// Chooses another version, if the user has left that to etcd-ha.
     ///
     /// # Errors
     /// Its settings do not fit that version.

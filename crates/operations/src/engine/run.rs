@@ -148,11 +148,11 @@ impl<W: World> Engine<'_, W> {
             }
             let hosts: Vec<&Host> = hosts.iter().copied().filter(|host| Some(&host.name) != gone.as_ref()).collect();
             steps.play(play, &hosts, &mut run).await;
-            if let Some((name, advice)) = &self.playbook.advice_after_failure
-                && *name == play.name
+            if let Some(advice) = &self.playbook.advice_after_failure
+                && advice.play_name == play.name
                 && !run.failures.is_empty()
             {
-                (self.report)(Event::Warning { host: None, message: advice.clone() });
+                (self.report)(Event::Warning { host: None, message: advice.text.clone() });
             }
             if !run.failures.is_empty() || steps.stopped() {
                 run.stopped_in = Some(play.name.clone());

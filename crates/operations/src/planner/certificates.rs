@@ -26,7 +26,7 @@ use crate::playbook::Playbook;
 use crate::request::{CertificateAction, Request};
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit};
 use diagnosis::cause::Obstacle;
-use diagnosis::clock::find_wrong_clock;
+use diagnosis::clock::require_right_clock;
 use diagnosis::refusal::{CertificateObstacle, ChangeObstacle};
 use diagnosis::rules::is_renewable;
 use model::cluster::Cluster;
@@ -40,9 +40,7 @@ fn require_valid_new_ca(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<()
     if cluster.local.rotation.is_none_or(|stage| stage == Stage::Abort) {
         return Ok(());
     }
-    if let Some(obstacle) = find_wrong_clock(cluster) {
-        return Err(refused(obstacle));
-    }
+    require_right_clock(cluster.observed().map(|(_, facts)| facts)).map_err(hosts::fleet::TaskError::Refused)?;
     match ask_for_pki_folder(cluster, evidence)?.new_ca_valid_from {
         Some(start) if start > cluster.local.begun => {
             Err(refused(ChangeObstacle::NewCaNotValidYet { start: pki::format_time(start) }))

@@ -6,7 +6,7 @@
 use super::evidence::{Evidence, Halt, refused};
 use super::next_pass::Remark;
 use super::pass::Pass;
-use crate::playbook::{Play, Tasks};
+use crate::playbook::{AdviceAfterFailure, Play, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::HostTaskKind;
 use diagnosis::command::Command;
@@ -152,6 +152,6 @@ fn split_starting_play(pass: &mut Pass, first_hosts: Vec<String>, later_hosts: V
     let Some(position) = plays.iter().position(starts_members) else { return };
     let first_play = Play { name: "Start a quorum with the newest log".to_owned(), ..plays[position].clone() };
     plays[position] = plays[position].clone().on_hosts(later_hosts);
-    pass.playbook.advice_after_failure = Some((first_play.name.clone(), advice));
+    pass.playbook.advice_after_failure = Some(AdviceAfterFailure { play_name: first_play.name.clone(), text: advice });
     plays.insert(position, first_play.on_hosts(first_hosts));
 }

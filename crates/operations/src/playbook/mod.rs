@@ -7,4 +7,4 @@ mod old_plays;
 
 pub use ::model::yaml::DocumentError;
 pub use embedded::{embedded, names};
-pub use model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};
+pub use model::{AdviceAfterFailure, Hooks, LEADER, NamedTask, Play, Playbook, Tasks};

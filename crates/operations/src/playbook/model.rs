@@ -10,8 +10,14 @@ pub struct Playbook {
     /// Whether too many members stay down for a quorum, even if the playbook succeeds. No member can become healthy then, so the
     /// engine does not wait for that. Only a repair sets it.
     pub expects_no_quorum: bool,
-    /// The name of a play, and what the user is told if that play fails.
-    pub advice_after_failure: Option<(String, String)>,
+    pub advice_after_failure: Option<AdviceAfterFailure>,
+}
+
+/// What the user is told if one play fails.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdviceAfterFailure {
+    pub play_name: String,
+    pub text: String,
 }
 
 impl Playbook {
@@ -186,7 +192,7 @@ impl Play {
         tasks.iter().any(|named| is_wanted(&named.task))
     }
 
-    /// The same play for only these hosts.
+    /// Limits the play to these hosts.
     pub(crate) fn on_hosts(mut self, names: Vec<String>) -> Self {
         if let Tasks::Hosts { hosts, .. } = &mut self.tasks {
             *hosts = Some(names);

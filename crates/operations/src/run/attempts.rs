@@ -22,15 +22,19 @@ pub enum Subject<'a> {
     Path(&'a Path),
 }
 
+/// A file name that stands for this path, however the user has spelled it.
+pub(super) fn digest_of_path(path: &Path) -> io::Result<String> {
+    Ok(sha256(path.canonicalize()?.as_os_str().as_encoded_bytes()))
+}
+
 impl Subject<'_> {
     fn folder_of_records(self) -> io::Result<PathBuf> {
         let state = state_folder(|name| std::env::var_os(name)).ok_or(io::ErrorKind::NotFound)?;
         match self {
             Self::Cluster(name) => Ok(cluster_folder(&state, name).join("attempts")),
             Self::Path(path) => {
-                let digest = sha256(path.canonicalize()?.as_os_str().as_encoded_bytes());
                 // No folder of a cluster begins with a dot.
-                Ok(state.join("etcd-ha/.attempts").join(digest))
+                Ok(state.join("etcd-ha/.attempts").join(digest_of_path(path)?))
             }
         }
     }

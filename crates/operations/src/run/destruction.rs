@@ -2,11 +2,11 @@
 //!
 //! The hosts' logs tell that to every controller. A file on this machine tells it for other hosts, too.
 
+use super::attempts::digest_of_path;
 use crate::request::{Intent, Request};
-use common::error::{ExitStatus, line};
-use futures::future::join_all;
-use hosts::fleet::{Fleet, Note, read_past_runs};
-use model::desired::sha256;
+use common::error::ExitStatus;
+use futures::future::try_join_all;
+use hosts::fleet::{Fleet, Note, TaskError, read_past_runs};
 use model::inventory::Inventory;
 use report::{cluster_folder, state_folder};
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ pub struct MarkError {
 /// has the real cluster's name. `None` without a state folder.
 fn find_path_of_mark(inventory: &Inventory) -> Option<PathBuf> {
     let state = state_folder(|name| std::env::var_os(name))?;
-    let digest = sha256(inventory.path.canonicalize().ok()?.as_os_str().as_encoded_bytes());
+    let digest = digest_of_path(&inventory.path).ok()?;
     Some(cluster_folder(&state, &inventory.cluster).join(format!("destroyed-{digest}")))
 }
 
@@ -46,20 +46,20 @@ pub fn record_result(request: &Request) -> Result<(), MarkError> {
 }
 
 /// Returns when the cluster was destroyed, unless a run has created it again since.
-pub(crate) async fn find_last_destruction(fleet: &Fleet) -> Option<OffsetDateTime> {
+pub(crate) async fn find_last_destruction(fleet: &Fleet) -> Result<Option<OffsetDateTime>, TaskError> {
     let cluster = &fleet.inventory.cluster;
     let hosts = &fleet.inventory.hosts;
-    let logs = join_all(hosts.iter().map(|host| read_past_runs(&fleet.connections, cluster, host))).await;
-    let mut runs = Vec::new();
-    for (host, log) in hosts.iter().zip(logs) {
-        match log {
-            Ok(notes) => runs.extend(notes),
-            Err(error) => fleet.warn(&host.name, format!("its log of runs cannot be read: {}", line(&error))),
-        }
+    let logs = try_join_all(hosts.iter().map(|host| read_past_runs(&fleet.connections, cluster, host))).await?;
+    Ok(find_lasting_destruction(&logs.concat(), read_time_of_mark(&fleet.inventory)?))
+}
+
+fn read_time_of_mark(inventory: &Inventory) -> Result<Option<OffsetDateTime>, TaskError> {
+    let Some(path) = find_path_of_mark(inventory) else { return Ok(None) };
+    match path.metadata().and_then(|mark| mark.modified()) {
+        Ok(time) => Ok(Some(time.into())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(TaskError::Local { path: path.display().to_string(), source }),
     }
-    let mark = find_path_of_mark(&fleet.inventory).and_then(|path| path.metadata().ok());
-    let marked_at = mark.and_then(|mark| mark.modified().ok()).map(OffsetDateTime::from);
-    find_lasting_destruction(&runs, marked_at)
 }
 
 fn find_lasting_destruction(runs: &[Note], marked_at: Option<OffsetDateTime>) -> Option<OffsetDateTime> {

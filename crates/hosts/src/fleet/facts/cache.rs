@@ -299,7 +299,7 @@ impl FactsCache {
     }
 
     /// Returns the current facts by host name, without waiting. Leaves out hosts that have none, or are being observed.
-    pub(crate) fn current_facts_by_host(&self) -> BTreeMap<&str, Arc<HostFacts>> {
+    pub fn current_facts_by_host(&self) -> BTreeMap<&str, Arc<HostFacts>> {
         let mut facts_by_host = BTreeMap::new();
         for (host_name, entry) in &self.entries {
             if let Ok(current) = entry.current.try_lock()

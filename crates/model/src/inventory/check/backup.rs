@@ -72,8 +72,10 @@ impl Checker<'_> {
         });
         let schedule = if is_default_job {
             Some(DEFAULT_SCHEDULE.to_owned())
+        } else if has_own_schedule {
+            written.schedule.value()
         } else {
-            written.schedule.value().filter(|_| has_own_schedule)
+            None
         };
         let targets = written.targets.value().into_iter().flatten().filter_map(|target| target.at);
         let targets: Vec<_> = targets.filter_map(|target| self.target(target, defaults, has_own_schedule)).collect();

@@ -56,12 +56,23 @@ pub(crate) fn protect_clients_of_leaving_members(
         }
         remarks.push(Remark::Warning(obstacle.to_string()));
     }
-    if serving_hosts.is_empty() {
+    let keeps_old_endpoint = staying_hosts.iter().any(|host| is_in_member_list(health, host));
+    protect_connected_clients(request, evidence, &serving_hosts, keeps_old_endpoint, remarks)
+}
+
+/// Warns of clients that are connected only to one of the `leaving_hosts`. Refuses if all remaining members are new.
+fn protect_connected_clients(
+    request: &Request,
+    evidence: &Evidence,
+    leaving_hosts: &[Host],
+    keeps_old_endpoint: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if leaving_hosts.is_empty() {
         return Ok(());
     }
-    let connections_by_host = evidence.ask_for_client_connections(&serving_hosts)?;
-    let keeps_old_endpoint = staying_hosts.iter().any(|host| is_in_member_list(health, host));
-    for (member, addresses) in list_clients_with_one_member(connections_by_host, &serving_hosts) {
+    let connections_by_host = evidence.ask_for_client_connections(leaving_hosts)?;
+    for (member, addresses) in list_clients_with_one_member(connections_by_host, leaving_hosts) {
         let obstacle = ConnectionObstacle::ConnectedToLeavingMember { addresses, member };
         // A client may know other members than the one that it uses, as Patroni does. But it cannot know a new one.
         if !keeps_old_endpoint && !request.cuts_off_clients {

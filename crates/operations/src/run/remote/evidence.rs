@@ -111,7 +111,7 @@ impl Remote<'_> {
                 evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
             }
             Need::Destruction => {
-                evidence.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await)
+                evidence.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await?)
             }
             Need::Firewalls => {
                 evidence.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)

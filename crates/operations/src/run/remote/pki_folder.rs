@@ -1,6 +1,6 @@
 //! Brings this machine's copy of the PKI folder up to date after a run. Copies differ, so that is no part of a plan.
 
-use diagnosis::clock::find_wrong_clock;
+use diagnosis::clock::require_right_clock;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::Needs;
 use time::OffsetDateTime;
@@ -21,9 +21,8 @@ pub(super) async fn update_pki_folder(fleet: &Fleet) -> Result<Vec<String>, Task
     if !needs_upkeep || works_without_folder {
         return Ok(done);
     }
-    if let Some(obstacle) = find_wrong_clock(&fleet.read_cached_and_local_state(Needs::default()).await?) {
-        return Err(TaskError::refused(obstacle));
-    }
+    let cluster = fleet.read_cached_and_local_state(Needs::default()).await?;
+    require_right_clock(cluster.observed().map(|(_, facts)| facts)).map_err(TaskError::Refused)?;
     fleet.controller.update_pki_folder().await?;
     for change in pki.changes().iter().filter(|change| change.is_upkeep()) {
         done.push(format!("in the PKI folder: {change}"));

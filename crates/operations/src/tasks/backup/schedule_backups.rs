@@ -190,7 +190,14 @@ fn is_default_job_undeployed(node: &HostNode<'_>, occasion: &Occasion) -> bool {
     }
     let has_default_job =
         |state: &SpecState| state.deployed.spec.shared.backup.job.as_ref().is_some_and(|job| job.is_default);
-    node.cluster.observed().any(|(_, facts)| facts.has_wal() && !facts.spec_state().is_some_and(has_default_job))
+    let members: Vec<_> = node.cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal()).collect();
+    let specs: Vec<&SpecState> = members.iter().filter_map(|facts| facts.spec_state()).collect();
+    if specs.is_empty() {
+        return !members.is_empty();
+    }
+    // A rebuilt host may have no spec, which says nothing about the cluster's job.
+    let has_adopted_member = members.iter().any(|facts| facts.installation().is_foreign());
+    has_adopted_member || !specs.into_iter().all(has_default_job)
 }
 
 /// Whether the probe found that etcd's authentication keeps the job out.

@@ -51,7 +51,8 @@ impl ControllerTask for Certificates {
             require_unfrozen(cluster, &changes.join("; "))?;
         }
         if !changes.is_empty() {
-            require_right_clock(cluster)?;
+            diagnosis::clock::require_right_clock(cluster.observed().map(|(_, facts)| facts))
+                .map_err(TaskError::Refused)?;
         }
         Ok(Decision::all(Change::Harmless, changes.iter().map(Summary::new).collect()))
     }
@@ -67,14 +68,6 @@ impl ControllerTask for Certificates {
         fleet.controller.keep_issued(pki).await?;
         fleet.forget_certificates().await;
         Ok(())
-    }
-}
-
-/// Refuses to sign anything while this machine's clock is wrong.
-pub(crate) fn require_right_clock(cluster: &Cluster<'_>) -> Result<(), TaskError> {
-    match diagnosis::clock::find_wrong_clock(cluster) {
-        Some(obstacle) => Err(TaskError::refused(obstacle)),
-        None => Ok(()),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `change_pki`: makes the change of the PKI folder that a command of `certs` asks for. Later tasks bring it to the hosts.
 
-use super::certificates::{require_right_clock, require_unfrozen};
+use super::certificates::require_unfrozen;
 use crate::files::is_client_of_etcd_ha;
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
@@ -153,7 +153,8 @@ impl ControllerTask for ChangePki {
         // That list can go to the hosts alone.
         if !matches!(self, Self::RevokeMembers(_)) {
             require_unfrozen(cluster, &self.summary())?;
-            require_right_clock(cluster)?;
+            diagnosis::clock::require_right_clock(cluster.observed().map(|(_, facts)| facts))
+                .map_err(TaskError::Refused)?;
         }
         if let Self::Revoke(_) = self
             && cluster.observed().any(|(_, facts)| facts.has_wal() && !reads_revocation_list(facts))
