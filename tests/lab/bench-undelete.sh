@@ -24,7 +24,7 @@ undelete_beside_writer() {
   : >"$WORK/failures"
   repeat count_write
   sleep 1
-  took own_peak undelete /config/ >/dev/null
+  took own_peak undelete /config/ --yes >/dev/null
   stop_repeating
   cat "$WORK/out"
   echo "a writer: $(wc -l <"$WORK/writes") writes, $(wc -l <"$WORK/failures") failed, longest gap $(longest_gap) s;" \
@@ -41,7 +41,7 @@ undelete() {
   cluster_with_log
   write_config
   for _ in $(seq "$1"); do
-    compacted_accident; ours+=("$(took ha undelete /config/)")
+    compacted_accident; ours+=("$(took ha undelete /config/ --yes)")
     compacted_accident; theirs+=("$(took three_commands)")
   done
   row "undelete, compacted" "${ours[@]}" -- "${theirs[@]}"
@@ -62,7 +62,7 @@ recent() {
   objects "${BENCH_KEYS:-1000000}"
   echo "$(($(status_field DBSize) / 1000000)) MB"
   for _ in $(seq "$1"); do
-    accident; ours+=("$(took ha undelete /config/)")
+    accident; ours+=("$(took ha undelete /config/ --yes)")
     if grep snapshot "$WORK/out"; then exit 1; fi
     accident; theirs+=("$(took by_etcdctl)")
   done

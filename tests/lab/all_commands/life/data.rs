@@ -41,7 +41,7 @@ pub fn undelete(life: &Life) {
         if key == "/compacted/key" {
             compact(&life.members());
         }
-        life.run(&format!("undelete {key}")).says(&["by the user `node01`"]);
+        life.run(&format!("undelete {key} --yes")).says(&["by the user `node01`"]);
         assert_eq!(life.value(key), "needed");
     }
 }

@@ -77,7 +77,7 @@ impl App {
 fn a_loop_over_top_folders(site: &Site, app: &mut App) {
     app.lose_three_folders("/tenant-", 0);
     site.run("undelete --prefix= --dry-run").exits(0).says(&["15 of 15 keys would be back"]);
-    site.run("undelete /tenant-").exits(0).says(&["15 of 15 keys are back"]).never_says(&["still absent"]);
+    site.run("undelete /tenant- --yes").exits(0).says(&["15 of 15 keys are back"]).never_says(&["still absent"]);
     assert_eq!(app.values("/tenant-"), ["old"; 15]);
     site.run("undelete").exits(0).never_says(&["undelete --revision"]);
 }
@@ -88,7 +88,7 @@ fn a_loop_with_pauses(site: &Site, app: &mut App) {
     let dry = site.run("undelete /paused/ --dry-run -o json").exits(0);
     let summary: Value = serde_json::from_str(dry.stdout.lines().last().unwrap()).unwrap();
     assert_eq!(summary["still_absent"][0]["keys"], 10, "{summary}");
-    site.run("undelete /paused/").exits(0).says(&["still absent: 10 keys of 2 other deletions"]);
+    site.run("undelete /paused/ --yes").exits(0).says(&["still absent: 10 keys of 2 other deletions"]);
 
     let second = &summary["still_absent"][0]["deletions"][0]["last_revision"];
     let ran = site.run(&format!("undelete /paused/ --revision {second}")).exits(0);
@@ -107,8 +107,8 @@ fn jobs_and_an_expiry_after_the_accident(site: &Site, app: &mut App) {
         app.delete_prefix("/svc/jobs/");
     }
     app.end_lease(lease);
-    site.run("undelete /svc/live/").exits(1).says(&["still absent: 30 keys whose lease has ended"]);
-    let ran = site.run("undelete /svc/").exits(0).says(&["25 keys of routine", "30 keys whose lease has ended"]);
+    site.run("undelete /svc/live/ --yes").exits(1).says(&["still absent: 30 keys whose lease has ended"]);
+    let ran = site.run("undelete /svc/ --yes").exits(0).says(&["25 keys of routine", "30 keys whose lease has ended"]);
     for (category, keys) in [("ordinary", 15), ("expired", 15 + 30), ("routine", 15 + 30 + 25)] {
         follow_advice(site, &ran, category).exits(0);
         assert_eq!(app.values("/svc/").len(), keys, "{category}");
@@ -139,7 +139,7 @@ fn new_values_and_an_ended_lease(site: &Site, app: &mut App) {
     app.put("/db/leader", "second", living);
     site.run("undelete /db/ --overwrite").exits(2).says(&["--yes"]);
     site.run("undelete --prefix= --overwrite --yes").exits(2).says(&["the prefix is empty"]);
-    let ran = site.run("undelete /db/").exits(1).says(&["for a new value:\n  /db/config\n", "0 of 3 keys"]);
+    let ran = site.run("undelete /db/ --yes").exits(1).says(&["for a new value:\n  /db/config\n", "0 of 3 keys"]);
     follow_advice(site, &ran, "--show-values").exits(0).says(&["/db/config\ntuned\\x1b\n/db/leader\nfirst\n"]);
     assert_eq!(app.values("/db/"), ["default", "second"]);
     // The new leader's lock stays.
@@ -189,7 +189,7 @@ fn a_compaction_within_a_pause(site: &Site, app: &mut App) {
     app.compact();
     app.fill("/other/", 110, 0);
     app.lose_three_folders("/split/late-", 0);
-    let ran = site.run("undelete /split/").exits(0).says(&["only between revisions"]);
+    let ran = site.run("undelete /split/ --yes").exits(0).says(&["only between revisions"]);
     let timeline = follow_advice(site, &ran, "timeline").exits(0);
     let oldest = timeline.stdout.lines().find_map(|line| line.strip_prefix("  etcd-ha ")).unwrap();
     site.run_printed_line(oldest).exits(0).never_says(&["still absent"]);
@@ -205,7 +205,7 @@ fn values_that_are_too_large(site: &Site, app: &mut App) {
     site.run("backup").exits(0);
     app.delete_prefix("/c/");
     site.run("undelete /c/ --dry-run").exits(0).says(&["1 value may be too large"]);
-    site.run("undelete /c/").exits(1).says(&["etcd rejects `/c/big`", "3 of 4 keys are back"]);
+    site.run("undelete /c/ --yes").exits(1).says(&["etcd rejects `/c/big`", "3 of 4 keys are back"]);
     assert_eq!(app.values("/c/").len(), 3);
 
     // The member gets a lower limit than the inventory has, so it rejects a transaction with several keys.

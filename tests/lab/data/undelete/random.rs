@@ -173,7 +173,7 @@ fn undo_a_loop_by_the_printed_commands(site: &Site, runtime: &Runtime, mut histo
     let compacts = history.chance.random_bool(0.25);
     runtime.block_on(history.background(compacts));
 
-    let mut ran = site.run(&format!("undelete {}", history.prefix)).exits(0);
+    let mut ran = site.run(&format!("undelete {} --yes", history.prefix)).exits(0);
     let absent = history.ledger.len() - runtime.block_on(history.in_cluster()).len();
     if absent > 0 {
         ran = ran.says(&[&format!("still absent: {absent} key")]);
@@ -199,7 +199,7 @@ pub fn the_keys_equal_a_ledger_after_a_random_history() {
         let (chance, prefix) = (StdRng::seed_from_u64(seed), format!("/app-{seed}/"));
         let mut history = History { client: client.clone(), chance, prefix, ledger: Ledger::new() };
         let is_whole = runtime.block_on(history.play());
-        let ran = site.run(&format!("undelete {}", history.prefix));
+        let ran = site.run(&format!("undelete {} --yes", history.prefix));
         let keys = runtime.block_on(history.in_cluster());
         let wrong: Vec<_> =
             keys.keys().chain(history.ledger.keys()).filter(|key| keys.get(*key) != history.ledger.get(*key)).collect();

@@ -37,7 +37,7 @@ pub fn a_namespace_and_a_definition_come_back_and_stay() {
             if is_compacted {
                 compact(&Members::of(&site, 1));
             }
-            let ran = site.run(&format!("undelete {keys}")).exits(0).says(&[event, "keys are back"]);
+            let ran = site.run(&format!("undelete {keys} --yes")).exits(0).says(&[event, "keys are back"]);
             assert_eq!(ran.contains("replaying"), is_compacted, "{}", ran.report());
         };
         kubernetes.call(&format!("{DEFINITIONS}/things.x.io"), "-X DELETE");
