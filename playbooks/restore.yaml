@@ -7,11 +7,20 @@ plays:
 
   - name: Check the network, prepare the files
     hosts: controller
-    tasks: [firewall, check_peers, fetch_release, certificates]
+    tasks:
+      - firewall
+      - check_peers
+      - fetch_release
+      - certificates
+      - restrict_users: { only_read_passwords: true }
 
   # The old cluster still serves.
   - name: Restore beside the current data
     tasks: [prepare_host, stage_release, stage_config, keep_found, stage_data]
+
+  # Only if a host could not raise the raft index.
+  - name: Give all hosts the same raft index
+    tasks: [stage_data]
 
   - name: Take a last snapshot
     hosts: controller
@@ -49,6 +58,10 @@ plays:
   - name: Compare the members with the backup
     hosts: controller
     tasks: [verify_restore]
+
+  - name: Take away the access that the inventory lacks
+    hosts: controller
+    tasks: [restrict_users]
 
   - name: Open to clients
     tasks: [open_fence, start_restored]

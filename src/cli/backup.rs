@@ -23,9 +23,8 @@ use etcd_ha::backup::take::{NewBackup, SourceOptions};
 use etcd_ha::backup::verify::ManifestUpdates;
 use etcd_ha::inventory::Place;
 
-const AUTH_IS_OFF: &str = "after a restore of this backup, every client can read and write all keys, until you run \
-    `etcd-ha etcdctl user passwd root` and `etcd-ha etcdctl auth enable`. The restore loses all later writes, \
-    so stop the cluster before this backup";
+const AUTH_IS_OFF: &str = "this backup has authentication off. `etcd-ha restore` gives `root` the password in `auth.password`, \
+    and turns it on again. The restore loses all later writes, so stop the cluster before this backup";
 
 /// Take a verified backup, or look into backups.
 ///
@@ -49,7 +48,7 @@ pub(super) struct Backup {
     #[arg(long)]
     unconfirmed: bool,
     /// For a lost root password: turn etcd's authentication off in this backup, and keep its users and roles. Run `stop` first, so
-    /// that the backup has all writes; then `restore` it, set the password, and enable authentication again. Implies
+    /// that the backup has all writes; then put a new password into `auth.password`, and `restore` it. Implies
     /// `--unconfirmed`.
     #[arg(long)]
     without_auth: bool,
@@ -151,6 +150,9 @@ impl Backup {
                     Ok(copy) => stored::print(context, &copy, &copy.proof())?,
                     Err(error) => exit = stored::report(context, error),
                 }
+            }
+            if let Err(error) = backups.require_no_v2_keys(&snapshot).await {
+                exit = exit.max(stored::report(context, error));
             }
             if !self.to.is_empty() || is_copy || self.without_auth {
                 return Ok(exit);

@@ -6,6 +6,7 @@ mod failed_restore;
 mod plan_events;
 mod plan_summary;
 mod plan_text;
+mod restore_shortfalls;
 mod result;
 pub(super) mod run_options;
 
@@ -177,6 +178,8 @@ impl Operation {
             new_cluster: options.new_cluster,
             discards_writes: options.discards_writes,
             as_inventory: options.as_inventory,
+            keeps_backup_users: options.keeps_backup_users,
+            discards_v2_keys: options.discards_v2_keys,
             dry_run,
             nonce: rand::random(),
         };

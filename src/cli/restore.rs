@@ -34,6 +34,9 @@ pub(super) struct Restore {
     /// Restore the same backup as the last time, or give up an unfinished restore for this one.
     #[arg(long, requires = "file")]
     again: bool,
+    /// Leave users, rights, passwords and authentication as the backup has them, even if the inventory allows less.
+    #[arg(long, conflicts_with_all = ["undo", "discard_old"])]
+    keep_backup_users: bool,
     #[command(flatten)]
     identity: Identity,
     #[command(flatten)]
@@ -48,6 +51,7 @@ impl Restore {
             (_, true) => Data::Before { allow_outage: self.allow_outage },
             _ => Data::Backup { name: self.file, again: self.again, other_cluster: self.other_cluster },
         };
+        self.restoring.keeps_backup_users = self.keep_backup_users;
         self.restoring.identity_flag = self.identity.flag();
         self.restoring.run("restore", &context, self.identity.applied_to(inventory), data, without)
     }

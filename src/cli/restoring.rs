@@ -13,8 +13,7 @@ use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::restore::{Action, Restore};
 use etcd_ha::diagnosis::undo::advise_put_back;
 use etcd_ha::inventory::{Host, Inventory};
-use etcd_ha::operations::{Data, Intent};
-use std::path::Path;
+use etcd_ha::operations::{Data, Finished, Intent};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("limit", |limit| limit.hide(true)))]
@@ -30,6 +29,9 @@ pub(super) struct Restoring {
     /// Give the members the inventory's version, settings and protocols, instead of those that the cluster runs.
     #[arg(long, hide_short_help = true)]
     as_inventory: bool,
+    /// Go on although the members have keys of etcd's v2 API, which the new data lacks.
+    #[arg(long, hide_short_help = true)]
+    discard_v2_keys: bool,
     /// Confirm with the cluster's name instead of typing it at the prompt.
     #[arg(long, value_name = "NAME")]
     yes_restore: Option<String>,
@@ -41,6 +43,9 @@ pub(super) struct Restoring {
     /// See [`RunOptions::identity_flag`].
     #[arg(skip)]
     pub identity_flag: String,
+    /// The flag of `restore`.
+    #[arg(skip)]
+    pub keeps_backup_users: bool,
 }
 
 impl Restoring {
@@ -85,8 +90,7 @@ impl Restoring {
         let on_success = Box::new(move |summary: &RunSummary| {
             let last = summary.outcome.passes.last().filter(|_| summary.outcome.run.changes > 0);
             let restore = last.and_then(|planned| planned.pass.scope.restore.as_ref());
-            let last_snapshot = summary.finished.snapshot.as_deref();
-            Ok(restore.map(|restore| notes(restore, &written, last_snapshot)).unwrap_or_default())
+            Ok(restore.map(|restore| notes(restore, &written, summary.finished)).unwrap_or_default())
         });
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
@@ -94,6 +98,8 @@ impl Restoring {
             confirmation: if self.yes_restore.is_some() { Confirmation::Never } else { Confirmation::Name },
             on_success,
             as_inventory: self.as_inventory,
+            keeps_backup_users: self.keeps_backup_users,
+            discards_v2_keys: self.discard_v2_keys,
             identity_flag: self.identity_flag,
             ..RunOptions::of(command, Intent::Restore { data, without })
         };
@@ -102,8 +108,8 @@ impl Restoring {
     }
 }
 
-/// What the user has to know afterwards. `last_snapshot` has the data that the run has replaced.
-fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, last_snapshot: Option<&Path>) -> Vec<String> {
+/// What the user has to know afterwards.
+fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, finished: &Finished) -> Vec<String> {
     if *action == Action::Cancel {
         return vec![format!(
             "{record} had stopped no member: only its staged files were deleted, and the data is unchanged"
@@ -111,14 +117,11 @@ fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, last_s
     }
     let former = "the members have their former version and settings; `etcd-ha plan` compares them with the inventory";
     if *action == Action::Undo {
-        let mut notes = vec![
-            "if clients saw the restored data, restart those that watch keys: the revision has gone back".to_owned(),
+        return vec![
+            "if clients saw the restored data, restart those that watch keys: the revision may have gone back".to_owned(),
             "or raise it again: `etcd-ha start` starts members that the restore disabled; then take a backup, and restore it".to_owned(),
             former.to_owned(),
         ];
-        let logins = record.former.remembered.logins_after_swap_back(inventory);
-        notes.extend(logins.map(|logins| format!("if clients saw the restored data: {logins}")));
-        return notes;
     }
     let watches = match record.bump {
         0 => format!("etcd {} cannot bump the revision: restart all clients that watch keys", record.version),
@@ -134,8 +137,14 @@ fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, last_s
     let mut notes = record.former.remembered.describe();
     notes.push(watches);
     // It loses less than an undo, so it comes first.
-    if let Some(snapshot) = last_snapshot.filter(|_| !record.undoes) {
+    if let Some(snapshot) = &finished.snapshot
+        && !record.undoes
+    {
         notes.push(advise_put_back(inventory, &snapshot.to_string_lossy(), record));
+        if finished.complete_snapshot.is_none() {
+            notes
+                .push("that snapshot may lack the last writes before the stop, which only the old data has".to_owned());
+        }
     }
     notes.push(old.to_owned());
     notes.extend(lost);

@@ -81,7 +81,7 @@ struct Options {
     /// Show the deletion and the counts, without writing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask. Without a terminal, this is the default, except with `--overwrite`, or if the values may be old or incomplete.
+    /// Do not ask. Without a terminal, this is needed for the newest deletion, for `--overwrite`, and for old or incomplete values.
     #[arg(short, long)]
     yes: bool,
 }
@@ -179,7 +179,7 @@ impl Run<'_> {
             if self.options.without_leases
                 && let Some(values) = &mut found.values
             {
-                *values = Arc::new(backups.drop_ended_leases(values, &self.selection.registry).await?);
+                *values = Arc::new(backups.drop_ended_leases(values, &self.selection).await?);
             }
             Ok(found)
         });
@@ -232,11 +232,20 @@ impl Run<'_> {
             skipped::print_values(self.context, values)?;
             return Ok(ExitStatus::Done);
         }
-        let may_use_doubtful_values = self.asks || yes || dry_run;
-        if found.doubt.is_some() && !may_use_doubtful_values {
+        let is_unattended = !self.asks && !yes && !dry_run;
+        if found.doubt.is_some() && is_unattended {
             self.context.output.err(&remainders::advise(found, &self.commands));
             let problem = "nothing was written, since the keys may be old or incomplete";
             let hint = "`--yes` writes them nevertheless, and `--dry-run` counts them";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
+        }
+        if self.pick == Pick::Newest && is_unattended {
+            self.context.output.err(&remainders::advise(found, &self.commands));
+            let problem = "nothing was written, since the deletion above is only a guess";
+            let hint = format!(
+                "`{}` writes its keys, and so does `--yes`",
+                self.commands.format_undelete(found, self.pick, "")
+            );
             return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
         }
         if values.count() == 0 && matches!(self.pick, Pick::AbsentFrom(..)) {
@@ -281,7 +290,8 @@ impl Run<'_> {
     fn conclude(&self, found: &Found, written: &Written) -> Result<ExitStatus, Error> {
         let output = &self.context.output;
         let plan = &written.planned.plan;
-        let all = plan.keys().count();
+        // Leaving a lock is no accident.
+        let all = plan.keys().filter(|(_, fate)| *fate != Fate::Lock).count();
         let back = plan.keys().filter(|(_, fate)| *fate == Fate::Same).count()
             + written.keys.unwrap_or_else(|| to_write(plan));
         let skipped = Skipped::new(plan, &self.selection.registry, found, self.pick, &self.commands);

@@ -347,6 +347,10 @@
   treatment: none
   does: Only commands on the controller read these keys, when they store, prune or open backups.
 
+- keys: [backup.without_v2_keys]
+  treatment: none
+  does: Only `backup` and `deploy` read this key, when they find v2 keys.
+
 - keys: [ssh]
   treatment: none
   does: These keys say how the controller logs in. No file on a host depends on them.

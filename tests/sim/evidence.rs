@@ -58,6 +58,7 @@ impl operations::Site for Sim<'_> {
                 | Need::Connections(_)
                 | Need::Quorum
                 | Need::Auth
+                | Need::UnsavedOldData
                 | Need::OwnWrites(_)
                 | Need::Release(_)
                 | Need::V2KeysOn(..)
@@ -116,6 +117,7 @@ impl operations::Site for Sim<'_> {
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::Firewalls => evidence.firewalls = Some(Default::default()),
+            Need::UnsavedOldData => evidence.unsaved_old_data = Some(Vec::new()),
             Need::Destruction => evidence.destroyed_at = Some(None),
             Need::FailedDeploys => {
                 let site = self.site.borrow();
@@ -199,6 +201,7 @@ pub fn snapshot_of(site: &Site, content: Content) -> Snapshot {
         version: Some(semver::Version::new(3, cluster.minor.max(5), 0)),
         peer_urls: cluster.members.iter().map(Member::peer_url).collect(),
         auth: auth_of(site),
+        accepts_own_password: site.has_users,
         ..Snapshot::default()
     }
 }

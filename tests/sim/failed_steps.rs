@@ -117,6 +117,13 @@ async fn set_up(sequence: &Sequence<'_>, installation: Installation, work: Work)
     if installation == Installation::Pods {
         turn_into_pods(&mut sequence.site.borrow_mut(), &HOSTS);
     }
+    if installation == Installation::Ours && work != Work::RestoreBesideStoppedMember {
+        // With authentication, a restore also raises the raft index, and restricts the users.
+        let mut site = sequence.site.borrow_mut();
+        site.has_users = true;
+        site.inventory =
+            site.inventory.replace("hosts:", "auth: { enabled: true }\nclients: { old: { absent: true } }\nhosts:");
+    }
     sequence.pause(SETTLING_TIME).await;
     take_backup(&mut sequence.site.borrow_mut(), &HOSTS);
     sequence.pause(1000).await;

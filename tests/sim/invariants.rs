@@ -33,6 +33,7 @@
 //! 30. No API server beside a pod sees an empty or unverified member, and none stays stopped.
 //! 31. A restore that stops a serving cluster and fails before the opening brings the old members back, and no others. If it cannot,
 //!     it says that clients are locked out. No other run undoes a restore by itself.
+//! 32. The data for which a restore stops the members begins at the same raft index on all hosts.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -43,6 +43,8 @@ impl Order {
             new_cluster: false,
             discards_writes: false,
             as_inventory: false,
+            keeps_backup_users: false,
+            discards_v2_keys: false,
             dry_run: false,
             nonce,
         }

@@ -35,6 +35,8 @@ pub struct Note {
     /// The generation from before, and its name.
     generation: Option<(String, HostFiles)>,
     has_failed: bool,
+    has_low_index: bool,
+    was_opened: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -52,6 +54,10 @@ pub enum RestoreStep {
     Begin(Arc<RestoreRecord>),
     /// Restores the snapshot from the connection, for a cluster with these members.
     Unpack(Founding),
+    /// Rewrites the raft files. If that fails, the task stages the data again without it.
+    RaiseIndex,
+    KeepLowIndex,
+    MarkOpened,
     Write(Stage),
     MarkFailed,
     KeepGeneration,
@@ -91,7 +97,12 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
             let record = Arc::new(restore().record.clone());
             let founding = Founding::of(node.cluster.inventory, record.token.clone());
             let abandons = node.facts.restores.last.as_ref().is_some_and(|earlier| earlier.stage <= Stage::Staged);
-            let stage = [Shift, Begin(record), Unpack(founding), Write(Stage::Staged)];
+            let raises_index = record.raft_index.is_some();
+            let mut stage = vec![Shift, Begin(record), Unpack(founding)];
+            if raises_index {
+                stage.push(if node.cluster.restores_with_low_index() { KeepLowIndex } else { RaiseIndex });
+            }
+            stage.push(Write(Stage::Staged));
             [own(if abandons { &cancel } else { &[] }), own(&stage)].concat()
         }
         HostTaskKind::StopForSwap(_) => {
@@ -120,7 +131,9 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
             [own(if restore().old_cluster.is_some() { &[MarkFailed] } else { &[] }), steps].concat()
         }
         HostTaskKind::StartRestored(_) => return Some(start(node)),
-        HostTaskKind::OpenFence(_) => [own(&[Write(Stage::Verified), Fence(false)]), vec![Step::Stop]].concat(),
+        HostTaskKind::OpenFence(_) => {
+            [own(&[MarkOpened, Write(Stage::Verified), Fence(false)]), vec![Step::Stop]].concat()
+        }
         HostTaskKind::FinishRestore(_) => own(&[Write(Stage::Done)]),
         HostTaskKind::DiscardOldData(_) => own(&[DropAllNotes, DeleteAllFolders]),
         _ => return None,
@@ -142,6 +155,8 @@ impl Restores {
                 stage: note.stage,
                 has_data: folder.is_some(),
                 has_failed: note.has_failed,
+                has_low_index: note.has_low_index,
+                was_opened: note.was_opened,
                 has_old: folder.is_some_and(|folder| folder.old.is_some()),
                 old_release: files.and_then(|(_, files)| files.generation.release()).unwrap_or_default().to_owned(),
                 old_environment: files
@@ -172,8 +187,14 @@ impl Site {
             RestoreStep::Reinstate if restores.last.is_none() => restores.last = restores.previous.take(),
             RestoreStep::Shift if restores.last.is_some() => restores.previous = restores.last.take(),
             RestoreStep::Begin(record) => {
-                restores.last =
-                    Some(Note { record: record.clone(), stage: Stage::Staging, generation: None, has_failed: false });
+                restores.last = Some(Note {
+                    record: record.clone(),
+                    stage: Stage::Staging,
+                    generation: None,
+                    has_failed: false,
+                    has_low_index: false,
+                    was_opened: false,
+                });
                 restores.folders.insert(record.cluster_id, Folder::default());
             }
             RestoreStep::Unpack(founding) => {
@@ -184,9 +205,17 @@ impl Site {
             RestoreStep::Write(stage) => {
                 restores.note()?.stage = *stage;
                 if *stage == Stage::Stopped {
+                    self.require_one_raft_index(place);
                     self.start_faults_at(Trigger::Stopped);
                 }
             }
+            RestoreStep::RaiseIndex => {
+                // The random ID makes this fail on one host in half of all restores.
+                let note = restores.note()?;
+                note.has_low_index = note.record.cluster_id % 6 == place as u64;
+            }
+            RestoreStep::KeepLowIndex => restores.note()?.has_low_index = true,
+            RestoreStep::MarkOpened => restores.note()?.was_opened = true,
             RestoreStep::MarkFailed => restores.note()?.has_failed = true,
             RestoreStep::KeepGeneration if restores.note()?.stage == Stage::Staged => {
                 restores.note()?.generation = active
@@ -247,6 +276,15 @@ impl Site {
             RestoreStep::MoveToOld | RestoreStep::MoveFromNew | RestoreStep::MoveToNew | RestoreStep::MoveFromOld => {}
         }
         Ok(())
+    }
+
+    /// Members whose restored data begins at different raft indexes could not form a cluster.
+    fn require_one_raft_index(&mut self, place: usize) {
+        let Some(own) = self.machines[place].disk.restores.last.clone() else { return };
+        let mut notes = self.machines.iter().filter_map(|machine| machine.disk.restores.last.as_ref());
+        if notes.any(|other| other.record == own.record && other.has_low_index != own.has_low_index) {
+            self.invariants.report(32, "a member stops for data whose raft index differs between the hosts".to_owned());
+        }
     }
 
     /// The data that `etcdutl snapshot restore` makes. Its IDs follow from the members and the token.

@@ -60,6 +60,7 @@ impl Sim<'_> {
             SideStep::UpdatePkiFolder
             | SideStep::CheckHealth
             | SideStep::FindUncompared
+            | SideStep::CompleteSnapshot
             | SideStep::Diagnose(_)
             | SideStep::CheckBackupTargets { .. } => {}
         }

@@ -328,6 +328,8 @@ impl World for Sim<'_> {
                     self.report(place).map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
                 }
             }
+            ControllerTaskKind::RestrictUsers(task) if task.only_read_passwords => {}
+            ControllerTaskKind::RestrictUsers(_) => _ = self.commit_entry("the users are restricted").await?,
             // These only look: at the members' hashes, which the simulation does not have.
             ControllerTaskKind::CompareMembers(_) | ControllerTaskKind::Health(_) => {}
             // The simulated controller is never refused, so `check_restore` sees each quorum.

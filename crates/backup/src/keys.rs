@@ -38,6 +38,12 @@ impl Selection {
         key.starts_with(&self.prefix) && self.namespace.as_ref().is_none_or(is_in)
     }
 
+    /// Whether the key is one of etcd's locks or elections, and the user has not asked for exactly that key. Such a key ends in the ID
+    /// of its lease. Its owner would not know that it holds the lock again, and so would never release it.
+    pub(crate) fn is_unwanted_lock(&self, one: &KeyValue) -> bool {
+        one.lease != 0 && one.key != self.prefix && one.key.ends_with(format!("/{:x}", one.lease).as_bytes())
+    }
+
     /// Whether a request in the log may delete a selected key.
     pub(crate) fn may_lose_to(&self, request: &etcd::wal::Request) -> bool {
         request.deletes.iter().any(|range| {

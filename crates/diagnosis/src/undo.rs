@@ -165,7 +165,17 @@ mod tests {
         let old_environment =
             BASE64.encode(b"ETCD_NAME=a\n# From the inventory's settings.\nETCD_LOG_LEVEL=warn\nHA_CLUSTER=a\n");
         let old_release = "3.5.12".into();
-        HostRestore { record, stage, has_data: true, has_old: true, has_failed: false, old_release, old_environment }
+        HostRestore {
+            record,
+            stage,
+            has_data: true,
+            has_old: true,
+            has_failed: false,
+            has_low_index: false,
+            was_opened: false,
+            old_release,
+            old_environment,
+        }
     }
 
     fn second(stage: Stage, undoes: bool) -> Vec<HostRestore> {

@@ -4,6 +4,7 @@
 //! Markers are the same for all controllers, and are backed up and restored together with the permissions.
 
 pub mod exact;
+pub mod narrower;
 
 use crate::users::{AuthRequest, marker_of};
 use common::text::one_line;

@@ -26,6 +26,10 @@ pub struct Request {
     pub discards_writes: bool,
     /// Whether restored members get the inventory's version and settings, and not those that the cluster runs.
     pub as_inventory: bool,
+    /// Whether a restore leaves the backup's users, rights and passwords as they are.
+    pub keeps_backup_users: bool,
+    /// Whether a restore may leave keys of etcd's v2 store behind.
+    pub discards_v2_keys: bool,
     /// Whether to plan only.
     pub dry_run: bool,
     /// Random for each run. A restored cluster's ID follows from it.

@@ -34,6 +34,8 @@ fn request(scene: &Scene, intent: Intent) -> Request {
         new_cluster: false,
         discards_writes: false,
         as_inventory: false,
+        keeps_backup_users: false,
+        discards_v2_keys: false,
         dry_run: false,
         nonce: 7,
     }
@@ -98,6 +100,7 @@ fn decide_with(
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::OwnWrites(suspect) => evidence.own_writes.push((*suspect, own_writes.clone())),
             Need::FailedDeploys => evidence.failed_deploys = Some([].into()),
+            Need::UnsavedOldData => evidence.unsaved_old_data = Some(Vec::new()),
             Need::Destruction => evidence.destroyed_at = Some(None),
             Need::Firewalls => evidence.firewalls = Some(Default::default()),
             Need::Backup => evidence.has_backup = Some(true),
@@ -285,6 +288,8 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
         new_cluster: false,
         discards_writes: false,
         as_inventory: false,
+        keeps_backup_users: false,
+        discards_v2_keys: false,
         dry_run: false,
         nonce: 7,
     };

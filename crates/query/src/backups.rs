@@ -9,7 +9,6 @@ use backup::{Catalog, Listing, Opened, Selection, Stored, Workspace, choose};
 use etcd::snapshot::KeyFile;
 use hosts::fleet::{Fleet, TaskError, check_backup_identity};
 use model::inventory::Place;
-use model::kubernetes::Registry;
 
 /// The functions of the crate `backup` that need the members, for the command line, which must not get the fleet.
 /// Each method only forwards to the function of its name.
@@ -50,6 +49,10 @@ impl<'a> BackupCommands<'a> {
 
     pub async fn turn_auth_off(&self, new_backup: &mut Opened) -> Result<(), TaskError> {
         take::turn_auth_off_in_backup(self.workspace.notifier, new_backup).await
+    }
+
+    pub async fn require_no_v2_keys(&self, new_backup: &Opened) -> Result<(), TaskError> {
+        take::require_no_v2_keys(self.fleet, self.workspace.notifier, new_backup).await
     }
 
     pub async fn store_backup(
@@ -96,7 +99,7 @@ impl<'a> BackupCommands<'a> {
         undelete::find_deleted(self.fleet, self.workspace, selection, pick, search).await
     }
 
-    pub async fn drop_ended_leases(&self, values: &KeyFile, registry: &Registry) -> Result<KeyFile, TaskError> {
-        undelete::drop_ended_leases(self.fleet, &self.workspace.folder, values, registry).await
+    pub async fn drop_ended_leases(&self, values: &KeyFile, selection: &Selection) -> Result<KeyFile, TaskError> {
+        undelete::drop_ended_leases(self.fleet, &self.workspace.folder, values, selection).await
     }
 }

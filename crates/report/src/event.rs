@@ -171,7 +171,7 @@ pub enum Event {
         /// Whether the run has changed the PKI folder.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pki_changed: bool,
-        /// After a restore, the hosts whose members were not compared with the backup.
+        /// After a restore, the hosts whose members could not be compared.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         not_compared: Vec<String>,
         #[serde(serialize_with = "to_the_millisecond")]

@@ -9,8 +9,11 @@ use etcd::identity::MemberId;
 use http_body_util::{BodyExt as _, Limited};
 use semver::Version;
 use ssh::timing::round_trip;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc2822;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::body::Body;
+use tonic::codegen::http::header::DATE;
 use tonic::codegen::http::{Request, Uri};
 use tower::ServiceExt as _;
 
@@ -26,6 +29,20 @@ const VERSION: &str = "GET /version";
 impl MemberClient {
     /// The body of the answer, whatever its status. `call` is `GET PATH`.
     pub(super) async fn get_page(&self, call: &'static str) -> Result<Vec<u8>, CallError> {
+        Ok(self.get(call).await?.body)
+    }
+
+    /// The time on the member's host, in whole seconds. No RPC tells it.
+    ///
+    /// # Errors
+    /// The call failed, or the answer has no date.
+    pub async fn ask_for_time(&self) -> Result<OffsetDateTime, CallError> {
+        let date = self.get(VERSION).await?.date;
+        OffsetDateTime::parse(&date, &Rfc2822)
+            .map_err(|_| CallError::Refused { call: VERSION, message: "the answer has no date".to_owned() })
+    }
+
+    async fn get(&self, call: &'static str) -> Result<Page, CallError> {
         let path = call.trim_start_matches("GET ");
         let answer = async {
             if let Some(open) = &self.plain {
@@ -34,9 +51,10 @@ impl MemberClient {
             let mut request = Request::new(Body::empty());
             *request.uri_mut() = Uri::from_static(path);
             let response = self.channel.clone().oneshot(request).await.map_err(|error| transport_error(&error))?;
+            let date = response.headers().get(DATE).and_then(|date| date.to_str().ok()).unwrap_or_default().to_owned();
             let body = Limited::new(response.into_body(), MAX_SIZE).collect().await;
             let body = body.map_err(|error| CallError::Refused { call, message: printable(&error.to_string()) })?;
-            Ok(body.to_bytes().to_vec())
+            Ok(Page { date, body: body.to_bytes().to_vec() })
         };
         round_trip(&self.name, call).of(within(self.limit, call, answer)).await
     }
@@ -77,13 +95,22 @@ impl MemberClient {
     }
 }
 
-/// The body of the answer. With HTTP/1.0, it lasts until the connection ends.
-async fn get_plain(open: &Opener, path: &str) -> Result<Vec<u8>, tower::BoxError> {
+struct Page {
+    /// The header `Date`, or else empty.
+    date: String,
+    body: Vec<u8>,
+}
+
+/// With HTTP/1.0, the body lasts until the connection ends.
+async fn get_plain(open: &Opener, path: &str) -> Result<Page, tower::BoxError> {
     let (mut stream, mut answer) = (open().await?, Vec::new());
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
     stream.flush().await?;
     stream.take(MAX_SIZE as u64).read_to_end(&mut answer).await?;
-    Ok(String::from_utf8_lossy(&answer).split_once("\r\n\r\n").unwrap_or_default().1.into())
+    let answer = String::from_utf8_lossy(&answer);
+    let (headers, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+    let date = headers.lines().find_map(|line| line.strip_prefix("Date: ")).unwrap_or_default();
+    Ok(Page { date: date.to_owned(), body: body.into() })
 }
 
 /// Why the member is not healthy, by its answer: `{"health":"false","reason":"RAFT NO LEADER"}`.

@@ -157,7 +157,7 @@ impl List {
             let mark = found.map(|kind| format!("; the last before {kind}")).unwrap_or_default();
             let cells = [
                 backup.to_string(),
-                age.map(whole_seconds).unwrap_or_default(),
+                if backup.is_misdated() { "wrong date".to_owned() } else { age.map(whole_seconds).unwrap_or_default() },
                 human_bytes(backup.size),
                 backup.state() + &mark,
             ];
@@ -223,6 +223,11 @@ impl Verify {
                         }
                     }
                     Err(error) => exit = exit.max(report(context, error)),
+                }
+                if backups.catalog.has_broken_manifest(&copy).await? {
+                    let problem = format!("the manifest beside {copy} is damaged, or is that of another backup");
+                    let hint = "copy it from another place that has this backup; without a manifest, `restore` needs the backup's name";
+                    exit = exit.max(report(context, TaskError::problem(ExitStatus::Refused, problem, hint)));
                 }
             }
             if let Some((name, opened)) = good.filter(|_| self.drill) {

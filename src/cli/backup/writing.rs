@@ -25,12 +25,13 @@ use time::OffsetDateTime;
 use tokio::sync::watch;
 
 /// Each fate, with its name in JSON and its words in a count.
-const FATES: [(Fate, &str, &str); 8] = [
+const FATES: [(Fate, &str, &str); 9] = [
     (Fate::PutBack, "absent", "absent"),
     (Fate::Overwrite, "overwrite", "to overwrite"),
     (Fate::Changed, "changed", "changed since, and not written without `--overwrite`"),
     (Fate::Same, "same", "the same"),
     (Fate::Leased, "leased", "skipped for a lease"),
+    (Fate::Lock, "lock", "of locks or elections, and not taken again"),
     (Fate::Made, "controlled", "left to the controllers of Kubernetes"),
     (Fate::Orphaned, "orphaned", "skipped for an owner that was made anew; `--overwrite` brings back both"),
     (Fate::Protected, "protected", "not written, to protect Kubernetes"),
@@ -104,6 +105,8 @@ impl Writer<'_> {
             new_cluster: false,
             discards_writes: false,
             as_inventory: false,
+            keeps_backup_users: false,
+            discards_v2_keys: false,
             dry_run,
             nonce: 0,
         };
@@ -247,6 +250,23 @@ fn name_unwritten_keys(context: &Context, planned: &etcd_ha::backup::PutBack) ->
     Ok(())
 }
 
+/// Names the keys of locks and elections, which are not written.
+fn describe_locks(plan: &Plan) -> String {
+    const SHOWN: usize = 10;
+    let locks: Vec<&[u8]> = plan.keys().filter(|(_, fate)| *fate == Fate::Lock).map(|(key, _)| key).collect();
+    if locks.is_empty() {
+        return String::new();
+    }
+    let mut text = "locks and elections, which come back only if the prefix is their whole key:\n".to_owned();
+    for key in locks.iter().take(SHOWN) {
+        text += &format!("  {}\n", escape(key));
+    }
+    if locks.len() > SHOWN {
+        text += &format!("  and {} more; `--dry-run -o json` lists all\n", locks.len() - SHOWN);
+    }
+    text
+}
+
 /// Prints the counts or, as JSON, each key's fate.
 fn show(context: &Context, planned: &etcd_ha::backup::PutBack, wanted: &Wanted) -> Result<(), Error> {
     let plan = &planned.plan;
@@ -281,7 +301,8 @@ fn show(context: &Context, planned: &etcd_ha::backup::PutBack, wanted: &Wanted) 
         let is_plain_key = |key: &[u8]| wanted.selection.registry.group(key).is_none();
         let overwritten = plan.keys().filter(|(key, fate)| *fate == Fate::Overwrite && is_plain_key(key));
         let overwritten: Vec<&[u8]> = overwritten.map(|(key, _)| key).collect();
-        let key_lists = describe_overwritten_keys(&overwritten) + &describe_added_keys(&planned.added);
+        let key_lists =
+            describe_overwritten_keys(&overwritten) + &describe_added_keys(&planned.added) + &describe_locks(plan);
         context.print(&(table + &key_lists + &counts.collect::<String>()))?;
     }
     plan.warnings().for_each(|warning| context.output.warn(&visible(&warning)));

@@ -1,5 +1,6 @@
 //! The terminal's part in a run: its questions, the inventory's file, and the result in words.
 
+use super::restore_shortfalls::find_hanging_logins;
 use crate::cli::backups::tell;
 use crate::cli::context::Context;
 use crate::cli::inventory_file::rewrite;
@@ -170,7 +171,7 @@ impl Execution<'_> {
             None => message(run, self.options, outcome.dry, exit, cluster, health, problem),
         };
         if !finished.uncompared.is_empty() {
-            message += &format!("; the data of {} was not compared with the backup", finished.uncompared.join(", "));
+            message += &format!("; the data of {} could not be compared", finished.uncompared.join(", "));
         }
         if exit == ExitStatus::Done && !outcome.dry {
             if run.founded && health.is_some() {
@@ -184,6 +185,25 @@ impl Execution<'_> {
                 notes.push(error.line());
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
             }
+        }
+        if run.exit() == ExitStatus::Done && !outcome.dry {
+            let hanging_logins = find_hanging_logins(outcome, finished);
+            if let Some(logins) = hanging_logins {
+                message += "; clients with a password need a restart";
+                notes.insert(0, logins.to_string());
+            }
+            if exit == ExitStatus::Done && (hanging_logins.is_some() || !finished.uncompared.is_empty()) {
+                exit = ExitStatus::Unhealthy;
+            }
+        }
+        if outcome.leaves_restore_in_outage() {
+            let explain = format!("etcd-ha explain -i {}", inventory.shell_path());
+            notes.insert(
+                0,
+                format!(
+                    "the members may be down or closed to clients until this is finished; `{explain}` names the ways on"
+                ),
+            );
         }
         if let Some(health) = &finished.health
             && !health.refusals().is_empty()

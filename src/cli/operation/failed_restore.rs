@@ -64,6 +64,12 @@ fn build_flags_for_retry(request: &Request, options: &RunOptions<'_>) -> String 
     if request.as_inventory {
         flags += " --as-inventory";
     }
+    if request.keeps_backup_users {
+        flags += " --keep-backup-users";
+    }
+    if request.discards_v2_keys {
+        flags += " --discard-v2-keys";
+    }
     if let Some(provisioning) = &options.provisioning {
         flags += &provisioning.source.flag();
         flags += provisioning.snapshot.flag();

@@ -29,6 +29,8 @@ pub(crate) struct RunOptions<'a> {
     pub new_cluster: bool,
     pub discards_writes: bool,
     pub as_inventory: bool,
+    pub keeps_backup_users: bool,
+    pub discards_v2_keys: bool,
     /// The flag `--identity` after a space, for a printed command. Empty if it was not given.
     pub identity_flag: String,
     /// Exit with 10 if a dry run finds changes.
@@ -83,6 +85,8 @@ impl RunOptions<'_> {
             new_cluster: false,
             discards_writes: false,
             as_inventory: false,
+            keeps_backup_users: false,
+            discards_v2_keys: false,
             identity_flag: String::new(),
             detailed_exitcode: false,
             provisioning: None,

@@ -52,7 +52,7 @@ fn group_by_reason<'a>(plan: &'a Plan, registry: &Registry) -> BTreeMap<Reason, 
     let mut keys: BTreeMap<Reason, Vec<&[u8]>> = BTreeMap::new();
     for (key, fate) in plan.keys() {
         let reason = match fate {
-            Fate::PutBack | Fate::Overwrite | Fate::Same => continue,
+            Fate::PutBack | Fate::Overwrite | Fate::Same | Fate::Lock => continue,
             Fate::Changed => Reason::NewValue,
             Fate::Leased if plan.is_live(key) => Reason::NewValueWithLease,
             Fate::Leased if may_outlive_lease(registry, key) => Reason::EndedLease,

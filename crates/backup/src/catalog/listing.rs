@@ -2,6 +2,7 @@
 
 use super::Catalog;
 use super::name::{BackupName, REWOUND, has_backup_extension, is_of_rewound_backup};
+use super::order::sort_newest_first;
 use super::store::Store;
 use super::stored::{Listing, Stored};
 use common::boxed;
@@ -43,7 +44,7 @@ impl Catalog<'_> {
         }
         // If a verification found that one copy differs from the members' data, its unconfirmed duplicates count as damaged, too.
         share_contradictions(&mut listing.backups);
-        listing.backups.sort_by_key(Stored::order);
+        sort_newest_first(&mut listing.backups);
         listing
     }
 
@@ -55,6 +56,25 @@ impl Catalog<'_> {
     /// Lists the results of rewinds, wherever they may have been stored.
     pub(crate) async fn list_rewound(&self) -> Listing {
         self.list(&self.places.of_rewound_backups(), BackupFilter::Rewound).await
+    }
+
+    /// Whether a backup without a readable manifest has a file in that place, which is damaged or belongs to another backup.
+    ///
+    /// # Errors
+    /// The place cannot be read.
+    pub async fn has_broken_manifest(&self, backup: &Stored) -> Result<bool, TaskError> {
+        if backup.manifest.is_some() {
+            return Ok(false);
+        }
+        let store = self.store_at(&backup.place);
+        let files = list_files_named_like(&store, &backup.file).await?;
+        let name = manifest_name(&backup.file);
+        if !files.contains_key(&name) {
+            return Ok(false);
+        }
+        // A file that the user has decrypted or unpacked lies beside the intact manifest of its original.
+        let manifests = read_manifests(&store, &[name], &files).await?;
+        Ok(manifests.by_backup_file.is_empty() && manifests.too_new.is_empty())
     }
 
     /// Lists the copies of the cluster's backup with this file name.
@@ -106,7 +126,8 @@ impl Store<'_> {
         let mut backups = attach_manifests(self, files, |file| filter.accepts_name(file)).await?;
         drop_copies_made_with_gzip(&mut backups);
         backups.retain(|backup| filter.accepts_backup(backup));
-        backups.sort_by_key(Stored::order);
+        self.catalog.note_dates_in_future(&mut backups).await;
+        sort_newest_first(&mut backups);
         Ok(backups)
     }
 

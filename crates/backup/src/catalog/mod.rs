@@ -4,6 +4,7 @@ pub(crate) mod listing;
 pub mod member_folders;
 pub(crate) mod name;
 pub(crate) mod open;
+pub(crate) mod order;
 pub(crate) mod places;
 mod readable;
 pub(crate) mod sample;
@@ -15,15 +16,16 @@ pub use places::BackupPlaces;
 pub use stored::{Listing, Stored};
 
 use crate::workspace::Workspace;
-use hosts::fleet::{Connections, Fleet};
+use hosts::fleet::{Connections, FactsCache, Fleet};
 use model::inventory::{Inventory, Place};
 use store::Store;
 
-/// Reaches the places with a cluster's backups. It neither observes hosts nor calls members.
+/// Reaches the places with a cluster's backups. It calls no member, and observes hosts only to learn the time.
 #[derive(Clone, Copy)]
 pub struct Catalog<'a> {
     pub(crate) inventory: &'a Inventory,
     connections: &'a Connections,
+    facts_cache: &'a FactsCache,
     /// Connects to backup servers, which are not among the inventory's hosts.
     connector: &'a ssh::Connector,
     pub(crate) workspace: &'a Workspace<'a>,
@@ -37,6 +39,7 @@ impl<'a> Catalog<'a> {
         Self {
             inventory: &fleet.inventory,
             connections: &fleet.connections,
+            facts_cache: &fleet.facts_cache,
             connector: &fleet.options.connector,
             workspace,
             places: BackupPlaces { inventory: &fleet.inventory, folder: &workspace.folder },

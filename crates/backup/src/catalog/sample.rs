@@ -13,6 +13,7 @@ use model::inventory::Place;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use time::OffsetDateTime;
 
 /// Up to so many manifests are all read, and of more, this is the most that are.
 const MAX_READ: usize = 32;
@@ -72,13 +73,13 @@ struct FileGroup {
 /// The files of a bucket, before any manifest is read.
 struct GroupedFiles {
     newest_first: Vec<FileGroup>,
-    /// Those without a time in their names.
+    /// Those without a time in their names, or with one in the future.
     undated: FileSizes,
 }
 
 /// Groups each backup of `cluster` with its manifest, and sorts the groups by the time in their names, the newest first.
-/// Files without a time in their names are returned separately. Those with the name of another cluster are dropped.
-fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
+/// Files without a credible time are returned separately. Those with the name of another cluster are dropped.
+fn group_by_backup(files: FileSizes, cluster: &str, now: OffsetDateTime) -> GroupedFiles {
     let mut dated = BTreeMap::<_, FileSizes>::new();
     let mut undated = FileSizes::new();
     for (file, size) in files {
@@ -95,7 +96,9 @@ fn group_by_backup(files: FileSizes, cluster: &str) -> GroupedFiles {
             undated.insert(file, size);
             continue;
         };
-        if name.cluster == Some(cluster) {
+        if name.cluster == Some(cluster) && name.taken > now {
+            undated.insert(file, size);
+        } else if name.cluster == Some(cluster) {
             let newest_first_key = (Reverse(name.taken), manifest);
             dated.entry(newest_first_key).or_default().insert(file, size);
         }
@@ -119,7 +122,8 @@ impl Store<'_> {
         if !matches!(self.place, Place::S3(_)) {
             return self.find_backups_among(files).await;
         }
-        let GroupedFiles { newest_first, undated } = group_by_backup(files, &self.catalog.inventory.cluster);
+        let GroupedFiles { newest_first, undated } =
+            group_by_backup(files, &self.catalog.inventory.cluster, OffsetDateTime::now_utc());
         // Any backup without a time in its name may be the newest.
         let mut backups = self.find_backups_among(undated).await?;
         backups.extend(self.read_samples(&newest_first).await?);

@@ -8,7 +8,6 @@ use hosts::fleet::TaskError;
 use model::cluster::DataCopy;
 use model::inventory::Place;
 use report::{count, one_line};
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 use time::OffsetDateTime;
@@ -101,13 +100,6 @@ impl Stored {
     #[must_use]
     pub fn taken(&self) -> Option<OffsetDateTime> {
         self.manifest.as_ref().map(|manifest| manifest.taken).or_else(|| Some(BackupName::parse(&self.file)?.taken))
-    }
-
-    /// Sorts the newest first. Members record whole seconds, so within a second the revision decides. Without a manifest, a backup may
-    /// be the last of its second.
-    pub(crate) fn order(&self) -> impl Ord + use<> {
-        let second = self.taken().map(OffsetDateTime::unix_timestamp);
-        Reverse((second, self.manifest.is_none(), self.entry().point.revision, self.taken()))
     }
 
     /// What is known without reading the file.

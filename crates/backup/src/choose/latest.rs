@@ -4,6 +4,7 @@ use super::doubt::{Doubt, find_doubt_about_newest};
 use super::{LAST_REWOUND, LATEST, Purpose, fail_if_search_is_inconclusive};
 use crate::catalog::listing::BackupFilter;
 use crate::catalog::member_folders::Unreachable;
+use crate::catalog::order::sort_newest_first;
 use crate::catalog::{Catalog, Listing, Stored};
 use crate::live::identity::{Live, identify_live_cluster};
 use crate::workspace::{Notifier, Workspace};
@@ -257,7 +258,7 @@ pub(super) fn pick_one_copy_of_each(backups: &[Stored]) -> Vec<Stored> {
     copies.sort_by_key(|copy| (&copy.file, Reverse(rate_copy(copy))));
     copies.dedup_by_key(|copy| copy.file.clone());
     let mut newest_first: Vec<Stored> = copies.into_iter().cloned().collect();
-    newest_first.sort_by_key(Stored::order);
+    sort_newest_first(&mut newest_first);
     newest_first
 }
 

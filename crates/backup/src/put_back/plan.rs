@@ -46,6 +46,8 @@ pub enum Fate {
     Same,
     /// Its lease has ended, so it would never expire; or a lease has a part in its present value.
     Leased,
+    /// It is absent, and belongs to a lock or an election that its owner has left.
+    Lock,
     /// A controller makes it again.
     Made,
     /// Kubernetes would delete it at once, since another object has taken the place of its owner.
@@ -171,6 +173,7 @@ impl Scene<'_> {
     fn fate(&self, place: usize) -> Fate {
         match self.now.at(place) {
             Some(_) if self.now.is_same(place) => Fate::Same,
+            None if self.backup.is_lock(place) => Fate::Lock,
             _ if self.is_changed_after_limit(place) => Fate::Changed,
             None if self.backup.has_living_lease(place) => Fate::PutBack,
             now if self.backup.at(place).has_lease || now.is_some_and(|now| now.has_lease) => Fate::Leased,

@@ -226,7 +226,7 @@ fn warn_of_living_leases(backup: &Selected, plan: &Plan) -> Option<String> {
         return None;
     }
     Some(format!(
-        "{} with a lease that still lives: a lock among them is held again until that lease ends",
+        "{} with a lease that still lives: a lock of another kind than etcd's own is held again",
         count(leased_keys, "key")
     ))
 }

@@ -22,6 +22,8 @@ pub(super) struct Selected {
     places: ByUid,
     /// The sorted rows whose leases still live.
     pub attached: Vec<u32>,
+    /// The sorted rows with the keys of locks and elections.
+    pub locks: Vec<u32>,
 }
 
 impl Selected {
@@ -38,7 +40,7 @@ impl Selected {
         })?;
         keys.sort();
         let places = ByUid::new(keys.count(), |place| entries.uid(keys.row(place)));
-        Ok(Self { keys: Arc::new(keys), entries, sizes, places, attached: Vec::new() })
+        Ok(Self { keys: Arc::new(keys), entries, sizes, places, attached: Vec::new(), locks: Vec::new() })
     }
 
     pub fn places(&self) -> std::ops::Range<usize> {
@@ -51,6 +53,10 @@ impl Selected {
 
     pub fn has_living_lease(&self, place: usize) -> bool {
         self.attached.binary_search(&(self.keys.row(place) as u32)).is_ok()
+    }
+
+    pub fn is_lock(&self, place: usize) -> bool {
+        self.locks.binary_search(&(self.keys.row(place) as u32)).is_ok()
     }
 
     pub fn size(&self, place: usize) -> usize {

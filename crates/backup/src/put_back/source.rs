@@ -29,11 +29,14 @@ impl Source {
         read: impl FnOnce(&mut dyn FnMut(KeyValue, Location) -> io::Result<()>) -> Result<(), SnapshotError>,
     ) -> Result<Self, SnapshotError> {
         let (mut locations, mut leases) = (Vec::with_capacity(capacity), Vec::new());
-        let selected = Selected::collect(capacity, |add| {
+        let mut locks = Vec::new();
+        let mut selected = Selected::collect(capacity, |add| {
             read(&mut |one, location| {
                 if selection.has(&one.key) {
                     add(&one.key, Entry::of(&one, &selection.registry));
-                    if one.lease != 0 {
+                    if selection.is_unwanted_lock(&one) {
+                        locks.push(locations.len() as u32);
+                    } else if one.lease != 0 {
                         leases.push((locations.len() as u32, one.lease));
                     }
                     locations.push(location);
@@ -41,6 +44,7 @@ impl Source {
                 Ok(())
             })
         })?;
+        selected.locks = locks;
         Ok(Self { name, selected, file: file.clone(), locations, leases })
     }
 

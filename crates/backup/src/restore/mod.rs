@@ -2,14 +2,18 @@
 
 pub(crate) mod certificates;
 mod checks;
+mod last_snapshot;
 mod own_writes;
 mod stakes;
 mod survivor;
 mod upload;
+mod users;
 
 pub use certificates::{CertificatesOfBackups, take_certificates_from_backups};
 pub use checks::{describe_newer_backup, explain_foreign_backup, read_live_auth, refuse_damaged_backup};
+pub use last_snapshot::complete_last_snapshot;
 pub use own_writes::OwnWritesCheck;
 pub use stakes::Stakes;
 pub use survivor::{delete_working_copies, salvage_data_before_restore, salvage_survivor};
 pub use upload::{compress_for_upload, should_compress_upload};
+pub use users::{accepts_own_password, find_user_of_own_certificate, read_auth_flag_from_databases};

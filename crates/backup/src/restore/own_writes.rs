@@ -2,6 +2,7 @@
 
 use crate::catalog::Catalog;
 use crate::catalog::listing::BackupFilter;
+use crate::live::clock::HostsClock;
 use crate::snapshot::Opened;
 use crate::take::keep::make_manifest;
 use crate::take::salvage::{copy_member_data, fetch_database, read_database_size};
@@ -246,7 +247,10 @@ impl OwnWritesCheck<'_> {
         }
         // This data differs from the cluster's. With the cluster's ID, a verification would compare the two, and report damage.
         let no_cluster_id = String::new();
-        data.manifest = Some(make_manifest(self.fleet, &data, host, no_cluster_id, proof).await?);
+        data.manifest = Some(
+            make_manifest(self.fleet, &data, host, no_cluster_id, proof, HostsClock::of(&self.fleet.facts_cache).now())
+                .await?,
+        );
         let mut results = store_backup(&Catalog::new(self.fleet, self.workspace), &data, &places).await?;
         // There is one result for the one place, so this error does not occur.
         let stored = results.pop().ok_or_else(|| TaskError::unobserved(host))?;

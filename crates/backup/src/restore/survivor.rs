@@ -130,22 +130,32 @@ pub async fn salvage_data_before_restore(
     restore: &RestoreRecord,
     releases_by_host: &BTreeMap<String, String>,
 ) -> Result<Opened, TaskError> {
+    let folder = format!("{}/old", restore.folder());
+    let (log, files) = find_newest_data_put_aside(inventory, connections, &folder, releases_by_host).await?;
+    salvage_member_files(connections, workspace, &files, &log).await
+}
+
+/// Returns the files in `folder` of the host whose log there ends last, and that log.
+pub(super) async fn find_newest_data_put_aside<'a>(
+    inventory: &'a Inventory,
+    connections: &Connections,
+    folder: &str,
+    releases_by_host: &BTreeMap<String, String>,
+) -> Result<(Wal, MemberFiles<'a>), TaskError> {
     let mut candidates = Vec::new();
     for host in &inventory.hosts {
         let Some(release) = releases_by_host.get(&host.name) else { continue };
-        let files = MemberFiles::before(restore, host, release);
+        let files = MemberFiles::put_aside(folder, host, release);
         if let Some(log) = read_wal_in_folder(connections, host, &files.wal).await? {
             candidates.push((log, files));
         }
     }
-    let Some((log, files)) = candidates.iter().max_by_key(|(log, _)| log.end.last()) else {
-        return Err(TaskError::refused(RestoreObstacle::NoEarlierLog));
-    };
-    salvage_member_files(connections, workspace, files, log).await
+    let newest = candidates.into_iter().max_by_key(|(log, _)| log.end.last());
+    newest.ok_or_else(|| TaskError::refused(RestoreObstacle::NoEarlierLog))
 }
 
 /// Makes a snapshot from a member's database and write-ahead log. `log` describes the log in `files`.
-async fn salvage_member_files(
+pub(super) async fn salvage_member_files(
     connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,

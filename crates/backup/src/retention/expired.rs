@@ -2,6 +2,7 @@
 
 use super::rules;
 use crate::catalog::listing::BackupFilter;
+use crate::catalog::order::{list_positions_newest_first, reorder};
 use crate::catalog::store::Store;
 use crate::catalog::{Catalog, Stored};
 use crate::choose::latest::has_several_clusters;
@@ -16,6 +17,7 @@ use etcd::snapshot::manifest::Proof;
 use hosts::fleet::{Fleet, TaskError};
 use model::inventory::{Place, Retention};
 use report::count;
+use time::OffsetDateTime;
 
 /// The backups of one place that may be deleted.
 pub struct ExpiredBackups {
@@ -57,6 +59,7 @@ impl PlaceReview<'_> {
     /// Without rules, only the newest backup is verified, and none expires.
     async fn find_expired(&self) -> Result<Vec<Stored>, TaskError> {
         let mut backups = self.list_own_backups().await?;
+        self.mark_dates_in_future(&backups).await?;
         let keep_rules = self.keep_rules();
         let RetentionVerdict { states, expired_positions } = self.apply_rules(&mut backups, keep_rules).await?;
         if keep_rules.is_some() {
@@ -79,7 +82,7 @@ impl PlaceReview<'_> {
     /// instead, so the rules are asked again after each verification.
     async fn apply_rules(
         &self,
-        backups: &mut [Stored],
+        backups: &mut Vec<Stored>,
         keep_rules: Option<Retention>,
     ) -> Result<RetentionVerdict, TaskError> {
         // If the backups are of several cluster IDs, the rules need that of the running cluster, so that its backups stay.
@@ -92,7 +95,12 @@ impl PlaceReview<'_> {
         let mut states: Vec<Entry> = backups.iter().map(Stored::entry).collect();
         loop {
             match rules::next(backups, &states, keep_rules, live_cluster_id) {
-                Step::Read(position) => states[position] = self.verify_backup(&mut backups[position]).await?,
+                Step::Read(position) => {
+                    states[position] = self.verify_backup(&mut backups[position]).await?;
+                    let positions = list_positions_newest_first(backups);
+                    *backups = reorder(std::mem::take(backups), &positions);
+                    states = reorder(states, &positions);
+                }
                 Step::Delete(expired_positions) => return Ok(RetentionVerdict { states, expired_positions }),
             }
         }
@@ -147,6 +155,23 @@ impl PlaceReview<'_> {
             Err(error) => return Err(error),
         };
         Ok(Entry { condition, ..backup.entry() })
+    }
+
+    /// Stores that a backup is misdated, since its date will not show that for ever.
+    async fn mark_dates_in_future(&self, backups: &[Stored]) -> Result<(), TaskError> {
+        for backup in
+            backups.iter().filter(|backup| backup.is_misdated() && backup.is_dated_after(OffsetDateTime::now_utc()))
+        {
+            self.workspace
+                .notifier
+                .warn(format!("a wrong clock has dated {backup} in the future, so its revision tells its age"));
+            if let Some(manifest) = &backup.manifest
+                && self.updates == ManifestUpdates::Write
+            {
+                self.store.write_manifest(manifest).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Marks the last backup before each new break in its manifest, so that retention never deletes it. A break is a sign of lost

@@ -34,7 +34,7 @@ pub(super) async fn find_earlier_logs<'a>(
 }
 
 /// Finds the write-ahead logs that restores have put aside on one host, the newest first.
-async fn find_earlier_logs_on<'a>(
+pub(super) async fn find_earlier_logs_on<'a>(
     connections: &Connections,
     facts_cache: &FactsCache,
     host: &'a Host,

@@ -24,6 +24,7 @@ mod replay;
 pub(crate) mod room;
 mod saved;
 mod timeline;
+mod unsaved;
 mod upkeep;
 
 pub use bursts::{Actor, Deletion};
@@ -43,4 +44,5 @@ pub(crate) use periods::read_history_in_snapshot;
 pub use reach::estimate_reach;
 pub(crate) use timeline::origin_of;
 pub use timeline::{Column, Timeline};
+pub use unsaved::find_unsaved_old_data;
 pub use upkeep::{save_log_before_upgrade, take_new_base};

@@ -18,9 +18,9 @@ pub(crate) async fn make_manifest(
     host: &Host,
     cluster_id: String,
     proof: Proof,
+    taken: OffsetDateTime,
 ) -> Result<Manifest, TaskError> {
     let cluster = &fleet.inventory.cluster;
-    let taken = OffsetDateTime::now_utc();
     let file = name_manual_backup(cluster, taken);
     let mut manifest = Manifest {
         ca: Some(fleet.credentials.current_ca_digest().await?),

@@ -14,22 +14,22 @@ pub use keep::store_backup;
 pub use rescue::{NewBackup, SourceOptions, preview_source, take_backup_or_copy};
 pub use without_auth::turn_auth_off_in_backup;
 
+use crate::live::clock::HostsClock;
 use crate::snapshot::{LocalFile, Opened, open_checked_snapshot};
 use crate::verify::proof::{MemberCheck, Revisions};
 use crate::workspace::{ByteProgress, Notifier, Workspace};
 use common::boxed;
-use common::error::line;
-use diagnosis::refusal::BackupObstacle;
+use common::error::{ExitStatus, line};
+use diagnosis::refusal::{BackupObstacle, Refusal};
 use etcd::identity::ClusterId;
 use etcd::snapshot::manifest::Proof;
 use futures::future::{Either, select};
-use hosts::fleet::{Connections, FactsCache, Fleet, Taken, TaskError, find_v2_keys};
+use hosts::fleet::{FactsCache, Fleet, Taken, TaskError, find_v2_keys};
 use keep::make_manifest;
 use model::cluster::health::MemberHealth;
 use model::inventory::Host;
 use sources::BackupSources;
 use std::cell::Cell;
-use time::OffsetDateTime;
 use tokio::sync::Notify;
 
 /// Takes a snapshot of the cluster's current data, from the member on the host `from` or else a follower, and has other members
@@ -86,22 +86,43 @@ async fn take_snapshot_with_manifest(
 ) -> Result<Opened, TaskError> {
     let notifier = workspace.notifier;
     let check = MemberCheck { fleet, notifier, source: &host.name, cluster_id: &cluster_id };
-    let revisions_before = check.read_revisions().await;
+    let (revisions_before, clock) = tokio::join!(check.read_revisions(), HostsClock::ask_members(fleet));
+    let clock = clock?;
+    if let Some(difference) = clock.describe_difference() {
+        notifier.warn(format!("{difference}, so the backup gets the time of the hosts"));
+    }
     // The data is from the start of the download. A scheduled backup that is taken meanwhile must count as newer.
-    let download_start = OffsetDateTime::now_utc();
+    let download_start = clock.now();
     let ProvenSnapshot { mut snapshot, proof } = download_and_prove(workspace, host, &check, &revisions_before).await?;
+    require_same_cluster(fleet, host, &cluster_id, &proof).await?;
     if !proof.is_confirmed() {
         notifier.warn(format!("no member has confirmed the data of {}", host.name));
     }
-    warn_of_v2_keys(&fleet.connections, notifier, host).await;
 
-    let mut manifest = make_manifest(fleet, &snapshot, host, cluster_id, proof).await?;
-    manifest.taken = download_start;
+    let mut manifest = make_manifest(fleet, &snapshot, host, cluster_id, proof, download_start).await?;
+    manifest.finished = Some(clock.now());
     let applied_raft_index = snapshot.keys.index;
     manifest.applied = Some(applied_raft_index);
     manifest.cluster_version = snapshot.keys.version.as_ref().map(ToString::to_string);
     snapshot.manifest = Some(manifest);
     Ok(snapshot)
+}
+
+/// Fails if the member has left the cluster that the run has observed. `backup` holds no lock, so a restore may have come in between.
+async fn require_same_cluster(fleet: &Fleet, host: &Host, cluster_id: &str, proof: &Proof) -> Result<(), TaskError> {
+    let failed = |source| TaskError::Member { member: host.name.clone(), source };
+    let ask_for_report = async { fleet.member(host).await?.report().await.map_err(failed) };
+    let present_id = match ask_for_report.await {
+        Ok(report) => report.status.cluster,
+        // A member that fails right after its snapshot makes the backup all the more valuable.
+        Err(_) if proof.is_confirmed() => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    if present_id.to_string() == cluster_id {
+        return Ok(());
+    }
+    let problem = format!("the cluster's ID has changed from {cluster_id} to {present_id} during the backup");
+    Err(TaskError::problem(ExitStatus::Failed, problem, "run the same command again"))
 }
 
 struct ProvenSnapshot {
@@ -188,15 +209,29 @@ async fn warn_unless_adopted_cluster(facts_cache: &FactsCache, notifier: Notifie
     }
 }
 
-/// Warns if the member has keys of etcd's old v2 API, which no snapshot contains.
-async fn warn_of_v2_keys(connections: &Connections, notifier: Notifier<'_>, host: &Host) {
-    // Only a cluster that other tools have set up, or that serves the v2 API, can have such keys.
-    if host.adopted.is_none() && !host.settings.contains_key("enable-v2") {
-        return;
+/// Checks that the member from which `backup` was taken has no keys of etcd's v2 API, unless the inventory accepts their absence.
+///
+/// # Errors
+/// It has such keys, which no snapshot contains.
+#[boxed(?Send)]
+pub async fn require_no_v2_keys<'a>(
+    fleet: &'a Fleet,
+    notifier: Notifier<'a>,
+    backup: &'a Opened,
+) -> Result<(), TaskError> {
+    let Some(host) = backup.manifest.as_ref().and_then(|manifest| fleet.inventory.host(&manifest.member)) else {
+        return Ok(());
+    };
+    if fleet.inventory.backup.may_lack_v2_keys || !host.may_serve_v2_api() {
+        return Ok(());
     }
-    match find_v2_keys(connections, host).await {
+    match find_v2_keys(&fleet.connections, host).await {
         Ok(None) => {}
-        Ok(Some(keys)) => notifier.warn(format!("the backup lacks {keys}: no snapshot of etcd has its v2 store")),
+        Ok(Some(keys)) => {
+            let refusal = Refusal::from(BackupObstacle::LacksV2Keys { keys: keys.to_string() });
+            return Err(refusal.with_exit(ExitStatus::Failed).into());
+        }
         Err(error) => notifier.warn(format!("the backup may lack v2 keys: {}", line(&error))),
     }
+    Ok(())
 }

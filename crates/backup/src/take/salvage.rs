@@ -3,6 +3,7 @@
 use super::download_snapshot;
 use super::keep::make_manifest;
 use super::receive::{RemoteDatabase, receive_database};
+use crate::live::clock::HostsClock;
 use crate::scripts::SalvageScript;
 use crate::snapshot::Opened;
 use crate::verify::proof::prove_without_members;
@@ -21,7 +22,7 @@ use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
 use model::cluster::transfer::OwnCopy;
 use model::host::DataFile;
-use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER};
+use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, USER};
 use model::inventory::Host;
 use std::time::Duration;
 
@@ -71,8 +72,9 @@ impl<'a> MemberFiles<'a> {
         }
     }
 
-    pub fn before(record: &RestoreRecord, host: &'a Host, release: &str) -> Self {
-        let old = |top: &String| format!("{top}/{}/old", record.folder());
+    /// The files that a restore or its undo has put aside. `folder` is below the data folder, such as `restore-1f/old`.
+    pub fn put_aside(folder: &str, host: &'a Host, release: &str) -> Self {
+        let old = |top: &String| format!("{top}/{folder}");
         let member = old(&host.paths.data);
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
         if host.is_pod() {
@@ -179,7 +181,7 @@ pub(crate) async fn make_unconfirmed_manifest(
     // An empty ID stands for an unknown cluster.
     let cluster_id = data_on_host.cluster().map(|id| id.to_string()).unwrap_or_default();
     let proof = prove_without_members(notifier, snapshot).await?;
-    make_manifest(fleet, snapshot, host, cluster_id, proof).await
+    make_manifest(fleet, snapshot, host, cluster_id, proof, HostsClock::of(&fleet.facts_cache).now()).await
 }
 
 /// Downloads the member's snapshot or, if it gives none, its database file. Nothing is written on the host.

@@ -1,5 +1,6 @@
 //! Lets keys come back although their lease has ended.
 
+use crate::keys::Selection;
 use crate::live::keys::LiveKeys;
 use crate::rewind::is_churn;
 use crate::snapshot::unreadable;
@@ -25,7 +26,7 @@ pub async fn drop_ended_leases(
     fleet: &Fleet,
     folder: &StateFolder,
     values: &KeyFile,
-    registry: &Registry,
+    selection: &Selection,
 ) -> Result<KeyFile, TaskError> {
     let failed = |error| unreadable("the deleted values", &error);
     let mut leases = BTreeSet::new();
@@ -40,7 +41,10 @@ pub async fn drop_ended_leases(
     let living = live_keys.find_living_leases(leases).await?;
     let mut copy = folder.create_key_file()?;
     let copied = values.key_values(|mut one, _| {
-        if !living.contains(&one.lease) && may_outlive_lease(registry, &one.key) {
+        if !living.contains(&one.lease)
+            && may_outlive_lease(&selection.registry, &one.key)
+            && !selection.is_unwanted_lock(&one)
+        {
             one.lease = 0;
         }
         copy.push(&one)

@@ -28,6 +28,11 @@ impl StateFolder {
         SnapshotStore::new(self.path.join("wal"))
     }
 
+    /// The snapshots that runs take before a change.
+    pub(crate) fn snapshots_of_runs(&self) -> SnapshotStore {
+        SnapshotStore::new(self.path.join("snapshots"))
+    }
+
     /// The folder for rescued data that has no other place.
     #[must_use]
     pub fn spare_place(&self) -> Place {

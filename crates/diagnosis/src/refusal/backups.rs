@@ -11,6 +11,8 @@ use common::words::quoted;
 pub enum BackupObstacle {
     #[error("{candidates}")]
     LatestInDoubt { candidates: String },
+    #[error("no backup has the cluster's {keys}, since etcd's snapshots lack the v2 store")]
+    LacksV2Keys { keys: String },
     #[error("{why}")]
     OtherEncryption { why: String },
     #[error("`{backup}` is a backup of another cluster: {why}")]
@@ -55,6 +57,10 @@ impl From<BackupObstacle> for Refusal {
         let refusal = Self::of(Cause::BackupObstacle(obstacle.clone().into()));
         match obstacle {
             BackupObstacle::LatestInDoubt { .. } => refusal.text(Also, NAME_THE_BACKUP),
+            BackupObstacle::LacksV2Keys { .. } => refusal.text(
+                Also,
+                "move their clients to the v3 API and delete the keys, or accept this with `backup: { without_v2_keys: true }`",
+            ),
             BackupObstacle::OtherEncryption { .. } => refusal.text(
                 Also,
                 "an API server that cannot read one value lists none of that kind; make sure that its \

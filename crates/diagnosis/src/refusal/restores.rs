@@ -20,6 +20,14 @@ pub enum RestoreObstacle {
     NewerData { name: String, series: String, desired: Version },
     #[error("an earlier verification of `{backup}` found: {reason}")]
     MarkedDamaged { backup: String, reason: String },
+    #[error("{host} has {keys}, which the new data would lack")]
+    V2KeysWouldBeLost { host: String, keys: String },
+    #[error(
+        "this machine cannot log in to the backup's data, so it cannot take away the access that the inventory lacks"
+    )]
+    NoLoginToBackup,
+    #[error("the backup has authentication off, and this machine could not log in after turning it on")]
+    NoLoginAfterwards,
     #[error("no log from before the restore can be read")]
     NoEarlierLog,
     #[error("etcd {program} on {host} would upgrade the data of 3.{minor}")]
@@ -80,6 +88,16 @@ impl From<RestoreObstacle> for Refusal {
                 "`etcd-ha backup list` shows the other backups; to restore this one nevertheless, copy \
                  it without its manifest",
             ),
+            RestoreObstacle::V2KeysWouldBeLost { .. } => refusal.text(
+                Also,
+                "`--discard-v2-keys` goes on; the old data keeps them until `etcd-ha restore --discard-old`",
+            ),
+            RestoreObstacle::NoLoginToBackup => refusal
+                .text(Also, "`--keep-backup-users` brings back all users and passwords of the backup's time")
+                .text(Also, "then give `auth.password` the password of that time, and deploy"),
+            RestoreObstacle::NoLoginAfterwards => refusal
+                .text(Also, "name a password in `auth.password`, which the restore then sets")
+                .text(Or, "pass `--keep-backup-users`, which leaves authentication off"),
             RestoreObstacle::NoEarlierLog => refusal.text(Also, "restore a backup"),
             RestoreObstacle::WouldUpgradeData { .. } => refusal.text(Also, "put the earlier program back"),
             RestoreObstacle::OwnWritesNotSaved { .. } => {

@@ -77,7 +77,7 @@ fn split_prefix(whole: &Permission) -> [Permission; 2] {
 }
 
 /// Returns the first key after all keys that begin with a prefix. The prefix is UTF-8, so its last byte cannot overflow.
-fn end_of(prefix: &[u8]) -> Vec<u8> {
+pub(super) fn end_of(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     if let Some(last_byte) = end.last_mut() {
         *last_byte += 1;
@@ -86,7 +86,7 @@ fn end_of(prefix: &[u8]) -> Vec<u8> {
 }
 
 /// Whether all keys of the permission begin with `prefix`.
-fn lies_below(permission: &Permission, prefix: &[u8]) -> bool {
+pub(super) fn lies_below(permission: &Permission, prefix: &[u8]) -> bool {
     if !permission.key.starts_with(prefix) {
         return false;
     }

@@ -1,8 +1,12 @@
 //! etcd's authentication, as a snapshot has it.
 
+use super::bolt::{Item, walk_some};
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::Path;
 
 /// The users and roles, by name. It holds only digests, so that it can be logged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,6 +27,26 @@ struct User {
     password: Vec<u8>,
     #[prost(string, repeated, tag = "3")]
     roles: Vec<String>,
+}
+
+/// Whether etcd would accept this login with the users in the snapshot at `path`.
+///
+/// # Errors
+/// The snapshot cannot be read.
+pub fn accepts_password(path: &Path, user: &str, password: &str) -> io::Result<bool> {
+    let file = File::open(path)?;
+    let mut hash = Vec::new();
+    let has_users = |bucket: &[u8]| bucket == b"authUsers";
+    walk_some(&file, file.metadata()?.len(), has_users, |item| {
+        if let Item::Entry(name, value, _) = item
+            && name == user.as_bytes()
+        {
+            hash = User::decode(value).map_err(io::Error::other)?.password;
+        }
+        Ok(())
+    })?;
+    // A missing user, and one without a password, have no valid hash.
+    Ok(bcrypt::verify(password, &String::from_utf8_lossy(&hash)).unwrap_or(false))
 }
 
 fn changes<T: PartialEq>(what: &str, old: &BTreeMap<String, T>, new: &BTreeMap<String, T>) -> Vec<String> {

@@ -55,10 +55,7 @@ pub enum SnapshotError {
 impl Explain for SnapshotError {
     fn hint(&self) -> Option<String> {
         let hint = match self {
-            Self::Write { .. } => {
-                "free disk space, correct the permissions, or set `XDG_STATE_HOME` to another folder; `--no-snapshot` goes \
-                 on without a backup"
-            }
+            Self::Write { .. } => "free disk space, correct the permissions, or set `XDG_STATE_HOME` to another folder",
             _ => {
                 "nothing was changed: run the same command again; if it fails again, check that member's disk \
                  before anything is changed"

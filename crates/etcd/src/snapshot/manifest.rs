@@ -2,6 +2,8 @@
 
 use super::contents::Contents;
 use super::history::{Break, Condition, Entry, Point};
+use crate::identity::ClusterId;
+use crate::wal::Wal;
 use common::error::{NewerFormat, StoredFormat};
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -63,6 +65,12 @@ pub struct Manifest {
     pub member: String,
     #[serde(with = "time::serde::rfc3339")]
     pub taken: OffsetDateTime,
+    /// When the member had sent all of it. Its data is from a moment between `taken` and then.
+    #[serde(default, with = "time::serde::rfc3339::option")]
+    pub finished: Option<OffsetDateTime>,
+    /// Whether `taken` was once found to lie in the future, so that a wrong clock has given it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_misdated: bool,
     /// The size in bytes and the SHA-256 of the file as it is stored, so after any compression and encryption.
     pub size: u64,
     pub sha256: String,
@@ -136,6 +144,8 @@ impl Manifest {
             encrypted_pki_record: String::new(),
             member: member.to_owned(),
             taken: OffsetDateTime::now_utc(),
+            finished: None,
+            is_misdated: false,
             size: contents.size,
             sha256: contents.sha256.clone(),
             plain_size: None,
@@ -155,6 +165,19 @@ impl Manifest {
             client_keys: None,
             hash: None,
             more: Map::new(),
+        }
+    }
+
+    /// The manifest of a snapshot that a run has just taken, as far as its `contents` tell.
+    #[must_use]
+    pub fn of_run(file: String, cluster: &str, cluster_id: String, member: &str, contents: &Contents) -> Self {
+        Self {
+            revision: Some(contents.revision),
+            keys: Some(contents.keys),
+            client_revision: Some(contents.newest),
+            hash: Some(format!("{:08x}", contents.hash)),
+            etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            ..Self::new(file, cluster, cluster_id, member, contents)
         }
     }
 
@@ -185,6 +208,12 @@ impl Manifest {
             fields.insert("format".to_owned(), format_for(&self.file).version.into());
         }
         format!("{json:#}\n")
+    }
+
+    /// Whether the snapshot is known to have every write in this log of a member of `cluster`.
+    #[must_use]
+    pub fn has_all_writes_of(&self, cluster: ClusterId, log: &Wal) -> bool {
+        self.cluster_id == cluster.to_string() && self.applied.is_some_and(|applied| log.ends_by(applied))
     }
 
     /// Whether a run took the snapshot, so that it is no backup.

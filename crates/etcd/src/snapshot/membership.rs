@@ -14,6 +14,8 @@ pub struct StoredCluster {
     pub version: Option<Version>,
     /// The last raft entry that was applied to the database.
     pub index: u64,
+    /// Where in the file that number is stored.
+    pub index_offset: Option<u64>,
     pub is_auth_enabled: bool,
 }
 
@@ -42,18 +44,21 @@ impl StoredCluster {
         walk_some(source, size, is_wanted, |item| {
             match item {
                 Item::Bucket(name) => bucket = name.to_vec(),
-                Item::Entry(key, value, _) => stored.add(&bucket, key, value),
+                Item::Entry(key, value, offset) => stored.add(&bucket, key, value, offset),
             }
             Ok(())
         })?;
         Ok(stored)
     }
 
-    fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) {
+    fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8], offset: u64) {
         match (bucket, key) {
             (b"auth", b"authEnabled") => self.is_auth_enabled = value == [1],
             (b"cluster", b"clusterVersion") => self.version = String::from_utf8_lossy(value).parse().ok(),
-            (b"meta", b"consistent_index") => self.index = value.try_into().map_or(0, u64::from_be_bytes),
+            (b"meta", b"consistent_index") => {
+                self.index = value.try_into().map_or(0, u64::from_be_bytes);
+                self.index_offset = Some(offset);
+            }
             (b"members", _) => {
                 if let Ok(Member { id, name, peer_urls, client_urls, learner }) = serde_json::from_slice(value) {
                     self.members.push(Listed { id: MemberId(id), name, peer_urls, client_urls, learner });

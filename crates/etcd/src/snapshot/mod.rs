@@ -27,7 +27,7 @@ mod usage;
 mod without_auth;
 mod writeback;
 
-pub use auth::Auth;
+pub use auth::{Auth, accepts_password};
 pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
 pub use indexed::read_and_index;
 pub use key_file::KeyFile;

@@ -8,7 +8,7 @@ use prost::Message;
 /// The types of records.
 pub(crate) const METADATA: u64 = 1;
 pub(crate) const ENTRY: u64 = 2;
-const STATE: u64 = 3;
+pub(super) const STATE: u64 = 3;
 /// The type of the first record, which has the checksum of the file before.
 pub(crate) const CHECKSUM: u64 = 4;
 pub(super) const SNAPSHOT: u64 = 5;

@@ -165,6 +165,10 @@ impl Explain for HostError {
             Self::Script { stderr, .. } if stderr.contains("No space left on device") => {
                 Some("free space or inodes on that host (`df -h`, `df -i`), and run the command again".to_owned())
             }
+            // dash has these words for every failed write.
+            Self::Script { stderr, .. } if stderr.contains(": I/O error") => {
+                Some("a disk of that host is full or failing: check `df -h` and `df -i`, and run the command again".to_owned())
+            }
             Self::Script { stderr, .. } if stderr.contains("Read-only file system") => {
                 Some("remount it writable, or set other `paths`, and run the command again".to_owned())
             }

@@ -31,9 +31,19 @@ mod tests {
         let root = env!("CARGO_MANIFEST_DIR");
         let real = format!("{root}/../etcd/src/snapshot/etcd-3.5.16.db");
         let index = format!("{}\n", Keyspace::open(real.as_ref()).unwrap().index);
-        for (database, want) in
-            [(real, Some(&*index)), (format!("{root}/Cargo.lock"), None), ("/none".to_owned(), None)]
-        {
+        // A restore raises the index by the clock.
+        let mut bytes = std::fs::read(&real).unwrap();
+        let stored = etcd::snapshot::StoredCluster::read(std::io::Cursor::new(&bytes), bytes.len() as u64).unwrap();
+        let offset = usize::try_from(stored.index_offset.unwrap()).unwrap();
+        bytes[offset..][..8].copy_from_slice(&179_915_485_500_000_u64.to_be_bytes());
+        let restored = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&restored, bytes).unwrap();
+        for (database, want) in [
+            (restored.path().display().to_string(), Some("179915485500000\n")),
+            (real, Some(&*index)),
+            (format!("{root}/Cargo.lock"), None),
+            ("/none".to_owned(), None),
+        ] {
             let marks = tempfile::NamedTempFile::new().unwrap();
             let script = TimeMarksScript { database: &database, marks: &marks.path().display() }.text();
             assert_eq!(common::testing::sh(&(script + "mark\n"), b"", None).status, 0);

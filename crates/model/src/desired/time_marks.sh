@@ -19,7 +19,7 @@ applied() {
     page=$(numbers u8 $((page * size + $2 * 16 + 8)) 8)
   done
   [ "$3" -lt 4 ] && numbers x1 $((page * size)) $((($3 + 1) * size)) | tr -cd 0-9a-f |
-    sed -nE 's/.*636f6e73697374656e745f696e646578000000(.{10}).*/\1/p'
+    sed -nE 's/.*636f6e73697374656e745f696e64657800(.{14}).*/\1/p'
 }
 
 mark() {

@@ -11,7 +11,7 @@ use std::fmt;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remembered {
-    /// `None` if no login from before the restore can hang.
+    /// The clients that hang if the raft index goes down. `None` if no login depends on that index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logins: Option<Logins>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -43,8 +43,7 @@ impl Remembered {
     /// One sentence for each thing that the user has to know.
     #[must_use]
     pub fn describe(&self) -> Vec<String> {
-        let mut sentences = Vec::from_iter(self.logins.as_ref().map(Logins::to_string));
-        sentences.extend(self.v2_keys.iter().map(LeftV2Keys::to_string));
+        let mut sentences = Vec::from_iter(self.v2_keys.iter().map(LeftV2Keys::to_string));
         if self.lost_certificates {
             sentences.push(LOST_CERTIFICATES.to_owned());
         }
@@ -65,8 +64,8 @@ pub fn has_lost_certificates(facts: &HostFacts) -> bool {
 
 /// The known clients that log in with a password. There may be others.
 ///
-/// etcd's default token ends in a raft index, and a member waits for that index before it judges the token. A restore begins the
-/// index anew, so each request with an earlier token hangs.
+/// etcd's default token ends in a raft index, and a member waits for that index before it judges the token. So if the index goes
+/// down, each request with an earlier token hangs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Logins(pub BTreeSet<String>);
 

@@ -4,7 +4,9 @@
 //! /etc/etcd/restore/{record,stage}      the restore, and how far this host has come
 //! /etc/etcd/restore/failed              exists if the restore's own run has begun to undo it
 //! /etc/etcd/restore/generation/         a copy of the generation from before
-//! /etc/etcd/restore/uncompared          marks a member that was not compared with the backup
+//! /etc/etcd/restore/low-index           exists if the data was staged without the record's raft index
+//! /etc/etcd/restore/uncompared          marks a member whose data could not be compared
+//! /etc/etcd/restore/opened              exists once the member was told to open to clients
 //! /etc/etcd/restore.previous/           the same of the restore before, which counts again if this one stops no member
 //! /etc/etcd/fence                       makes etcd listen for clients only where none of them looks
 //! /var/lib/etcd/restore-ID/{new,old}    the restored data before the swap, and the old data after it
@@ -22,7 +24,7 @@ use time::OffsetDateTime;
 pub const RESTORE_DATA: &str = "restore-";
 
 /// The format of the file `record`, which its key `format` has.
-const FORMAT: StoredFormat = StoredFormat { name: "a restore record", version: 1 };
+const FORMAT: StoredFormat = StoredFormat { name: "a restore record", version: 2 };
 
 /// A restore. With it, any controller can finish or undo the restore, also without the backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +63,23 @@ pub struct RestoreRecord {
     /// Whether the data is that from before the previous restore, which `source` describes then.
     #[serde(default)]
     pub undoes: bool,
+    /// The raft index at which the members begin, so that no earlier login token waits for its own. `None` if no token can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft_index: Option<u64>,
+    #[serde(default)]
+    pub users: RestoredUsers,
+}
+
+/// What becomes of the backup's users before the members open.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RestoredUsers {
+    /// Whether they lose the access that the inventory lacks.
+    pub follow_inventory: bool,
+    /// Whether authentication was on before or, on empty hosts, is on in the inventory.
+    pub need_auth: bool,
+    /// The roles besides their own that declared clients had right before the restore, by user.
+    pub former_roles: BTreeMap<String, Vec<String>>,
 }
 
 /// The cluster before a restore, as far as it was known.
@@ -79,8 +98,20 @@ pub struct Former {
     /// For a recovery: the term and the index at which each host's log ended before the survivor was copied.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub logs: BTreeMap<String, (u64, u64)>,
+    /// For a recovery: the survivor's host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub survivor: Option<String>,
     #[serde(default, skip_serializing_if = "Remembered::is_empty")]
     pub remembered: Remembered,
+}
+
+impl Former {
+    /// Whether a recovery has kept all writes of this host: its log ended no later than the survivor's.
+    #[must_use]
+    pub fn is_recovered(&self, host: &str) -> bool {
+        let end_of_survivor = self.survivor.as_ref().and_then(|survivor| self.logs.get(survivor));
+        !self.is_overruled && self.logs.get(host).is_some_and(|end| Some(end) <= end_of_survivor)
+    }
 }
 
 impl RestoreRecord {
@@ -140,6 +171,12 @@ pub struct HostRestore {
     /// Whether the restore has failed, so that its own run began to undo it.
     #[serde(default)]
     pub has_failed: bool,
+    /// Whether it has staged the data without the record's raft index, since that index could not be written on some host.
+    #[serde(default)]
+    pub has_low_index: bool,
+    /// Whether its member was told to open to clients. Unlike the stage, this outlasts an undo.
+    #[serde(default)]
+    pub was_opened: bool,
     /// The name of the release from before. Empty until the member is stopped, and on a new host.
     pub old_release: String,
     /// The environment file from before, in Base64.

@@ -30,6 +30,8 @@ pub struct BackupSettings {
     pub targets: Vec<BackupTarget>,
     /// Whether the members keep a longer log, and note when they apply its entries.
     pub rewind: bool,
+    /// Whether the user accepts that backups lack the keys of etcd's v2 store.
+    pub may_lack_v2_keys: bool,
 }
 
 /// The schedule for an inventory that names none.

@@ -197,6 +197,12 @@ impl Host {
         self.adopted.is_some_and(|adopted| adopted.read_only)
     }
 
+    /// Whether clients may have written keys through etcd's v2 API: it is enabled, or other tools have set the member up.
+    #[must_use]
+    pub fn may_serve_v2_api(&self) -> bool {
+        self.adopted.is_some() || self.settings.contains_key("enable-v2")
+    }
+
     #[must_use]
     pub fn supervisor(&self) -> Supervisor {
         self.adopted.map_or(Supervisor::Unit, |adopted| adopted.supervisor)

@@ -307,6 +307,8 @@ pub(super) struct Backup {
     pub(super) client: Field<Client>,
     /// Keep 2 GB of write-ahead log, unless `max-wals` is set, and note the time for `backup rewind --at`. Default: false.
     pub(super) rewind: Field<bool>,
+    /// Accept that no backup has the keys of etcd's v2 API. Without it, `backup` fails and `deploy` refuses once there are any. Default: false.
+    pub(super) without_v2_keys: Field<bool>,
 }
 
 /// A place for backups.

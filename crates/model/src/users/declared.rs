@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 /// through a rollback, a restore, and the loss of any host.
 pub(super) const DECLARED: &str = "declared";
 /// The marker of a user whose entry has had a `password`.
-const HAS_PASSWORD: &str = "password";
+pub(super) const HAS_PASSWORD: &str = "password";
 
 /// Plans all that a deploy does to etcd's users. `limit` has the hosts that may be changed; empty means all.
 #[must_use]
@@ -105,7 +105,7 @@ fn plan_client(plan: &mut UserPlan, client: &DeclaredClient, survey: &UserSurvey
 }
 
 /// Gives a user whose entry has lost its `password` a random one that is stored nowhere.
-fn plan_end_of_password(plan: &mut UserPlan, user: &str) {
+pub(super) fn plan_end_of_password(plan: &mut UserPlan, user: &str) {
     if plan.table.users.contains_key(user) {
         plan.lines.push(format!("replace the password of {} with one that nobody knows", quoted(user)));
         plan.add_request(AuthRequest::SetPassword(user.to_owned()));
@@ -178,7 +178,7 @@ fn plan_own_role(plan: &mut UserPlan, client: &DeclaredClient) {
 }
 
 /// Deletes a user, the empty roles that record grants to that user, and the user's own role unless another user has it.
-fn plan_removal(plan: &mut UserPlan, user: &str) {
+pub(super) fn plan_removal(plan: &mut UserPlan, user: &str) {
     let has_user = plan.table.users.contains_key(user);
     if has_user {
         plan.lines.push(format!("delete the user {}, who loses all rights", quoted(user)));

@@ -13,6 +13,12 @@ pub enum UserAction {
     },
 }
 
+impl UserAction {
+    pub(super) fn sets_password_of(&self, user: &str) -> bool {
+        matches!(self, Self::Send(AuthRequest::SetPassword(name)) if name == user)
+    }
+}
+
 /// A run may be killed between any two actions. The next plan then has the rest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserPlan {

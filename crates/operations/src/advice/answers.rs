@@ -72,6 +72,7 @@ pub(super) fn answer_need(
         Need::Revision => answers.revision = Some(0),
         Need::Hash(revision) => _ = answers.hashes.insert(revision, 0),
         Need::Auth => answers.auth = Some(None),
+        Need::UnsavedOldData => answers.unsaved_old_data = Some(Vec::new()),
         Need::NewerBackup(_, revision) => _ = answers.newer_backups.insert(revision, None),
 
         Need::TakeOver => answers.takes_over = Some(false),

@@ -117,6 +117,8 @@ pub(super) fn request_for(command: &Command, inventory: &Inventory) -> Result<Re
         new_cluster: false,
         discards_writes: matches!(command, Command::ReplaceDiscarding(_) | Command::RemoveDiscarding(_)),
         as_inventory: false,
+        keeps_backup_users: false,
+        discards_v2_keys: false,
         dry_run: true,
         nonce: 0,
     })

@@ -65,6 +65,10 @@ pub struct Evidence {
     pub in_quorum: Option<Vec<String>>,
     /// The cluster's authentication now, if a member tells it.
     pub auth: Option<Option<Auth>>,
+    /// Whether a member's database has authentication on. Only read if no member tells `auth`.
+    pub is_auth_on_in_database: Option<bool>,
+    /// The folders in which restores have put aside writes that no snapshot on this machine has.
+    pub unsaved_old_data: Option<Vec<String>>,
     /// etcd's users before the run, if a member serves.
     pub users: Option<Option<model::users::UserSurvey>>,
     /// Whether this machine can sign with the CA key, or why not.
@@ -108,12 +112,21 @@ impl Evidence {
         self.destroyed_at = None;
         self.firewalls = None;
         self.users = None;
+        self.unsaved_old_data = None;
     }
 
     /// Keeps a snapshot, without what was known of another one.
     pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
         (self.proven, self.stakes, self.time_of_backup_with_own_ca, self.hashes) = Default::default();
         self.snapshot = Some((origin, snapshot));
+    }
+
+    /// Whether the cluster has authentication on, if [`Need::Auth`] was asked and could tell.
+    pub(crate) fn was_auth_on(&self) -> Option<bool> {
+        match &self.auth {
+            Some(Some(present)) => Some(present.is_enabled),
+            _ => self.is_auth_on_in_database,
+        }
     }
 
     pub(crate) fn ask_for_own_writes(&self, suspect: Suspect) -> Result<&OwnWrites, Halt> {

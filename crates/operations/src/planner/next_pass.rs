@@ -27,6 +27,7 @@ use super::pods::{adapt_passes_to_pods, plan_deploy_of_backup_job};
 use super::put_back::plan_put_back;
 use super::repair::plan_repair;
 use super::restore::plan_restore;
+use super::restore::v2_keys::refuse_backups_without_v2_keys;
 use super::rollback::plan_rollback;
 use super::safeguards::plan_safeguards;
 use super::single_playbook::{plan_destroy, plan_playbook, plan_stop};
@@ -123,6 +124,7 @@ fn plan_request(
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
     require_limit_of_clients(request, cluster, evidence, &mut passes)?;
     refuse_data_folder_of_kubeadm(request, cluster)?;
+    refuse_backups_without_v2_keys(request, cluster, evidence, remarks)?;
     note_unreached_hosts(cluster, evidence, &mut passes)?;
     protect_own_writes(request, cluster, evidence, &passes, remarks)?;
     protect_clients_of_leaving_members(request, cluster, evidence, &passes, remarks)?;

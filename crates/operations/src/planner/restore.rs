@@ -4,12 +4,15 @@ pub(crate) mod failure;
 mod from_backup;
 mod inventory;
 mod left_out;
+mod logins;
 pub(super) mod record;
 mod recover;
 mod remembered;
 mod side_effects;
 mod traffic;
 mod undo;
+mod users;
+pub(super) mod v2_keys;
 mod version;
 
 use self::from_backup::{RequestedBackup, plan_restore_of_backup};
@@ -75,14 +78,15 @@ pub(super) fn plan_restore(
 
     let planned = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks);
     if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))))) = &planned {
-        announce_before_copy(cluster, evidence, origin, remarks)?;
+        announce_before_copy(request, cluster, evidence, origin, remarks)?;
         if let Origin::Survivor(survivor) = origin {
             remarks.extend(describe_traffic_of_recovery(cluster, survivor).map(Remark::Note));
         }
     }
     let mut pass = planned?;
     if let Some(restore) = &mut pass.scope.restore {
-        announce_and_record(cluster, evidence, &pass.scope.inventory, restore, remarks)?;
+        restore.keeps_backup_users = request.keeps_backup_users;
+        announce_and_record(request, cluster, evidence, &pass.scope.inventory, restore, remarks)?;
         add_left_out_hosts(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
         // An undo or a cancellation leaves the inventory's file as it is.
         if restore.action == Action::Restore {
@@ -109,7 +113,7 @@ fn plan_pass_for_data(
         }
         Data::Survivor { from } => plan_recovery(request, cluster, evidence, from.as_deref(), gone_hosts, remarks),
         Data::Before { allow_outage } => plan_undo(request, cluster, evidence, *allow_outage, gone_hosts, remarks),
-        Data::Current => plan_discarding_of_old_data(&request.inventory, cluster),
+        Data::Current => plan_discarding_of_old_data(&request.inventory, cluster, evidence, remarks),
     }
 }
 

@@ -324,7 +324,7 @@ fn note_users_of_restored_data(request: &Request, passes: &mut [Pass]) {
     let file = request.inventory.shell_path();
     for pass in passes.iter_mut().filter(|pass| matches!(pass.step, Step::Restore { .. })) {
         pass.closing_notes.push(format!(
-            "users, rights and authentication come with the data; `etcd-ha plan -i {file}` shows the differences"
+            "users and rights that are newer than the data are missing; `etcd-ha plan -i {file}` shows them"
         ));
     }
 }

@@ -3,7 +3,7 @@
 use crate::engine::{Plan, Run};
 use crate::planner::evidence::Origin;
 use crate::planner::pass::{Pass, Step};
-use crate::planner::restore::failure::FailedRestore;
+use crate::planner::restore::failure::{FailedRestore, has_stopped_within_outage};
 use common::error::{Error, ExitStatus, Explain};
 use hosts::fleet::TaskError;
 use std::collections::BTreeMap;
@@ -47,6 +47,13 @@ impl Planned {
 }
 
 impl Outcome {
+    /// Whether a restore has ended within its outage, and has done nothing to end that: after a lost lock, for example.
+    #[must_use]
+    pub fn leaves_restore_in_outage(&self) -> bool {
+        let Some(last) = self.passes.last() else { return false };
+        !self.dry && self.failed_restore.is_none() && has_stopped_within_outage(&last.pass, &self.run)
+    }
+
     /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data, a repaired member,
     /// or an unknown member list.
     #[must_use]

@@ -63,8 +63,12 @@ pub struct Finished {
     pub folder_changes: Vec<String>,
     /// The clients that `connect` has given endpoints.
     pub clients: Vec<pki::Connected>,
-    /// After a restore, the hosts whose members have opened without a comparison with the backup.
+    /// After a restore, the hosts whose members have opened without a comparison.
     pub uncompared: Vec<String>,
+    /// Whether a restore could not raise the raft index.
+    pub has_low_raft_index: bool,
+    /// The snapshot that has every write from before a restore. [`Finished::snapshot`] names it, too.
+    pub complete_snapshot: Option<PathBuf>,
 }
 
 impl<'a> Remote<'a> {
@@ -113,8 +117,13 @@ impl<'a> Remote<'a> {
         for fleet in &fleets {
             fleet.close().await;
         }
-        let snapshot = fleets.iter().find_map(|fleet| fleet.controller.snapshot.get().cloned());
+        let snapshot = self.finished.complete_snapshot.clone().or_else(|| self.find_own_snapshot());
         Finished { snapshot, digests: fleet.controller.archive_digests().await, ..self.finished }
+    }
+
+    /// The last snapshot that a task of this run has taken.
+    fn find_own_snapshot(&self) -> Option<PathBuf> {
+        self.fleets().iter().find_map(|fleet| fleet.controller.snapshot.get().cloned())
     }
 
     /// The fleets of all scopes, the newest first. Those in which a member leaves come last, since their inventories are not the user's.

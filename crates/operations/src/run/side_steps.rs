@@ -8,7 +8,7 @@ use crate::planner::pass::{Pass, Step};
 use crate::request::{CertificateAction, Intent, Request};
 use common::error::{ExitStatus, line};
 use hosts::fleet::PkiRecordScope;
-use model::cluster::restore::Action;
+use model::cluster::restore::{Action, Restore};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory, SafeguardGoal};
 use report::{Event, Reporter};
@@ -31,8 +31,10 @@ pub enum SideStep {
         only_hosts: Vec<String>,
         has_deploy_changed_anything: bool,
     },
-    /// Finds the members that a restore has opened without a comparison with the backup.
+    /// Finds the members that a restore has opened without a comparison, and whether it has given up its raft index.
     FindUncompared,
+    /// Adds the writes up to the stop to the snapshot from before a restore or its undo.
+    CompleteSnapshot,
     /// Finds out what is wrong with the cluster of this inventory.
     Diagnose(Arc<Inventory>),
     /// Tells the hosts of a deploy that has ended with this status, so that a rollback on another machine knows of that deploy.
@@ -56,6 +58,7 @@ impl SideStep {
             Self::RecordPki(_) | Self::RecordLeaving(_) => Some("not all hosts have recorded the certificates"),
             Self::StoreFirstSpecs { .. } => Some("not all hosts have recorded their deployed settings"),
             Self::RecordFailedDeploy(_) => Some("not all hosts have recorded the failed deploy"),
+            Self::CompleteSnapshot => Some("the snapshot from before may lack the last writes, which the old data has"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
             Self::StartBackupJob => Some("run `etcd-ha backup`, since the backups may lack the revocation"),
             Self::CheckHealth | Self::FindUncompared | Self::Diagnose(_) | Self::CheckBackupTargets { .. } => None,
@@ -167,8 +170,12 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
         let has_changed_job = request.inventory.backup.has_own_schedule() && has_changed_anything;
         steps.push(SideStep::CheckBackupTargets { has_changed_job });
     }
-    if outcome.passes.last().is_some_and(|planned| restores_data(&planned.pass)) {
+    if outcome.passes.iter().any(|planned| restores_data(&planned.pass)) {
         steps.push(SideStep::FindUncompared);
+    }
+    let last_restore = outcome.passes.last().and_then(|planned| planned.pass.scope.restore.as_ref());
+    if has_changed_anything && last_restore.is_some_and(Restore::may_drop_writes) {
+        steps.push(SideStep::CompleteSnapshot);
     }
     if outcome.needs_base {
         steps.push(SideStep::TakeBase);

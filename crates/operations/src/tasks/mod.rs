@@ -217,6 +217,8 @@ tasks! {
         restore::forget_left_out::ForgetLeftOut,
         /// Restore: compare the members with the backup, and disarm its alarms.
         restore::verify_restore::VerifyRestore,
+        /// Restore: take away the access that the inventory lacks. With `only_read_passwords`, change nothing yet.
+        restore::restrict_users::RestrictUsers,
         /// Check that all members are healthy.
         check::health::Health,
     }

@@ -38,6 +38,8 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         new_cluster: false,
         discards_writes: false,
         as_inventory: false,
+        keeps_backup_users: false,
+        discards_v2_keys: false,
         dry_run: false,
         nonce: 7,
     };

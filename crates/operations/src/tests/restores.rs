@@ -7,8 +7,17 @@ use model::host::{HostRestore, Stage};
 fn at(stage: Stage, scene: Scene) -> Scene {
     let record = decide(&Scene::deployed(), backup("a.db"), None).0.unwrap().remove(0).scope.restore.unwrap().record;
     let (old_release, old_environment) = Default::default();
-    let restore =
-        HostRestore { record, stage, has_data: true, has_old: true, has_failed: false, old_release, old_environment };
+    let restore = HostRestore {
+        record,
+        stage,
+        has_data: true,
+        has_old: true,
+        has_failed: false,
+        has_low_index: false,
+        was_opened: false,
+        old_release,
+        old_environment,
+    };
     scene.facts_of_all(|facts| facts.restores.last = Some(restore.clone()))
 }
 

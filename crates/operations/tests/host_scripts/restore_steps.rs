@@ -82,6 +82,8 @@ fn create_record() -> RestoreRecord {
         serving: 3,
         recovers: false,
         undoes: false,
+        raft_index: None,
+        users: Default::default(),
         former: Former::default(),
     }
 }

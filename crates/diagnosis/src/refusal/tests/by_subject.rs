@@ -54,6 +54,7 @@ fn backups() {
         BackupObstacle::BadSource { why: "WHY".into() },
         BackupObstacle::NoSource { states: vec!["STATES".into()] },
         BackupObstacle::NoMainCluster,
+        BackupObstacle::LacksV2Keys { keys: "KEYS".into() },
         BackupObstacle::Unseen { before: 9, causes: vec!["WHY".into()], is_fixable: true },
         BackupObstacle::Unseen { before: 9, causes: vec!["WHY".into()], is_fixable: false },
     ];
@@ -69,6 +70,9 @@ fn restores() {
         RestoreObstacle::NewerData { name: "node02".into(), series: "SERIES".into(), desired: Version::new(3, 5, 16) },
         RestoreObstacle::MarkedDamaged { backup: "prod-1.db.gz".into(), reason: "REASON".into() },
         RestoreObstacle::NoEarlierLog,
+        RestoreObstacle::V2KeysWouldBeLost { host: "node01".into(), keys: "KEYS".into() },
+        RestoreObstacle::NoLoginToBackup,
+        RestoreObstacle::NoLoginAfterwards,
         RestoreObstacle::WouldUpgradeData { program: "PROGRAM".into(), host: "node02".into(), minor: 5 },
         RestoreObstacle::OwnWritesNotSaved { host: "node02".into(), why: "WHY".into() },
         RestoreObstacle::OwnWritesUnknown { dispute: "DISPUTE".into(), why: "WHY".into() },

@@ -42,13 +42,14 @@ pub struct Controller {
     backup_job: OnceCell<BackupJob>,
     login: OnceCell<Option<Login>>,
     client_passwords: OnceCell<Passwords>,
+    readable_passwords: OnceCell<Passwords>,
     /// The warning that the command for the CA key has failed, so that this machine has no admin certificate.
     pub unsigned_admin_warning: OnceLock<String>,
     /// The snapshot that this run has taken.
     pub snapshot: OnceLock<PathBuf>,
     /// The snapshot of a restore as a gzip file, which all uploads share. `None` if the plain one arrives sooner.
     pub compressed_upload: OnceCell<Option<NewSnapshot>>,
-    /// The hosts whose restored members this run could not compare with the backup. Not set if the run has compared none.
+    /// The hosts whose restored members this run could compare with nothing. Not set if the run has compared none.
     pub uncompared: OnceLock<Vec<String>>,
     /// The host that is this machine, and the script that reboots it if the run succeeds.
     pub own_reboot: OnceLock<(Host, String)>,
@@ -74,6 +75,7 @@ impl Controller {
             backup_job: OnceCell::new(),
             login: OnceCell::new(),
             client_passwords: OnceCell::new(),
+            readable_passwords: OnceCell::new(),
             unsigned_admin_warning: OnceLock::new(),
             snapshot: OnceLock::new(),
             compressed_upload: OnceCell::new(),
@@ -120,6 +122,31 @@ impl Controller {
             blocking(move || passwords::read_client_passwords(&inventory.users)).await?
         };
         self.client_passwords.get_or_try_init(read).await
+    }
+
+    /// All declared passwords that this machine can read, by user. The first call warns of each client's that it cannot.
+    pub async fn readable_passwords(&self) -> &Passwords {
+        self.readable_passwords.get_or_init(|| self.read_available_passwords()).await
+    }
+
+    async fn read_available_passwords(&self) -> Passwords {
+        let mut readable = Passwords::new();
+        // The planner has said why etcd-ha's own password is missing.
+        if let Ok(Some(login)) = self.login().await {
+            readable.insert(login.user.clone(), login.password.clone());
+        }
+        for client in self.inventory.users.present_clients() {
+            let entry = client.clone();
+            // A command may ask on the terminal.
+            let paused_progress = self.reporter.hold();
+            let password = blocking(move || passwords::read_client_password(&entry)).await.flatten();
+            drop(paused_progress);
+            match password {
+                Ok(password) => readable.extend(password.map(|password| (client.user.clone(), password))),
+                Err(error) => self.reporter.emit(Event::Warning { host: None, message: common::error::line(&error) }),
+            }
+        }
+        readable
     }
 
     /// The verified release archive for an architecture. Fetches it if it is not on the controller.

@@ -43,7 +43,6 @@ impl Seek for Parts {
 }
 
 /// Reads the member list and the cluster's version from a member's database. `None` if the database is missing or damaged.
-/// To avoid downloading the whole file, it parses the parts that it has, fetches the part that the parser misses, and repeats.
 ///
 /// # Errors
 /// The host cannot be reached.
@@ -51,11 +50,19 @@ pub async fn read_cluster_from_database(
     connection: &Connection,
     data_folder: &str,
 ) -> Result<Option<StoredCluster>, HostError> {
-    let path = format!("{data_folder}/member/snap/db");
+    read_cluster_from_file(connection, &format!("{data_folder}/member/snap/db")).await
+}
+
+/// Reads what the database at `path` says about its cluster. To avoid downloading the whole file, it parses the parts that it has,
+/// fetches the part that the parser misses, and repeats.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn read_cluster_from_file(connection: &Connection, path: &str) -> Result<Option<StoredCluster>, HostError> {
     let mut partial_file = Parts::default();
     let mut part_number = 0;
     for _ in 0..MAX_PARTS {
-        let Some(part) = download_database_part(connection, &path, part_number).await? else { return Ok(None) };
+        let Some(part) = download_database_part(connection, path, part_number).await? else { return Ok(None) };
         partial_file.parts.insert(part_number, part.bytes);
         if let Ok(cluster) = StoredCluster::read(&mut partial_file, part.file_size) {
             return Ok(Some(cluster));

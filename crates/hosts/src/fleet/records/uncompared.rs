@@ -1,4 +1,4 @@
-//! Which restored members were not compared with the backup. Their hosts record that, since another run may finish the restore.
+//! Which restored members could be compared with nothing. Their hosts record that, since another run may finish the restore.
 
 use crate::fleet::Fleet;
 use crate::fleet::scripts::{MarkUncomparedScript, ReadUncomparedScript};

@@ -19,14 +19,11 @@ pub fn generate_password() -> Zeroizing<String> {
     Alphanumeric.sample_string(&mut rand::rng(), PASSWORD_LENGTH).into()
 }
 
-/// Takes the plan's actions in their order. `passwords` has those of the clients; etcd-ha's own comes from the inventory.
+/// Takes the plan's actions in their order. A user who is not in `passwords` gets a random one.
 ///
 /// # Errors
 /// A password would not reach all members, the run has lost its lock, or an action has failed. The actions before it stay in effect.
-pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Passwords) -> Result<(), TaskError> {
-    if let Some(own_login) = fleet.controller.login().await? {
-        passwords.insert(own_login.user.clone(), own_login.password.clone());
-    }
+pub async fn apply_user_plan_with(fleet: &Fleet, plan: &UserPlan, passwords: &Passwords) -> Result<(), TaskError> {
     let serving_host = find_serving_host(fleet).await?;
     if plan.sets_passwords() {
         require_passwords_to_reach_all(fleet).await?;
@@ -34,7 +31,7 @@ pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Pass
     for action in &plan.actions {
         match action {
             UserAction::Send(request) => {
-                send(fleet, serving_host, request, &choose_password(request, &passwords)).await?
+                send(fleet, serving_host, request, &choose_password(request, passwords)).await?
             }
             UserAction::CreateJobUser { host } => {
                 if let Some(job_host) = fleet.inventory.host(host) {
@@ -46,6 +43,17 @@ pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Pass
     // The open connections have no login yet, or a token that the changes have outdated.
     fleet.forget_answers().await;
     Ok(())
+}
+
+/// Takes the plan's actions. `passwords` has those of the clients; etcd-ha's own comes from the inventory.
+///
+/// # Errors
+/// That password cannot be read, or [`apply_user_plan_with`] fails.
+pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Passwords) -> Result<(), TaskError> {
+    if let Some(own_login) = fleet.controller.login().await? {
+        passwords.insert(own_login.user.clone(), own_login.password.clone());
+    }
+    apply_user_plan_with(fleet, plan, &passwords).await
 }
 
 /// Returns the password that goes with a request. A user without a declared password gets a random one that is stored nowhere, so

@@ -1,6 +1,6 @@
 //! Finds out what a plan for etcd's users depends on.
 
-use super::find_serving_host;
+use super::{Passwords, find_serving_host};
 use crate::fleet::{Fleet, TaskError};
 use etcd::users::{PasswordCheck, UserTable};
 use futures::future::try_join_all;
@@ -40,7 +40,8 @@ pub async fn survey_users(fleet: &Fleet) -> Result<Option<UserSurvey>, TaskError
     let job_common_name = read_job_common_name(inventory).unwrap_or_default();
     let mut survey = UserSurvey { table, job_common_name, ..UserSurvey::default() };
     if survey.table.is_auth_enabled {
-        survey.password_checks = check_passwords(fleet, &survey.table).await?;
+        survey.password_checks =
+            check_passwords(fleet, &survey.table, fleet.controller.client_passwords().await?).await?;
     }
     // Only these two changes can leave a certificate without its user, so other runs save reading all certificates.
     let turns_auth_on = inventory.users.auth_enabled == Some(true) && !survey.table.is_auth_enabled;
@@ -51,11 +52,17 @@ pub async fn survey_users(fleet: &Fleet) -> Result<Option<UserSurvey>, TaskError
     Ok(Some(survey))
 }
 
-/// Logs in as each existing user for whom the inventory has a password. Returns etcd's answers by user.
-async fn check_passwords(fleet: &Fleet, table: &UserTable) -> Result<BTreeMap<String, PasswordCheck>, TaskError> {
+/// Logs in as each existing user who has one of these `passwords`. Returns etcd's answers by user.
+///
+/// # Errors
+/// No member serves, or a call has failed.
+pub async fn check_passwords(
+    fleet: &Fleet,
+    table: &UserTable,
+    passwords: &Passwords,
+) -> Result<BTreeMap<String, PasswordCheck>, TaskError> {
     let host = find_serving_host(fleet).await?;
     let member = fleet.member(host).await?;
-    let passwords = fleet.controller.client_passwords().await?;
     let users: Vec<String> = passwords.keys().filter(|user| table.users.contains_key(*user)).cloned().collect();
     let mut checks = BTreeMap::new();
     for batch in users.chunks(PARALLEL_LOGINS) {

@@ -21,8 +21,10 @@ has_restore_folders() {
 # report_restore KEY FOLDER: reports the restore that is recorded in FOLDER as JSON: its stage, and what an undo would return to.
 report_restore() {
   read -r restore_name <"$2/folder" || restore_name=none
-  has_data=false has_old=false has_failed=false old_release='' old_environment=''
+  has_data=false has_old=false has_failed=false has_low_index=false was_opened=false old_release='' old_environment=''
   if [ -e "$2/failed" ]; then has_failed=true; fi
+  if [ -e "$2/low-index" ]; then has_low_index=true; fi
+  if [ -e "$2/opened" ]; then was_opened=true; fi
   if has_restore_folders "$restore_name"; then
     has_data=true
     if [ -s "$DATA/$restore_name/old/snap/db" ]; then has_old=true; fi
@@ -34,6 +36,7 @@ report_restore() {
     old_environment=$(base64 -w 0 <"$old_generation/etcd.conf")
   done
   data_fields="\"has_data\": $has_data, \"has_old\": $has_old, \"has_failed\": $has_failed"
+  data_fields="$data_fields, \"has_low_index\": $has_low_index, \"was_opened\": $was_opened"
   generation_fields="\"old_release\": \"${old_release##*/}\", \"old_environment\": \"$old_environment\""
   v "$1" "{\"stage\": \"$(cat "$2/stage")\", $data_fields, $generation_fields, \"record\": $(cat "$2/record")}"
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::health::quorum;
 use crate::cluster::transfer::SnapshotSources;
-use crate::host::{HostFacts, OtherHost, RestoreRecord, Stage};
+use crate::host::{HostFacts, Logins, OtherHost, RestoreRecord, Stage};
 use crate::inventory::Host;
 use etcd::identity::ClusterId;
 use std::collections::BTreeMap;
@@ -38,6 +38,10 @@ pub struct Restore {
     pub old_cluster: Option<OldCluster>,
     /// What the hosts add to their record of issued certificates, if the former hosts had that record.
     pub pki_record: pki::Record,
+    /// Whether this run leaves the backup's users as they are, whatever the record says.
+    pub keeps_backup_users: bool,
+    /// For an undo that swaps the data back: the clients whose tokens are ahead of that data's raft index.
+    pub hanging_logins: Option<Logins>,
 }
 
 /// A cluster that served clients when a restore began. Its members are given by the names of their hosts.
@@ -67,6 +71,25 @@ impl Restore {
             stay_retired: Vec::new(),
             old_cluster: None,
             pki_record: pki::Record::default(),
+            keeps_backup_users: false,
+            hanging_logins: None,
+        }
+    }
+
+    /// Whether the run takes away the access that the inventory lacks.
+    #[must_use]
+    pub fn restricts_users(&self) -> bool {
+        self.action == Action::Restore && self.record.users.follow_inventory && !self.keeps_backup_users
+    }
+
+    /// Whether clients may have written to the data that the run puts aside, up to the stop. A recovery keeps its cluster's data.
+    #[must_use]
+    pub fn may_drop_writes(&self) -> bool {
+        let record = &self.record;
+        match self.action {
+            Action::Restore => record.serving > 0 && (!record.recovers || record.former.is_overruled),
+            Action::Undo => true,
+            Action::Cancel => false,
         }
     }
 
@@ -85,6 +108,10 @@ pub struct LastRestore<'a> {
     stages: Vec<Stage>,
     /// Whether it has failed, so that its own run began to undo it.
     pub has_failed: bool,
+    /// Whether some host has staged it without its raft index. All hosts then have to.
+    pub has_low_index: bool,
+    /// Whether some member was told to open to clients, even if an undo has begun since.
+    pub was_ever_opened: bool,
 }
 
 impl<'a> LastRestore<'a> {
@@ -95,7 +122,9 @@ impl<'a> LastRestore<'a> {
         let stages = on_hosts().map(|host| host.stage).collect();
         // Until a host's stage shows the undo, the restore can still be continued, and succeed.
         let has_failed = on_hosts().any(|host| host.has_failed && host.stage >= Stage::Undoing);
-        Some(Self { record, stages, has_failed })
+        let has_low_index = on_hosts().any(|host| host.has_low_index);
+        let was_ever_opened = on_hosts().any(|host| host.was_opened);
+        Some(Self { record, stages, has_failed, has_low_index, was_ever_opened })
     }
 
     /// Whether some host has come this far.

@@ -39,6 +39,14 @@ impl Cluster<'_> {
         }
     }
 
+    /// Whether the restore of this run has given up its raft index.
+    #[must_use]
+    pub fn restores_with_low_index(&self) -> bool {
+        self.last_restore()
+            .zip(self.pass.restore)
+            .is_some_and(|(last, own)| *last.record == own.record && last.has_low_index)
+    }
+
     /// Whether some host has come this far with the restore of this run.
     #[must_use]
     pub fn restore_reached(&self, stage: Stage) -> bool {

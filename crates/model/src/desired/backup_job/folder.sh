@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: CLUSTER FOLDER IS_DEFAULT KEEP KEEP_PERIODS MEMBER
+# inputs: CLUSTER FOLDER IS_DEFAULT JOB KEEP KEEP_PERIODS MEMBER
 # This member's backups in the working folder, and which of them to delete.
 #
 # On a share, other users may write to that folder. So root writes only into a private folder, and renames the files from there.
@@ -83,10 +83,21 @@ is_break() {
   { [ -n "$1" ] && [ -n "$2" ] && [ "$2" -lt "$1" ]; } || { [ -n "$3" ] && [ -n "$4" ] && [ $(($4 * 2)) -lt "$3" ]; }
 }
 
+# The backups whose names tell their order. A wrong clock has named one that comes after the last one taken, or that the controller
+# has marked. Those stay.
+ordered_backups() {
+  newest=$(cat "$JOB/.newest" 2>/dev/null) || :
+  if [ ! -f "$newest" ] || ! backups | grep -xF "$newest" >/dev/null; then newest=; fi
+  for file in $(backups); do
+    if [ "$file" = "$newest" ]; then newest=; fi
+    if [ -z "$newest" ] && ! grep -q '"is_misdated": *true' "${file%.db*}.json"; then echo "$file"; fi
+  done
+}
+
 # newest_of_periods FORMAT COUNT: prints the newest backup in each of the last COUNT periods that have one. FORMAT is for `date`.
 newest_of_periods() {
   left=$2 last_period=
-  for file in $(backups); do
+  for file in $(ordered_backups); do
     if [ "$left" = 0 ]; then break; fi
     if is_marked_damaged "$file"; then continue; fi
     hour=$(echo "${file#"$CLUSTER"-}" | sed 's/^\(........\)T\(..\).*/\1 \2:00/')
@@ -111,7 +122,7 @@ kept_for_periods() {
 # - those whose manifests lack the numbers, and their neighbours, since there may be a break between them.
 expendable() {
   kept=0 intact='' compared='' broken='' newer='' fewest='' unknown='' candidate='' result=''
-  for file in $(backups); do
+  for file in $(ordered_backups); do
     here=$(position "$file") stays=
     if [ "$kept" -lt "$1" ] || [ -z "$intact" ]; then stays=yes; fi
     case ${2:-} in *"$file"*) stays=yes;; esac

@@ -59,6 +59,35 @@ survey() {
   voters=$({ echo "$own"; ctl_at "$(echo "$endpoints" | tr ' ' ,)" endpoint status -w fields 2>/dev/null || :; } | serving)
 }
 
+# Whether the member is still the one that `survey` has seen. A restore gives it other IDs, and an upgrade another version.
+is_as_surveyed() {
+  present=$(ctl endpoint status -w fields) || fail "the member does not answer after its snapshot"
+  for key in ClusterID MemberID Version; do
+    if [ "$(echo "$present" | field "$key")" != "$(echo "$own" | field "$key")" ]; then return 1; fi
+  done
+}
+
+# Prints the median of the voters' clocks, in seconds since the epoch, so that one wrong clock dates no backup. etcd tells the time
+# only in an HTTP header, so this host's clock decides without curl, and between an even number of clocks.
+time_of_members() {
+  others='' asked_at=$(date +%s)
+  if command -v curl >/dev/null; then
+    others=$(echo "$voters" | while read -r _ id endpoint; do
+      if [ -z "$id" ] || [ "$id" = "$own_id" ]; then continue; fi
+      # shellcheck disable=SC2086
+      told=$(curl -q -s --noproxy '*' -m 2 $TLS -D - -o /dev/null --url "$endpoint/version" </dev/null | sed -n 's/^[Dd]ate: //p' | tr -d '\r')
+      if [ -n "$told" ]; then date -d "$told" +%s || :; fi
+    done)
+  fi
+  own_time=$(date +%s)
+  # shellcheck disable=SC2086
+  set -- $others "$own_time"
+  if [ $(($# % 2)) = 0 ]; then set -- "$@" "$own_time"; fi
+  median=$(printf '%s\n' "$@" | sort -n | sed -n "$(($# / 2 + 1))p")
+  # The answers have taken some time.
+  if [ "$median" -ge "$asked_at" ] && [ "$median" -le "$own_time" ]; then echo "$own_time"; else echo "$median"; fi
+}
+
 # A member that was restored or forced into a new cluster by hand agrees with itself. The members of the last run decide.
 refuse_stray() {
   # It becomes part of a program, and another user may have replaced the file.

@@ -60,11 +60,12 @@ take() {
   plan_space
   # shellcheck disable=SC2086
   delete_to_make_room $surplus
-  now=$(date +%s)
+  now=$(time_of_members) begun_here=$(date +%s)
   name=$CLUSTER-$(date -u -d "@$now" +%Y%m%dT%H%M%SZ)-$MEMBER
   # Never replace a backup of the same second.
   if [ -e "$name.json" ]; then sleep 1; take; return; fi
   snapshot
+  if ! is_as_surveyed; then echo "a restore or an upgrade has changed the member, so this round stores no backup" >&2; return 0; fi
   read_certificates
   file=$name.$suffix
   cat >"$private/json" <<END
@@ -78,6 +79,7 @@ take() {
   "$record_key": "$record",
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
+  "finished": "$(date -u -d "@$((now + $(date +%s) - begun_here))" +%Y-%m-%dT%H:%M:%SZ)",
   "revision": $revision,
   "keys": $keys,
   "applied": $(echo "$own" | field RaftAppliedIndex | grep -x '[0-9][0-9]*' || echo null),
@@ -94,5 +96,6 @@ END
   mv -T "$private/db" "$file"
   mv -T "$private/json" "$name.json"
   sync .
-  echo "$now" >"$private/taken"
+  note newest "$file"
+  echo "$begun_here" >"$private/taken"
 }

@@ -67,7 +67,7 @@ impl Folder {
         run_in(
             shell,
             &format!(
-                "CLUSTER=c MEMBER=m IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' FOLDER='{folder}'\n{fail}\n{functions}open_folder test\n{text}"
+                "CLUSTER=c MEMBER=m IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' FOLDER='{folder}' JOB='{folder}'\n{fail}\n{functions}open_folder test\n{text}"
             ),
             b"",
             None,

@@ -85,6 +85,7 @@ impl Checker<'_> {
         BackupSettings {
             targets,
             compress: written.compress.value().unwrap_or_default(),
+            may_lack_v2_keys: written.without_v2_keys.value().unwrap_or_default(),
             rewind: written.rewind.value().unwrap_or_default(),
             schedule,
             is_default_job,

@@ -80,6 +80,7 @@ impl JobSpec {
             keep: _,
             targets: _,
             rewind: _,
+            may_lack_v2_keys: _,
             client: _,
             identity: _,
         } = backup.clone();

@@ -203,7 +203,14 @@ fn prepare_restore_of_old_data(
     let source_host = find_host_with_newest_log(inventory, cluster, evidence)?;
     let snapshot = evidence.ask_for_snapshot(Origin::Survivor(source_host.clone().into()))?;
     // The restore counts as a recovery, since its data comes from a member.
-    let new_restore = NewRestore { snapshot, inventory, is_recovery: true, gone_hosts: &[], nonce: request.nonce };
+    let new_restore = NewRestore {
+        snapshot,
+        inventory,
+        is_recovery: true,
+        restricts_users: false,
+        gone_hosts: &[],
+        nonce: request.nonce,
+    };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     // All members count as having served, so that an undo brings them all back.
     restore.record.serving = inventory.hosts.len();

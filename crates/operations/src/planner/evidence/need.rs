@@ -22,6 +22,8 @@ pub enum Need {
     Hash(Option<i64>),
     Quorum,
     Auth,
+    /// Which data that restores have put aside is in no snapshot.
+    UnsavedOldData,
     Users,
     /// Whether this machine can sign with the CA key.
     CaKey,

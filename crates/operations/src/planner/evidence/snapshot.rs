@@ -43,7 +43,13 @@ pub struct Snapshot {
     /// The version that the members ran, if an upgrade has taken it as its way back.
     pub before_upgrade_from: Option<Version>,
     pub peer_urls: Vec<String>,
+    /// The last raft entry that it contains.
+    pub raft_index: u64,
     pub auth: Auth,
+    /// Whether it has authentication on, and the inventory's login fits.
+    pub accepts_own_password: bool,
+    /// The common name of this machine's certificate, if it cannot issue another one.
+    pub user_of_own_certificate: Option<String>,
     /// Whether it or a later backup shows a CA that is later than the PKI folder's.
     pub has_later_ca: bool,
     /// The certificates that it and the later backups know, if the hosts are new since then.

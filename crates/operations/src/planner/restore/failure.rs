@@ -95,25 +95,36 @@ pub(super) fn describe_serving_cluster(cluster: &Cluster<'_>, record: &RestoreRe
     Some(old_cluster)
 }
 
+/// Returns the part of a restore's outage in which `run` has stopped. `None` before the stop of the members, and after their opening.
+fn find_phase_of_outage(pass: &Pass, run: &Run) -> Option<Phase> {
+    run.stopped_in.as_ref()?;
+    let plays = &pass.playbook.plays;
+    let last_play = plays.len().checked_sub(run.plays_left + 1)?;
+    let stopping_play =
+        plays.iter().position(|play| play.has_task(|task| matches!(task, HostTaskKind::StopForSwap(_))))?;
+    let opening_play =
+        plays.iter().position(|play| play.has_task(|task| matches!(task, HostTaskKind::OpenFence(_))))?;
+    if last_play < stopping_play || last_play > opening_play {
+        return None;
+    }
+    Some(if last_play == opening_play { Phase::Opening } else { Phase::BeforeOpening })
+}
+
+/// Whether `run` has ended between the stop of the members and the end of their opening.
+pub(crate) fn has_stopped_within_outage(pass: &Pass, run: &Run) -> bool {
+    find_phase_of_outage(pass, run).is_some()
+}
+
 impl<'a> Outage<'a> {
     /// Returns the outage in which `run` has ended. `None` unless `pass` restores a cluster that served, and has failed in a play
     /// from the stop to the opening.
     pub fn of_failed_pass(pass: &'a Pass, run: &Run) -> Option<Self> {
         let restore = pass.scope.restore.as_ref()?;
         let old_cluster = restore.old_cluster.as_ref()?;
-        if run.failures.is_empty() || run.stopped_in.is_none() {
+        if run.failures.is_empty() {
             return None;
         }
-        let plays = &pass.playbook.plays;
-        let failed_play = plays.len().checked_sub(run.plays_left + 1)?;
-        let stopping_play =
-            plays.iter().position(|play| play.has_task(|task| matches!(task, HostTaskKind::StopForSwap(_))))?;
-        let opening_play =
-            plays.iter().position(|play| play.has_task(|task| matches!(task, HostTaskKind::OpenFence(_))))?;
-        if failed_play < stopping_play || failed_play > opening_play {
-            return None;
-        }
-        let phase = if failed_play == opening_play { Phase::Opening } else { Phase::BeforeOpening };
+        let phase = find_phase_of_outage(pass, run)?;
         let failed_hosts = run.failures.iter().map(|failure| failure.host.clone()).collect();
         Some(Self { phase, pass, restore, old_cluster, failed_hosts })
     }

@@ -153,7 +153,9 @@ fn prepare_restore_of_backup(
 
     let inventory = choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
     let inventory = &adopt_version_of_backup(inventory, cluster, evidence, snapshot)?;
-    let new_restore = NewRestore { snapshot, inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
+    let restricts_users = !request.keeps_backup_users;
+    let new_restore =
+        NewRestore { snapshot, inventory, is_recovery: false, restricts_users, gone_hosts, nonce: request.nonce };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     restore.supersedes = given_up_restore.is_some();
     if !restore.supersedes {

@@ -2,7 +2,9 @@
 
 use super::inventory::fits_into_quota;
 use super::left_out::find_answering_member;
+use super::logins::{choose_raft_index, find_logins};
 use super::side_effects;
+use super::users::{decide_about_users, predict_auth_of_restored_cluster};
 use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::planner::next_pass::Remark;
@@ -16,16 +18,16 @@ use model::cluster::bootstrap::strays::live_cluster;
 use model::cluster::left_out::{host_of, outside};
 use model::cluster::restore::{Action, Restore};
 use model::desired::Founding;
-use model::host::{Former, HostFacts, OtherHost, RestoreRecord};
+use model::host::{Former, HostFacts, OtherHost, RestoreRecord, RestoredUsers};
 use model::inventory::{Host, Inventory};
 use semver::Version;
 use time::OffsetDateTime;
 
-/// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.
+/// The revision or raft index of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.
 ///
-/// A fixed bump is not enough if the hosts are gone, and the backup is older than an earlier restore. So the revision follows the
+/// A fixed bump is not enough if the hosts are gone, and the backup is older than an earlier restore. So the number follows the
 /// clock, faster than any cluster writes. It stays below 2^53, up to which JSON's numbers are exact.
-fn compute_bumped_revision(known: i64, now: OffsetDateTime) -> i64 {
+pub(super) fn compute_number_above_all_seen(known: i64, now: OffsetDateTime) -> i64 {
     const PER_SECOND: i64 = 100_000;
     known.saturating_add(100 * PER_SECOND).max(now.unix_timestamp() * PER_SECOND)
 }
@@ -48,6 +50,8 @@ pub(crate) struct NewRestore<'a> {
     pub inventory: &'a Inventory,
     /// Whether the snapshot is a copy of a member's present data.
     pub is_recovery: bool,
+    /// Whether the snapshot's users lose the access that the inventory lacks.
+    pub restricts_users: bool,
     /// The former members that the user has declared gone.
     pub gone_hosts: &'a [Host],
     /// A random number, from which the restored cluster's ID follows.
@@ -76,9 +80,15 @@ pub(crate) fn prepare_new_restore(
     }
     warn_of_upgrade_by_restore(snapshot, &inventory.version, remarks);
     let former_cluster = describe_former_cluster(cluster, evidence, new_restore)?;
-    warn_of_side_effects(cluster, evidence, new_restore, remarks)?;
+    let users = decide_about_users(cluster, evidence, new_restore)?;
+    warn_of_side_effects(cluster, evidence, new_restore, &users, remarks)?;
     let bumped_revision = choose_bumped_revision(cluster, evidence, snapshot, &inventory.version, remarks)?;
-    let new_record = build_restore_record(cluster, evidence, new_restore, former_cluster, bumped_revision)?;
+    let mut new_record = build_restore_record(cluster, evidence, new_restore, former_cluster, bumped_revision)?;
+    if let Some(logins) = find_logins(inventory, evidence, snapshot.auth.is_enabled || users.need_auth)? {
+        new_record.former.remembered.logins = Some(logins);
+        new_record.raft_index = Some(choose_raft_index(cluster, new_restore));
+    }
+    new_record.users = users;
     Ok(build_restore_from_record(cluster, new_restore, new_record))
 }
 
@@ -123,6 +133,7 @@ fn warn_of_side_effects(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
     new_restore: &NewRestore<'_>,
+    users: &RestoredUsers,
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     let NewRestore { snapshot, inventory, .. } = new_restore;
@@ -134,11 +145,9 @@ fn warn_of_side_effects(
     if !new_restore.is_recovery {
         warnings.extend(side_effects::describe_inventory_changes(cluster, inventory));
         let auth_may_be_on = inventory.auth.is_some() || cluster.observed().any(|(_, facts)| facts.has_wal());
-        warnings.extend(side_effects::describe_auth_changes(
-            evidence.ask_for_auth_state()?,
-            &snapshot.auth,
-            auth_may_be_on,
-        ));
+        let present = evidence.ask_for_auth_state()?;
+        let restored = predict_auth_of_restored_cluster(inventory, users, present, &snapshot.auth);
+        warnings.extend(side_effects::describe_auth_changes(present, &restored, auth_may_be_on));
     }
     if creates_ca(cluster, evidence, inventory)? {
         warnings.push(NEW_CA_WARNING.to_owned());
@@ -179,7 +188,7 @@ fn choose_bumped_revision(
     let revision_of_last_restore = cluster.last_restore().map_or(0, |last_restore| last_restore.record.revision);
     let highest_known_revision = revision_of_members.max(revision_of_last_restore).max(snapshot.newest);
     let now = cluster.local.begun;
-    Ok(Some(compute_bumped_revision(highest_known_revision, now)))
+    Ok(Some(compute_number_above_all_seen(highest_known_revision, now)))
 }
 
 /// Builds the record of a new restore: its source, the new cluster's ID, and what the restored members must show.
@@ -214,6 +223,8 @@ fn build_restore_record(
         serving: cluster.members.as_ref().map_or(0, |health| health.serving()),
         former: former_cluster,
         undoes: false,
+        raft_index: None,
+        users: RestoredUsers::default(),
     })
 }
 
@@ -257,6 +268,8 @@ fn find_equal_staged_restore(
     let has_same_data = staged.sha256 == new_record.sha256
         && staged.version == new_record.version
         && staged.recovers == new_record.recovers
+        && staged.raft_index.is_some() == new_record.raft_index.is_some()
+        && staged.users == new_record.users
         && staged.former.logs == new_record.former.logs;
     // A cluster's ID follows from its token and its hosts.
     let has_same_hosts = staged.cluster_id == compute_cluster_id(inventory, &staged.token);
@@ -354,7 +367,10 @@ mod tests {
     #[test]
     fn the_revision_rises_even_if_the_last_one_is_unknown_or_the_clock_is_wrong() {
         let (now, hour) = (time::macros::datetime!(2026-12-24 12:00 UTC), time::Duration::HOUR);
-        let seen = compute_bumped_revision(9, now) + 3600 * 50_000;
-        assert!(compute_bumped_revision(9, now + hour) > seen && compute_bumped_revision(seen, now - hour) > seen);
+        let seen = compute_number_above_all_seen(9, now) + 3600 * 50_000;
+        assert!(
+            compute_number_above_all_seen(9, now + hour) > seen
+                && compute_number_above_all_seen(seen, now - hour) > seen
+        );
     }
 }

@@ -68,10 +68,16 @@ fn prepare_recovery(
     let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
     warn_of_changed_settings(cluster, inventory, remarks);
 
-    let new_restore = NewRestore { snapshot, inventory, is_recovery: true, gone_hosts, nonce: request.nonce };
+    let new_restore =
+        NewRestore { snapshot, inventory, is_recovery: true, restricts_users: false, gone_hosts, nonce: request.nonce };
     let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     // A recovery takes the place of any unfinished restore.
     restore.supersedes = true;
+    let is_staged = cluster.last_restore().is_some_and(|last| *last.record == restore.record);
+    // The hosts compare records, so one that they have has to stay as it is.
+    if !is_staged && !source.has_diverged {
+        restore.record.former.survivor = Some(source.host.name.clone());
+    }
     record_overruled_members(cluster, &source, &mut restore.record);
     Ok(restore)
 }

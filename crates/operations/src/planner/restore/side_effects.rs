@@ -5,6 +5,7 @@ use etcd::snapshot::Auth;
 use model::cluster::Cluster;
 use model::desired::deployed::as_deployed;
 use model::inventory::{Inventory, KeyChange, MemberSpec};
+use model::users::JOB_USER_START;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the names that `entries` has and `others` lacks, each in quotes.
@@ -42,7 +43,12 @@ pub(crate) fn describe_auth_changes(present: Option<&Auth>, restored: &Auth, may
 /// Says whether the restored data has authentication on. `None` if it is off, and the cluster cannot have had it on either.
 fn describe_restored_auth(restored: &Auth, may_have_been_on: bool) -> Option<String> {
     if restored.is_enabled {
-        return Some("the restored data has authentication on, with the users and passwords of its time".to_owned());
+        let users = restored.users.keys().filter(|user| !user.starts_with(JOB_USER_START));
+        let names: Vec<String> = users.map(|user| quoted(user)).collect();
+        return Some(format!(
+            "the restored cluster has authentication on, with the backup's users: {}",
+            names.join(", ")
+        ));
     }
     if may_have_been_on {
         return Some("the restored data has authentication off; if the cluster had it on, turn it on again".to_owned());

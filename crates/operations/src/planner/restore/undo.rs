@@ -3,7 +3,7 @@
 use super::inventory::warn_of_changed_settings;
 use super::record::{NewRestore, prepare_new_restore};
 use super::{LOSS_SINCE_RESTORE, build_empty_pass, build_restore_pass};
-use crate::planner::evidence::{Evidence, Halt, Origin, refused};
+use crate::planner::evidence::{Evidence, Halt, Need, Origin, or_ask, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::playbook::{Play, Playbook, Tasks};
@@ -140,8 +140,14 @@ fn plan_restore_of_replaced_data(
     announce_restore_of_old_data(cluster, &inventory, remarks);
     let description_of_first_restore = first_restore.to_string();
     let snapshot = evidence.ask_for_snapshot(Origin::Before(first_restore.into(), holders))?;
-    let new_restore =
-        NewRestore { snapshot, inventory: &inventory, is_recovery: false, gone_hosts, nonce: request.nonce };
+    let new_restore = NewRestore {
+        snapshot,
+        inventory: &inventory,
+        is_recovery: false,
+        restricts_users: false,
+        gone_hosts,
+        nonce: request.nonce,
+    };
     let mut second_restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
     second_restore.record.undoes = true;
     second_restore.record.source = description_of_first_restore;
@@ -158,7 +164,12 @@ fn announce_restore_of_old_data(cluster: &Cluster<'_>, former_inventory: &Invent
 
 /// Plans the deletion of the data that earlier restores have put aside. All hosts delete at the same time, so this refuses in
 /// advance if any of them still needs its old data.
-pub(super) fn plan_discarding_of_old_data(inventory: &Arc<Inventory>, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
+pub(super) fn plan_discarding_of_old_data(
+    inventory: &Arc<Inventory>,
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    remarks: &mut Vec<Remark>,
+) -> Result<Pass, Halt> {
     if let Some(unfinished_restore) = cluster.unfinished_restore() {
         return Err(unfinished_restore.into());
     }
@@ -171,5 +182,11 @@ pub(super) fn plan_discarding_of_old_data(inventory: &Arc<Inventory>, cluster: &
     }
     let mut pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, inventory);
     pass.loss = Some("This deletes the old data permanently.".to_owned());
+    let unsaved_folders = or_ask(evidence.unsaved_old_data.as_ref(), || Need::UnsavedOldData)?;
+    if !unsaved_folders.is_empty() {
+        let folders = unsaved_folders.join(", ");
+        remarks.push(Remark::Warning(format!("{folders} may have writes that no snapshot on this machine has")));
+        pass.loss = Some("This deletes the old data permanently, and so the only copy of those writes.".to_owned());
+    }
     Ok(pass)
 }

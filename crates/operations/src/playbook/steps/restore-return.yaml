@@ -13,6 +13,10 @@ plays:
   - name: Restore beside the current data
     tasks: [prepare_host, stage_release, stage_config, stage_data]
 
+  # Only if a host could not raise the raft index.
+  - name: Give all hosts the same raft index
+    tasks: [stage_data]
+
   - name: Take a last snapshot
     hosts: controller
     tasks:

@@ -8,10 +8,11 @@ use crate::tasks::Firewall;
 use backup::choose::open_to_restore;
 use backup::put_back::plan_put_back;
 use backup::restore::{
-    CertificatesOfBackups, OwnWritesCheck, delete_working_copies, describe_newer_backup, explain_foreign_backup,
-    read_live_auth, refuse_damaged_backup, salvage_data_before_restore, salvage_survivor,
-    take_certificates_from_backups,
+    CertificatesOfBackups, OwnWritesCheck, accepts_own_password, delete_working_copies, describe_newer_backup,
+    explain_foreign_backup, find_user_of_own_certificate, read_auth_flag_from_databases, read_live_auth,
+    refuse_damaged_backup, salvage_data_before_restore, salvage_survivor, take_certificates_from_backups,
 };
+use backup::rewind::find_unsaved_old_data;
 use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
@@ -121,7 +122,15 @@ impl Remote<'_> {
             }
             Need::Auth => {
                 let workspace = self.workspace(self.tell)?;
-                evidence.auth = Some(self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?);
+                let auth = self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?;
+                if auth.is_none() {
+                    evidence.is_auth_on_in_database = read_auth_flag_from_databases(fleet, workspace.notifier).await;
+                }
+                evidence.auth = Some(auth);
+            }
+            Need::UnsavedOldData => {
+                let workspace = self.workspace(self.tell)?;
+                evidence.unsaved_old_data = Some(self.unless_stopped(find_unsaved_old_data(fleet, &workspace)).await?);
             }
             Need::Users => evidence.users = Some(Box::pin(hosts::fleet::users::survey_users(fleet)).await?),
             Need::PutBack { wanted, dry } => {
@@ -276,7 +285,10 @@ impl Remote<'_> {
             version: keys.version.clone(),
             release: manifest.and_then(Manifest::release),
             peer_urls: opened.peer_urls().to_vec(),
+            raft_index: keys.index,
             auth: keys.auth.clone(),
+            user_of_own_certificate: find_user_of_own_certificate(&self.fleet).await,
+            accepts_own_password: accepts_own_password(&self.fleet, opened).await?,
             before_upgrade_from: manifest
                 .filter(|manifest| manifest.from != manifest.to)
                 .and_then(|manifest| manifest.from.clone()),

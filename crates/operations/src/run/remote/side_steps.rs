@@ -7,6 +7,7 @@ use crate::advice::search::advise;
 use crate::engine::unless_stopped;
 use crate::planner::evidence::Evidence;
 use crate::run::side_steps::SideStep;
+use crate::run::site::Site as _;
 use backup::{Catalog, Workspace};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
@@ -14,6 +15,7 @@ use hosts::fleet::{
     Fleet, TaskError, read_uncompared_members, record_leaving_member, store_first_specs, update_pki_records,
 };
 use model::cluster::health::Verdict;
+use model::cluster::restore::LastRestore;
 use model::inventory::Inventory;
 use report::Event;
 
@@ -33,7 +35,13 @@ impl Remote<'_> {
             SideStep::StoreFirstSpecs { only_hosts, has_deploy_changed_anything } => {
                 Box::pin(store_first_specs(&fleet, only_hosts, *has_deploy_changed_anything)).await?;
             }
-            SideStep::FindUncompared => self.finished.uncompared = self.find_uncompared_members().await,
+            SideStep::FindUncompared => {
+                self.finished.uncompared = self.find_uncompared_members().await;
+                let facts = self.last_facts().await;
+                let last_restore = LastRestore::on(facts.iter().map(AsRef::as_ref));
+                self.finished.has_low_raft_index = last_restore.is_some_and(|restore| restore.has_low_index);
+            }
+            SideStep::CompleteSnapshot => self.finished.complete_snapshot = Box::pin(self.complete_snapshot()).await?,
             SideStep::Diagnose(inventory) => self.finished.findings = Box::pin(self.diagnose(inventory)).await,
             SideStep::RecordFailedDeploy(exit) => {
                 Box::pin(fleet.recorder.record_failed_attempt(&fleet.facts_cache, *exit)).await?;

@@ -2,12 +2,12 @@
 
 use crate::tasks::upgrade::version_change::{VersionChange, pending, standing, unanswered};
 use crate::tasks::{ControllerTask, Decision};
-use common::error::{ExitStatus, line};
+use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::BackupObstacle;
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
-use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
+use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotError, SnapshotStore, file_name};
 use hosts::fleet::{
     Fleet, Taken, TaskError, add_certificates_to_manifest, check_backup_identity, download_snapshot,
     encrypt_backup_file, encrypt_record_in_manifest, find_cluster_with_most_answers, on_disk,
@@ -145,6 +145,15 @@ struct Plan<'a> {
 /// The error if a snapshot is required, and not possible.
 fn impossible(why: &str) -> TaskError {
     Obstacle::NoSnapshot { why: why.to_owned() }.into()
+}
+
+/// Adds the flag of a run to the hint of a snapshot that cannot be written.
+fn offer_no_snapshot(error: TaskError) -> TaskError {
+    if !matches!(&error, TaskError::Snapshot { source, .. } if matches!(**source, SnapshotError::Write { .. })) {
+        return error;
+    }
+    let hint = format!("{}; `--no-snapshot` goes on without a backup", error.hint().unwrap_or_default());
+    TaskError::problem(error.exit(), line(&error), hint)
 }
 
 impl Snapshot {
@@ -296,7 +305,8 @@ impl ControllerTask for Snapshot {
             let message = format!("taking a snapshot of {}", host.name);
             fleet.reporter.emit(Event::progress("controller", "snapshot", &message, Some(done), Some(total)));
         };
-        let Taken { mut draft, contents, applied, .. } = download_snapshot(fleet, host, plan.folder, &progress).await?;
+        let Taken { mut draft, contents, applied, .. } =
+            download_snapshot(fleet, host, plan.folder, &progress).await.map_err(offer_no_snapshot)?;
         let plain = draft.path().to_owned();
         let cluster_id = report.status.cluster.to_string();
         let index = draft.take_index();
@@ -307,15 +317,10 @@ impl ControllerTask for Snapshot {
             // Only informative, so an error does not matter.
             cluster_version: member.cluster_version().await.ok(),
             applied: Some(applied),
-            revision: Some(contents.revision),
-            keys: Some(contents.keys),
-            client_revision: Some(contents.newest),
             client_keys: Some(
                 on_disk(host, move || Ok(index.map_or_else(|| Keyspace::open(&plain), Ok)?.count())).await?,
             ),
-            hash: Some(format!("{:08x}", contents.hash)),
-            etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
-            ..Manifest::new(plan.file, &cluster.inventory.cluster, cluster_id, &host.name, &contents)
+            ..Manifest::of_run(plan.file, &cluster.inventory.cluster, cluster_id, &host.name, &contents)
         };
         // By the CA, a restore onto other hosts knows that the revocations are this cluster's.
         manifest.ca =

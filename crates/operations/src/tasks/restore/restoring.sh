@@ -81,8 +81,8 @@ restore_snapshot() (
   exit 1
 )
 
-# stage_data RECORD ABANDONED RELEASE SHA256 SOURCE LENGTH CHECKSUM OPTION...: restores the snapshot beside the member's data.
-stage_data() {
+# unpack_data RECORD ABANDONED RELEASE SHA256 SOURCE LENGTH CHECKSUM OPTION...: restores the snapshot beside the member's data.
+unpack_data() {
   if [ -n "$2" ]; then (ASIDE=$2; cancel); fi
   if [ -e restore/stage ]; then drop_record restore.previous; mv -T restore restore.previous; fi
   rm -rf restore
@@ -98,6 +98,42 @@ stage_data() {
   shift 3
   restore_snapshot "$tool" "$@"
   on_data 'mv -T "work/data/$1" new; rm -rf work; find . -exec sync ${SYNC_FLAG:+-d} {} +; sync ..' enter_staging
+}
+
+# These three take the arguments of `unpack_data`. After the last one, `raise_index` completes the staging.
+stage_data() { unpack_data "$@"; write restore/stage staged; }
+stage_with_low_index() { unpack_data "$@"; write restore/low-index yes; write restore/stage staged; }
+unpack_and_print_raft_files() {
+  unpack_data "$@"
+  (enter_staged_log; as_etcd head -c 32768 "$staged_log") | base64 -w 0
+  echo
+  (enter_staging "$DATA"; as_etcd sh -c 'cat new/snap/*.snap') | base64 -w 0
+}
+
+# Changes into the folder of this restore that has the log, and sets `staged_log` to the path of its only file.
+enter_staged_log() {
+  enter_staging "${WAL:-$DATA}"
+  staged_log=0000000000000000-0000000000000000.wal
+  if [ -n "$WAL" ]; then staged_log=new/$staged_log; else staged_log=new/wal/$staged_log; fi
+}
+
+# overwrite FILE OFFSET BASE64
+overwrite() {
+  echo "$3" | base64 -d |
+    as_etcd sh -ec 'umask 077; said=$(dd of="$1" bs=1 seek="$2" conv=notrunc,fsync 2>&1) || { echo "$said" | head -n 1 >&2; exit 1; }' sh "$1" "$2"
+}
+
+# raise_index LOG SNAPSHOT_NAME SNAPSHOT OFFSET INDEX: writes the raft files, and INDEX at OFFSET of the database. LOG, SNAPSHOT and
+# INDEX are in Base64.
+raise_index() {
+  (enter_staged_log; overwrite "$staged_log" 0 "$1")
+  (
+    enter_staging "$DATA"
+    as_etcd sh -c 'rm new/snap/*.snap'
+    overwrite "new/snap/$2" 0 "$3"
+    overwrite new/snap/db "$4" "$5"
+    as_etcd sync new/snap
+  )
   write restore/stage staged
 }
 
@@ -140,6 +176,7 @@ swap_data() {
 }
 
 open_fence() {
+  : >restore/opened
   write restore/stage verified
   rm -f fence
   sync .

@@ -1,6 +1,7 @@
 //! `stage_data`: restores the snapshot beside the member's data, from the host's own copy or from an upload. The member keeps serving.
 
 use super::pod_programs::provide_restore_program;
+use super::raise_index::raise_index_of_staged_data;
 use super::restoring::{LIMIT, request, restoring_script};
 use super::upload::prepare_upload;
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -20,6 +21,7 @@ use model::desired::config::peer_url;
 use model::host::Stage;
 use report::{count, human_bytes};
 use serde::Deserialize;
+use std::path::Path;
 
 /// Creates a pod's data folder if that was lost. For a unit, `prepare_host` does so.
 const CREATE_DATA_FOLDER: &str = "if [ ! -d \"$DATA\" ]; then (enter \"$DATA\" 700; chown \"$ACCOUNT\" .); fi\n";
@@ -49,6 +51,12 @@ async fn add_to_pki_record(restore: &Restore, node: &HostNode<'_>, context: &Tas
     context.run(Script::new("record the certificates", &text)).await
 }
 
+/// Whether the host has raised the raft index of its staged data, and another host has not. Such members could not form a cluster.
+fn has_higher_index_than_others(node: &HostNode<'_>) -> bool {
+    let has_low_index = node.facts.restores.last.as_ref().is_some_and(|own| own.has_low_index);
+    node.restore_stage() == Some(Stage::Staged) && !has_low_index && node.cluster.restores_with_low_index()
+}
+
 impl HostTask for StageData {
     fn needs(&self) -> Needs {
         Needs { desired: true, ..Needs::default() }
@@ -59,6 +67,12 @@ impl HostTask for StageData {
             node.desired()?;
         }
         let record = &request(node.cluster)?.record;
+        if has_higher_index_than_others(node) {
+            return Ok(Decision::one(
+                Change::Stage,
+                "restore again, since another host could not raise the raft index",
+            ));
+        }
         if node.has_restored_data() {
             return Ok(Decision::Nothing);
         }
@@ -72,38 +86,36 @@ impl HostTask for StageData {
         Ok(Decision::one(Change::Stage, summary))
     }
 
+    /// Another host may have given up the raft index meanwhile. A later play sees to that.
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        if node.has_restored_data() { Ok(Decision::Nothing) } else { self.check(node) }
+    }
+
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let restore = request(node.cluster)?;
-        let file = restore.file.as_ref().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let file = restore.file.as_deref().ok_or_else(|| TaskError::unobserved(node.host))?;
         add_to_pki_record(restore, node, context).await?;
         let abandoned = node.facts.restores.last.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut staging = Staging {
             node,
             restore,
+            file,
             program_folder: prepare_program_folder(node, context).await?,
             abandoned_folder: abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
         };
-        let limit = LIMIT + 3 * disk_time(restore.record.size);
-
-        if let Some(own_copy) = restore.sources.own_copies.get(&node.host.name) {
-            context.progress("restoring the snapshot from its own copy");
-            let text = staging.build_script(&build_command_to_print(own_copy));
-            match context.run(Script::new("restore the snapshot", &text).extend_limit(limit)).await {
-                Err(error) if is_wrong_snapshot(&error) => {
-                    let warning = format!("its own copy cannot be used, so it gets an upload: {}", line(&error));
-                    context.fleet.warn(context.host, warning);
-                    staging.abandoned_folder = restore.record.folder();
-                }
-                result => return result,
-            }
+        let Some(index) = restore.record.raft_index else {
+            return staging.run(context, "stage_data").await.map(drop);
+        };
+        if !node.cluster.restores_with_low_index() {
+            let printed_files = staging.run(context, "unpack_and_print_raft_files").await?;
+            let Err(error) = raise_index_of_staged_data(node, context, &printed_files, index).await else {
+                return Ok(());
+            };
+            let warning = format!("the raft index cannot be raised, so the restore goes on without: {}", line(&error));
+            context.fleet.warn(context.host, warning);
+            staging.abandoned_folder = restore.record.folder();
         }
-
-        let upload = prepare_upload(context, restore, file).await?;
-        let text = staging.build_script(if upload.is_compressed { "gzip -dc" } else { "" });
-        let progress = context.upload_progress("uploading the snapshot".to_owned(), upload.size);
-        context
-            .run(Script::new("restore the snapshot", &text).with_file(&upload.path, progress).extend_limit(limit))
-            .await
+        staging.run(context, "stage_with_low_index").await.map(drop)
     }
 }
 
@@ -125,14 +137,41 @@ fn is_wrong_snapshot(error: &TaskError) -> bool {
 struct Staging<'a> {
     node: &'a HostNode<'a>,
     restore: &'a Restore,
+    /// The snapshot on the controller.
+    file: &'a Path,
     program_folder: String,
     /// The folder of an earlier staging, which this one replaces. Empty if there is none.
     abandoned_folder: String,
 }
 
 impl Staging<'_> {
-    /// Builds the script that restores what the shell command `source` prints. With an empty command, it restores its input.
-    fn build_script(&self, source: &str) -> String {
+    /// Gives the snapshot to a `function` of `restoring.sh`, from the host's own copy or by an upload. Returns the function's output.
+    async fn run(&mut self, context: &TaskContext<'_>, function: &str) -> Result<String, TaskError> {
+        let restore = self.restore;
+        let limit = LIMIT + 3 * disk_time(restore.record.size);
+        if let Some(own_copy) = restore.sources.own_copies.get(&self.node.host.name) {
+            context.progress("restoring the snapshot from its own copy");
+            let text = self.build_script(function, &build_command_to_print(own_copy));
+            match context.output(Script::new("restore the snapshot", &text).extend_limit(limit)).await {
+                Err(error) if is_wrong_snapshot(&error) => {
+                    let warning = format!("its own copy cannot be used, so it gets an upload: {}", line(&error));
+                    context.fleet.warn(context.host, warning);
+                    self.abandoned_folder = restore.record.folder();
+                }
+                result => return result,
+            }
+        }
+
+        let upload = prepare_upload(context, restore, self.file).await?;
+        let text = self.build_script(function, if upload.is_compressed { "gzip -dc" } else { "" });
+        let progress = context.upload_progress("uploading the snapshot".to_owned(), upload.size);
+        let script = Script::new("restore the snapshot", &text).with_file(&upload.path, progress);
+        context.output(script.extend_limit(limit)).await
+    }
+
+    /// Builds the script in which `function` restores what the shell command `source` prints. With an empty command, it restores its
+    /// input.
+    fn build_script(&self, function: &str, source: &str) -> String {
         let Self { node, restore, .. } = *self;
         let record = &restore.record;
         let checksum = &restore.sources.checksum;
@@ -155,6 +194,6 @@ impl Staging<'_> {
         }
         let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
         let preparation = if node.host.is_pod() { CREATE_DATA_FOLDER } else { "" };
-        restoring_script(node, &format!("{preparation}stage_data {}", words.join(" ")))
+        restoring_script(node, &format!("{preparation}{function} {}", words.join(" ")))
     }
 }

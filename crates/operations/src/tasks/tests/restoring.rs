@@ -29,6 +29,8 @@ fn record() -> RestoreRecord {
         serving: 3,
         former: Former::default(),
         undoes: false,
+        raft_index: None,
+        users: Default::default(),
     }
 }
 
@@ -44,6 +46,8 @@ fn at(stages: &[Stage]) -> Scene {
                 has_data: true,
                 has_old: false,
                 has_failed: false,
+                has_low_index: false,
+                was_opened: false,
                 old_release: String::new(),
                 old_environment: String::new(),
             }),
@@ -51,6 +55,10 @@ fn at(stages: &[Stage]) -> Scene {
         );
     }
     Scene { restore: Some(Restore { file: Some("a.db".into()), ..Restore::of(Action::Restore, record()) }), ..scene }
+}
+
+fn restricting(scene: Scene) -> Scene {
+    asking(scene, |restore| restore.record.users.follow_inventory = true)
 }
 
 fn asking(mut scene: Scene, change: impl FnOnce(&mut Restore)) -> Scene {
@@ -173,6 +181,10 @@ pub(super) fn cases() -> Vec<Case> {
         case("verify_restore", "after an undo", undo(&[Undone]).members(&[Leads, Follows, Down]), not_yet("2 of 3 members serve again")),
         case("verify_restore", "the host of that member does not answer", undo(&[Undone]).members(&[Leads, Follows, Down]).unobserved("node03"),
             not_yet("2 of 3 members serve again")),
+        case("restrict_users", "the record asks for nothing", at(&[Swapped]), nothing()),
+        case("restrict_users", "behind the fence", restricting(at(&[Swapped])),
+            changes(["remove the users and rights that the inventory does not allow, and set its passwords"])),
+        case("restrict_users", "`--keep-backup-users`", asking(restricting(at(&[Swapped])), |restore| restore.keeps_backup_users = true), nothing()),
         case("open_fence", "verified", at(&[Swapped]), opens()),
         case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.restores.fenced = true), opens()),
         case("open_fence", "open", at(&[Verified]), nothing()),

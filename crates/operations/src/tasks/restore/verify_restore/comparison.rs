@@ -1,18 +1,22 @@
 //! Compares restored members with the backup. If a member refuses this machine's login, its peer port tells its hash.
 
-use crate::tasks::check::compare_members::compared;
+use common::error::line;
 use diagnosis::cause::Obstacle;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;
 use futures::future::{join_all, try_join_all};
-use hosts::fleet::{Depth, Fleet, HashRequest, TaskError, ask_peer_port_for_hash};
+use hosts::fleet::{Fleet, HashRequest, TaskError, ask_peer_port_for_hash};
 use model::cluster::compare::{Answer, Comparison};
 use model::cluster::problem::Problem;
 use model::host::RestoreRecord;
 use model::inventory::Host;
+use std::time::Duration;
 
 /// In a request to etcd, this number stands for the newest revision.
 const NEWEST: i64 = 0;
+/// How often the members are compared with each other, and the pause in between.
+const ATTEMPTS: usize = 5;
+const PAUSE_FOR_COMPACTION: Duration = Duration::from_millis(200);
 
 /// What is known of a member that does not contradict the backup.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,7 +28,8 @@ enum Finding {
     Unknown(String),
 }
 
-/// Compares the member on each of the fleet's hosts. Returns those that could not be compared with the backup, and warns why.
+/// Compares the member on each of the fleet's hosts. If one cannot tell the backup's hash, compares the members with
+/// each other. Returns those that could be compared with nothing, and warns why.
 ///
 /// # Errors
 /// A member differs from the backup or from the others, or does not answer.
@@ -41,25 +46,28 @@ pub(super) async fn compare_with_backup<'a>(
         let advice = "Give the inventory's `auth` the password from the time of the backup, then run `etcd-ha status`";
         fleet.warn("controller", format!("the restored members refuse this machine's login ({denial}). {advice}"));
     }
-    if findings.contains(&Finding::MovedOn) {
+    if findings.iter().all(|finding| *finding == Finding::Equal) {
+        return Ok(Vec::new());
+    }
+    let comparison = compare_with_each_other(fleet, record, denial.is_none()).await;
+    if let Some(problem) = comparison.contradiction() {
+        return Err(Obstacle::RestoredDataDiffers { problem }.into());
+    }
+    let agrees_with_another = |host: &Host| comparison.hashes.len() > 1 && comparison.hashes.contains_key(&host.name);
+    let mut uncompared = Vec::new();
+    for (host, finding) in hosts.iter().zip(&findings) {
+        let why = match finding {
+            Finding::Equal => continue,
+            _ if agrees_with_another(host) => continue,
+            Finding::MovedOn => "it cannot tell its hash from before an expired lease or a compaction",
+            Finding::Unknown(why) => why,
+        };
+        fleet.warn(&host.name, format!("its member opens without a comparison: {why}"));
+        uncompared.push(host);
+    }
+    if comparison.hashes.len() > 1 && findings.contains(&Finding::MovedOn) {
         let why = "expired leases or a compaction changed the members since their start, so they are compared with each other, not with the backup";
         fleet.warn("controller", why.to_owned());
-        let problem = match denial {
-            Some(_) => find_difference_at_peer_ports(fleet, record).await,
-            None => find_difference_with_login(fleet).await?,
-        };
-        if let Some(problem) = problem {
-            return Err(Obstacle::RestoredDataDiffers { problem }.into());
-        }
-    }
-    let mut uncompared = Vec::new();
-    for (host, finding) in hosts.iter().zip(findings) {
-        if let Finding::Unknown(why) = &finding {
-            fleet.warn(&host.name, format!("its member opens without a comparison with the backup: {why}"));
-        }
-        if matches!(finding, Finding::MovedOn | Finding::Unknown(_)) {
-            uncompared.push(host);
-        }
     }
     Ok(uncompared)
 }
@@ -145,20 +153,34 @@ fn require_equal(host: &str, hash: KeyHash, keys: Option<u64>, record: &RestoreR
     })
 }
 
-async fn find_difference_with_login(fleet: &Fleet) -> Result<Option<Problem>, TaskError> {
-    let members = compared(fleet, Depth::Hashes).await?;
-    Ok(members.problems.iter().find(|problem| matches!(problem, Problem::Data(_))).cloned())
+/// Compares the members at the newest revision that all of them have reached. A compaction in between needs another attempt.
+async fn compare_with_each_other(fleet: &Fleet, record: &RestoreRecord, has_login: bool) -> Comparison {
+    let mut comparison = compare_at_common_revision(fleet, record, has_login).await;
+    for _ in 1..ATTEMPTS {
+        if !comparison.transient || comparison.contradiction().is_some() {
+            break;
+        }
+        tokio::time::sleep(PAUSE_FOR_COMPACTION).await;
+        comparison = compare_at_common_revision(fleet, record, has_login).await;
+    }
+    comparison
 }
 
-/// Compares the members with each other, at the newest revision that all of them have reached.
-async fn find_difference_at_peer_ports(fleet: &Fleet, record: &RestoreRecord) -> Option<Problem> {
+async fn compare_at_common_revision(fleet: &Fleet, record: &RestoreRecord, has_login: bool) -> Comparison {
+    let ask = async |host: &Host, revision: i64| {
+        if has_login {
+            ask_client_port(fleet, host, revision).await
+        } else {
+            ask_peer_port(fleet, host, record, revision).await
+        }
+    };
     let hosts = &fleet.inventory.hosts;
-    let newest_answers = join_all(hosts.iter().map(|host| ask_peer_port(fleet, host, record, NEWEST))).await;
+    let newest_answers = join_all(hosts.iter().map(|host| ask(host, NEWEST))).await;
     let revision = newest_answers.iter().flatten().flatten().map(|(_, newest)| *newest).min().unwrap_or(NEWEST);
     let mut answers = Vec::new();
     for (host, mut answer) in hosts.iter().zip(newest_answers) {
         if matches!(answer, Ok(Some((_, newest))) if newest > revision) {
-            answer = ask_peer_port(fleet, host, record, revision).await;
+            answer = ask(host, revision).await;
         }
         match answer {
             Ok(Some((hash, _))) => answers.push((host.name.clone(), Answer::Hash(hash))),
@@ -166,11 +188,13 @@ async fn find_difference_at_peer_ports(fleet: &Fleet, record: &RestoreRecord) ->
             Err(error) => answers.push((host.name.clone(), Answer::Failed(error))),
         }
     }
-    let comparison = Comparison::of(revision, &answers);
-    for message in &comparison.unknown {
-        fleet.warn("controller", message.clone());
-    }
-    comparison.contradiction()
+    Comparison::of(revision, &answers)
+}
+
+/// Returns the member's hash at `revision`, and its newest revision.
+async fn ask_client_port(fleet: &Fleet, host: &Host, revision: i64) -> Result<Option<(KeyHash, i64)>, CallError> {
+    let member = fleet.member(host).await.map_err(|error| CallError::Ssh(line(&error)))?;
+    member.hash_and_revision(revision).await.map(Some)
 }
 
 async fn ask_peer_port(

@@ -1,0 +1,109 @@
+//! Decides, before the stop, what becomes of the backup's users.
+
+use super::record::NewRestore;
+use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
+use diagnosis::refusal::RestoreObstacle;
+use etcd::snapshot::Auth;
+use etcd::users::ROOT;
+use model::cluster::Cluster;
+use model::host::RestoredUsers;
+use model::inventory::{Inventory, certificates_name_users};
+
+/// Refuses a restore that could not take the backup's access away, or that would lock this machine out.
+pub(super) fn decide_about_users(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    new_restore: &NewRestore<'_>,
+) -> Result<RestoredUsers, Halt> {
+    let NewRestore { snapshot, inventory, restricts_users, .. } = *new_restore;
+    if !restricts_users {
+        return Ok(RestoredUsers::default());
+    }
+    let mut users = describe_former_users(cluster, inventory, evidence)?;
+    let turns_auth_on = users.need_auth && !snapshot.auth.is_enabled;
+    let has_password = inventory.auth.is_some() && cluster.local.password_problem.is_none();
+    let has_declared_users = !inventory.users.clients.is_empty() || has_password;
+    users.follow_inventory = turns_auth_on || (has_declared_users && !snapshot.auth.users.is_empty());
+    if !users.follow_inventory || has_certificate_of_administrator(inventory, snapshot) {
+        return Ok(users);
+    }
+    if turns_auth_on && !has_password {
+        return Err(refused(RestoreObstacle::NoLoginAfterwards));
+    }
+    if snapshot.auth.is_enabled && !snapshot.accepts_own_password {
+        return Err(refused(RestoreObstacle::NoLoginToBackup));
+    }
+    Ok(users)
+}
+
+/// Describes authentication and the declared clients' roles as clients have last seen them. On empty hosts, the inventory decides.
+fn describe_former_users(
+    cluster: &Cluster<'_>,
+    inventory: &Inventory,
+    evidence: &Evidence,
+) -> Result<RestoredUsers, Halt> {
+    let present = evidence.ask_for_auth_state()?;
+    let is_on = evidence.was_auth_on().unwrap_or(inventory.users.auth_enabled == Some(true));
+    // The members of a restore that has never opened have the users of its backup.
+    if let Some(last_restore) = cluster.last_restore()
+        && last_restore.unfinished().is_some()
+        && !last_restore.was_ever_opened
+    {
+        let before_that = &last_restore.record.users;
+        return Ok(RestoredUsers { need_auth: is_on || before_that.need_auth, ..before_that.clone() });
+    }
+    let mut users = RestoredUsers { need_auth: is_on, ..RestoredUsers::default() };
+    for client in inventory.users.present_clients() {
+        let mut roles = present.and_then(|auth| auth.users.get(&client.user)).cloned().unwrap_or_default();
+        roles.retain(|role| *role != client.user);
+        if !roles.is_empty() {
+            users.former_roles.insert(client.user.clone(), roles);
+        }
+    }
+    Ok(users)
+}
+
+/// Whether this machine's certificate has all rights in the restored cluster. With the CA key, it can issue one for `root`.
+fn has_certificate_of_administrator(inventory: &Inventory, snapshot: &Snapshot) -> bool {
+    if !certificates_name_users(&inventory.hosts) {
+        return false;
+    }
+    let Some(user) = &snapshot.user_of_own_certificate else { return !inventory.pki.is_without_ca_key() };
+    user == ROOT || snapshot.auth.users.get(user).is_some_and(|roles| roles.iter().any(|role| role == ROOT))
+}
+
+/// Returns the `backup`'s users as clients will find them. What the inventory declares counts as unchanged from the `present`.
+pub(super) fn predict_auth_of_restored_cluster(
+    inventory: &Inventory,
+    users: &RestoredUsers,
+    present: Option<&Auth>,
+    backup: &Auth,
+) -> Auth {
+    let mut restored = backup.clone();
+    if !users.follow_inventory {
+        return restored;
+    }
+    restored.is_enabled |= users.need_auth;
+    for client in inventory.users.clients.iter().filter(|client| client.is_absent) {
+        restored.users.remove(&client.user);
+    }
+    // Only names with an entry on both sides are reported as changed.
+    for client in inventory.users.present_clients() {
+        restored.passwords.remove(&client.user);
+        restored.roles.remove(&client.user);
+    }
+    if let Some((own_user, _password)) = &inventory.auth {
+        restored.passwords.remove(own_user);
+    }
+    if let Some(present) = present
+        && users.need_auth
+        && !backup.is_enabled
+    {
+        // Turning authentication on creates the administrators.
+        let own_user = inventory.auth.as_ref().map(|(user, _password)| user.as_str());
+        for user in own_user.into_iter().chain([ROOT]) {
+            restored.users.extend(present.users.get(user).map(|roles| (user.to_owned(), roles.clone())));
+        }
+    }
+    restored
+}
