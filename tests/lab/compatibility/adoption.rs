@@ -153,7 +153,7 @@ fn assert_usable(site: &Site) {
     site.run("backup").exits(0);
     if !text.contains("read_only") {
         site.lab.read("node01", "/root/ctl del adopted");
-        site.run("undelete adopted").exits(0);
+        site.run("undelete adopted --yes").exits(0);
         assert_eq!(site.lab.read("node01", "/root/ctl get adopted --print-value-only"), "yes");
     }
     site.run("usage").exits(0);
@@ -296,6 +296,8 @@ pub fn etcd_3_3_is_taken_over_into_3_4_with_its_v2_keys() {
     );
     adopt(&site, "").says(&["1 v2 key (/old)", "instead of 3.3.15"]);
     edit(&site, &format!("version: {}", etcd::version::oldest()), "version: 3.4.23");
+    site.run("deploy --take-over").exits(4).says(&["no backup has the cluster's 1 v2 key"]);
+    site.write_file("lab.yaml", &(inventory(&site) + "backup: { without_v2_keys: true }\n"));
     start_writer(&site);
     site.run("deploy --take-over").exits(0).is_healthy(3);
     assert_has(&site, &stop_writer(&site));
@@ -527,7 +529,7 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
     site.lab.read("node01", "/root/ctl put lost found && /root/ctl del lost");
     assert_eq!(rewind::value_in(&site, &rewind::rewind_largest(&site, "--prefix lost").1, "lost"), "found");
     for command in [
-        "undelete lost",
+        "undelete lost --yes",
         "deploy --take-over",
         "restart",
         "stop --yes",

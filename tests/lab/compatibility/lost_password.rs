@@ -46,15 +46,15 @@ fn adopt_without_root_password(site: &Site) {
 fn set_new_root_password(site: &Site) {
     run_etcdctl_as(site, "app:secret", "put app/last 2").unwrap();
     site.run("stop --yes").exits(0);
-    site.run("backup --without-auth").exits(0).says(&["auth enable"]);
-    site.run("restore latest --take-over --yes-restore lab").exits(0).says(&["has authentication off"]);
+    site.run("backup --without-auth").exits(0).says(&["`auth.password`"]);
+    let restore = "restore latest --take-over --yes-restore lab";
+    site.run(restore).exits(4).says(&["could not log in after turning it on", "`auth.password`"]);
     site.write_file("password", "new\n");
-    site.run_printed_line("etcdctl -i lab.yaml user passwd root --interactive=false <password").exits(0);
-    site.run_with("etcdctl -i lab.yaml auth enable").exits(0);
     site.write_file("lab.yaml", &(inventory(site) + "auth: { password: { file: password } }\n"));
+    site.run(restore).exits(0).never_says(&["has authentication off"]);
     site.run("status").exits(0);
 
-    assert_eq!(run_etcdctl_as(site, "root:new", "user list").unwrap(), "app\nreader\nroot");
+    assert_eq!(run_etcdctl_as(site, "root:new", "user list | grep -v ^etcd-ha-backup/").unwrap(), "app\nreader\nroot");
     assert_eq!(run_etcdctl_as(site, "app:secret", "get app/ --prefix --print-value-only").unwrap(), "1\n2");
     assert_eq!(run_etcdctl_as(site, "app:secret", "put other 1"), None);
 }

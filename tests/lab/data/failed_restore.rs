@@ -1,6 +1,6 @@
 //! Restores, undos and recoveries that fail on their way.
 
-mod failing_steps;
+pub mod failing_steps;
 
 use self::failing_steps::{FailingSteps, Manner};
 use crate::members::{Members, node};

@@ -73,14 +73,14 @@ pub fn each_key_gets_the_value_from_before_its_deletion() {
     );
     site.run("undelete /c/ --dry-run").exits(0).says(&["by the user `node01`", "/c/s/2", "2 of 2 keys would be back"]);
     assert_eq!(below(&members, "/c/"), "");
-    site.run("undelete /c/").exits(0).says(&["2 of 2 keys are back"]).never_says(&["snapshot", "replaying"]);
-    site.run("undelete /c/").exits(0).says(&["2 of 2 keys are back"]);
+    site.run("undelete /c/ --yes").exits(0).says(&["2 of 2 keys are back"]).never_says(&["snapshot", "replaying"]);
+    site.run("undelete /c/ --yes").exits(0).says(&["2 of 2 keys are back"]);
     assert_eq!(below(&members, "/c/"), "/c/s/1 new /c/s/2 new");
 
     let lease = members.etcdctl(1, "lease grant 6000").split(' ').nth(1).unwrap().to_owned();
     client(&members, &format!("put /l/held x --lease {lease}; put /l/again old; del /l/ --prefix; put /l/again new"));
     compact(&members);
-    site.run("undelete /l/").exits(1).says(&["replaying", "written again since", "1 of 2 keys are back"]);
+    site.run("undelete /l/ --yes").exits(1).says(&["replaying", "written again since", "1 of 2 keys are back"]);
     assert_eq!(below(&members, "/l/"), "/l/again new /l/held x");
     client(&members, &format!("lease revoke {lease}"));
     assert_eq!(below(&members, "/l/"), "/l/again new");
@@ -131,7 +131,7 @@ fn lose(members: &Members<'_>, key: &str) {
 
 #[track_caller]
 fn assert_comes_back(site: &Site, members: &Members<'_>, key: &str) {
-    site.run(&format!("undelete {key}")).exits(0).says(&["1 of 1 keys are back"]);
+    site.run(&format!("undelete {key} --yes")).exits(0).says(&["1 of 1 keys are back"]);
     assert_eq!(below(members, key), format!("{key} needed"));
 }
 
@@ -153,10 +153,10 @@ pub fn the_way_back_survives_a_restore_and_a_recovery() {
     lose(&members, "/since/recovery");
     assert_comes_back(&site, &members, "/until/recovery");
     assert_comes_back(&site, &members, "/since/recovery");
-    let ran = site.run("undelete /t-").exits(0).says(&["still absent: 1 key of"]);
+    let ran = site.run("undelete /t- --yes").exits(0).says(&["still absent: 1 key of"]);
     follow_advice(&site, &ran, "ordinary").exits(0).never_says(&["still absent"]);
     assert_eq!(below(&members, "/t-"), "/t-a/1 a /t-b/1 b /t-b/2 b");
-    site.run("undelete /t-").exits(0).never_says(&["still absent"]);
+    site.run("undelete /t- --yes").exits(0).never_says(&["still absent"]);
 }
 
 pub fn the_way_back_survives_an_upgrade() {
@@ -202,7 +202,7 @@ pub fn a_time_that_cannot_be_read_is_an_error() {
             .says(&["cannot see before revision", "--identity"])
             .never_says(&["no key was deleted"]);
     }
-    site.run("undelete /new/ --identity backup.key").exits(0);
+    site.run("undelete /new/ --identity backup.key --yes").exits(0);
     assert_eq!(below(&members, "/new/"), "/new/key needed");
     assert_eq!(shell(&site.path("state"), "grep -rl /new/key . || :"), "");
 
@@ -249,4 +249,32 @@ pub fn all_deletions_since_a_time_come_back_with_passwords_and_a_host_down() {
     follow_advice(&site, &ran, "--overwrite").exits(0);
     follow_advice(&site, &ran, "ordinary").exits(0);
     assert_eq!(below(&members, "/ --user app:second"), "/a/1 one /a/revoked x /b/1 two");
+}
+
+pub fn no_released_lock_is_taken_again_and_no_guess_is_written_unasked() {
+    let site = one_member();
+    let members = Members::of(&site, 1);
+    let grant = || members.etcdctl(1, "lease grant 900").split(' ').nth(1).unwrap().trim_start_matches('0').to_owned();
+    let (session, ended) = (grant(), grant());
+    let lock = format!("/app/lock/{session}");
+    let take_locks = format!("put {lock} '' --lease {session}; put /app/leader/{ended} me --lease {ended}");
+    client(&members, &format!("put /app/a 1; put /app/alive 2 --lease {session}; {take_locks}"));
+    site.run("backup").exits(0);
+    client(&members, &format!("del --prefix /app/; lease revoke {ended}"));
+    let is_lock_free = || {
+        site.lab.exec("node01", &format!("timeout 5 {} lock /app/lock true", members.etcdctl_line(1))).status.success()
+    };
+
+    let refused = site.run("undelete /app/").exits(4).says(&["only a guess"]);
+    assert_eq!(below(&members, "/app/"), "");
+    let printed = refused.line_with("writes its keys");
+    let command = printed.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();
+    site.run_printed_line(&format!("{command} --without-leases")).exits(0).says(&[&lock, "2 of 2 keys are back"]);
+    assert_eq!(below(&members, "/app/"), "/app/a 1 /app/alive 2");
+
+    client(&members, "del --prefix /app/");
+    site.run("backup put-back latest --prefix /app/").exits(0).says(&[&lock, "put back 2 keys"]);
+    assert!(is_lock_free());
+    site.run(&format!("backup put-back latest --prefix {lock}")).exits(0).says(&["put back 1 key"]);
+    assert!(!is_lock_free());
 }

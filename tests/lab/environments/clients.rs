@@ -5,7 +5,7 @@ pub mod remembered;
 use crate::alerts;
 use crate::fixture::programs;
 use crate::members::{Members, node};
-use crate::restore::RESTORE;
+use crate::restore::{RECOVER, RESTORE};
 use crate::site::{Inventory, Site, shell};
 use crate::waiting::eventually;
 use serde_json::Value;
@@ -231,14 +231,22 @@ pub fn patroni_with_a_password_has_a_primary_after_a_restore() {
     start_inserts(&site);
     site.run("backup").exits(0);
 
-    let restored = site.run(RESTORE).exits(0);
-    let result = &restored.stderr[restored.position("3 of 3 members")..];
-    assert!(result.contains(remembered::RESTART_CLIENTS) && result.contains("known: `patroni`\n"), "{result}");
-    site.lab.read("node01", "systemctl restart patroni");
-    wait_for_two_cycles(&site);
-    assert_eq!(sql(&site, "insert into rows values (now()); select pg_is_in_recovery()"), "f");
-    let leader = site.run_with("etcdctl -i lab.yaml get /service/main/leader --print-value-only").exits(0);
-    assert_eq!(leader.stdout.trim(), "node01");
+    let process = || site.lab.read("node01", "systemctl show patroni -p MainPID");
+    let first_process = process();
+    let assert_primary = || {
+        wait_for_two_cycles(&site);
+        assert_eq!(sql(&site, "insert into rows values (now()); select pg_is_in_recovery()"), "f");
+        let leader = site.run_with("etcdctl -i lab.yaml get /service/main/leader --print-value-only").exits(0);
+        assert_eq!((leader.stdout.trim(), process()), ("node01", first_process.clone()));
+    };
+    site.run(RESTORE).exits(0).never_says(&[remembered::RESTART_CLIENTS]);
+    assert_primary();
+
+    for host in [3, 2] {
+        site.lab.read(&node(host), "systemctl stop etcd; rm -r /var/lib/etcd/member");
+    }
+    site.run(RECOVER).exits(0).never_says(&[remembered::RESTART_CLIENTS]);
+    assert_primary();
 }
 
 pub fn prometheus_has_data_for_the_dashboard() {

@@ -170,7 +170,7 @@ fn play(text: &str) -> usize {
     if combination.host != 1 {
         rewind::compact(&members);
     }
-    site.run("undelete key").exits(0);
+    site.run("undelete key --yes").exits(0);
     assert_eq!(value("key"), "the-last-truth");
     crate::slowness::assert_complete_report(&site);
     commands

@@ -89,8 +89,8 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
 
     site.write_file("password", "second\n");
     let open = crate::site::files_below(&site.path("open")).remove(0);
-    site.run(&format!("restore {} --dry-run", open.display())).exits(0).says(&["this turns authentication off"]);
-    let ran = site.run("restore latest --yes-restore lab").says(&["deletes the users `app`"]);
+    site.run(&format!("restore {} --dry-run", open.display())).exits(0).never_says(&["turns authentication off"]);
+    let ran = site.run("restore latest --keep-backup-users --yes-restore lab").says(&["deletes the users `app`"]);
     assert!(ran.position("earlier passwords of `root`") < ran.position("stop_for_swap"), "{}", ran.report());
     let get = format!("{} --user root:first get key --print-value-only", members.etcdctl_line(1));
     assert_eq!(site.lab.read("node02", &get), "1", "{}", ran.report());
@@ -98,16 +98,29 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     site.run("status").exits(0);
 }
 
-pub fn a_restore_says_that_it_turns_authentication_off() {
+pub fn a_restore_keeps_authentication_on() {
     let site = Site::up(1).with_release();
     site.run("deploy").exits(0);
+    site.run("backup --to other").exits(0);
+    let other_backup = crate::site::shell(&site.path(""), "ls other/*.db");
+    Members::of(&site, 1).etcdctl(1, "put key 1");
     site.run("backup").exits(0);
     for words in ["user add root:first", "user grant-role root root", "auth enable"] {
         Members::of(&site, 1).etcdctl(1, words);
     }
-    site.run("restore latest --dry-run").exits(0).says(&["this turns authentication off"]);
+    site.run("restore latest --keep-backup-users --dry-run").exits(0).says(&["this turns authentication off"]);
+    let is_open =
+        || site.lab.exec("node01", &format!("{} get key", Members::of(&site, 1).etcdctl_line(1))).status.success();
+    site.run("restore latest --yes-restore lab").exits(0).never_says(&["authentication off"]);
+    assert!(!is_open());
+    // The members of a restore that is given up say nothing about the cluster before it.
+    crate::restore::kill_after(&site, "restore latest --again --yes-restore lab", "swap_data: changed");
+    site.run(&format!("restore {} --again --yes-restore lab", other_backup.trim())).exits(0);
+    assert!(!is_open());
+    // A stopped member's database tells that, too.
     site.run("stop --yes").exits(0);
-    site.run("restore latest --dry-run").exits(0).says(&["authentication"]);
+    site.run("restore latest --again --yes-restore lab").exits(0);
+    assert!(!is_open());
 }
 
 pub fn every_command_takes_releases_from_the_variable() {

@@ -20,7 +20,8 @@ const BEFORE_OUTAGE: &str = "Take a last snapshot";
 const AFTER_OUTAGE: &str = "finish_restore";
 
 /// The ways to say that the revision falls.
-const WARNINGS: [&str; 3] = ["cannot bump the revision", "cannot raise the revision", "the revision has gone back"];
+const WARNINGS: [&str; 3] =
+    ["cannot bump the revision", "cannot raise the revision", "the revision may have gone back"];
 
 /// A healthy cluster, and its clients.
 pub struct Scene<'a> {

@@ -23,7 +23,7 @@ impl<'a> FailingSteps<'a> {
     pub fn install(site: &'a Site) -> Self {
         let script = format!(
             "printf %s {} >/usr/local/bin/mv; chmod 755 /usr/local/bin/mv
-            for program in rm ln cp mkdir truncate tee systemctl; do /usr/bin/ln -s mv /usr/local/bin/$program; done",
+            for program in rm ln cp mkdir truncate tee dd systemctl; do /usr/bin/ln -s mv /usr/local/bin/$program; done",
             quote(include_str!("fail_step.sh"))
         );
         for host in 1..=3 {

@@ -14,8 +14,6 @@ use std::time::Duration;
 const CONTINUE: &str = "restore --continue --yes-restore lab";
 pub const RESTART_CLIENTS: &str = "restart all clients that log in with a password";
 const EARLIER_CERTIFICATES: [&str; 2] = ["certificates that no backup has", "`etcd-ha certs rotate-ca"];
-/// curl's exit code if its time has run out.
-const NO_ANSWER: &str = "exit 28";
 
 /// A client on the controller, with its own copy of the files that it had when it was set up.
 struct Client<'a> {
@@ -121,13 +119,14 @@ pub fn a_refused_login_does_not_prevent_the_comparison() {
     change_password();
 
     // All members get the same wrong data, so only the backup can show the difference.
-    kill_after(&site, RESTORE, "stop_for_swap: changed");
+    let restore = format!("{RESTORE} --keep-backup-users");
+    kill_after(&site, &restore, "stop_for_swap: changed");
     for host in 1..=3 {
         site.lab.read(&node(host), "sed -i s/saved-value/wrong-value/g /var/lib/etcd/restore-*/new/snap/db");
     }
     site.run(CONTINUE).exits(3).says(&["differs from the backup"]).never_says(&["open_fence"]);
 
-    // After a compaction, the members cannot tell their hash from before. The run that finishes the restore has to say so.
+    // After a compaction, the members cannot tell their hash from before. They are compared with each other.
     let fenced = "/opt/etcd/releases/*/etcdctl --endpoints https://127.0.0.238:2379 --insecure-skip-tls-verify --user root:first";
     let written = json(&site.lab.read("node01", &format!("{fenced} put other 1 -w json")));
     site.lab.read("node01", &format!("{fenced} compact --physical {}", written["header"]["revision"]));
@@ -135,8 +134,7 @@ pub fn a_refused_login_does_not_prevent_the_comparison() {
     killed.says(&["compared with each other, not with the backup"]);
     eventually("the lock is free", Duration::from_secs(30), || site.run("lock status").code != Some(5));
     let finished = last_event(&site.run(&format!("{CONTINUE} -o json")).exits(3));
-    assert_eq!(finished["not_compared"], serde_json::json!(["node01", "node02", "node03"]), "{finished}");
-    assert_has(finished["message"].as_str().unwrap(), "was not compared with the backup");
+    assert_eq!(finished["not_compared"], Value::Null, "{finished}");
 
     // A backup with an alarm, and the right data.
     site.write_file("password", "first");
@@ -154,7 +152,7 @@ pub fn a_refused_login_does_not_prevent_the_comparison() {
     site.run("backup").exits(0);
     as_root("alarm disarm");
     change_password();
-    let restored = site.run(RESTORE).exits(3).says(&["refuse this machine's login"]);
+    let restored = site.run(&restore).exits(3).says(&["refuse this machine's login"]);
     let restored = restored.never_says(&["not compared", "without a comparison", "with each other"]);
     assert_eq!(as_root("get key --print-value-only"), "saved-value");
     // Older versions of etcd let anyone disarm an alarm.
@@ -164,6 +162,36 @@ pub fn a_refused_login_does_not_prevent_the_comparison() {
         site.run_with("etcdctl -i lab.yaml alarm disarm").exits(0);
     }
     assert_eq!(as_root("put key later"), "OK");
+}
+
+pub fn a_member_that_cannot_be_compared_ends_the_restore_with_3() {
+    let site = Site::up(3).with_release();
+    let fenced = "/opt/etcd/releases/*/etcdctl --endpoints https://127.0.0.238:2379 --insecure-skip-tls-verify";
+    // Stops a restore behind the fence with this damage, and makes the backup's hash unavailable.
+    let damage_and_compact = |hosts: usize, damaged_host: usize| {
+        let sections = "tls: { client_certificates: ignore }\n".to_owned();
+        site.write(&Inventory { sections, ..site.inventory(1..=hosts) });
+        site.run("deploy --new-cluster").exits(0);
+        Members::of(&site, hosts).etcdctl(1, "put key saved-value");
+        let backup = site.run("backup --to now").exits(0).stdout.split(':').next().unwrap().to_owned();
+        kill_after(&site, &format!("restore {backup} --yes-restore lab"), "stop_for_swap: changed");
+        site.lab.read(&node(damaged_host), "sed -i s/saved-value/wrong-value/g /var/lib/etcd/restore-*/new/snap/db");
+        site.run(CONTINUE).exits(4).never_says(&["open_fence"]);
+        let written = json(&site.lab.read("node01", &format!("{fenced} put other 1 -w json")));
+        site.lab.read("node01", &format!("{fenced} compact --physical {}", written["header"]["revision"]));
+    };
+    damage_and_compact(3, 2);
+    site.run(CONTINUE).exits(3).says(&["at the same revision"]).never_says(&["open_fence"]);
+    site.run(UNDO).exits(0);
+    site.run("destroy --data --yes-destroy lab").exits(0);
+
+    // The run that finishes the restore has to say so, too.
+    damage_and_compact(1, 1);
+    kill_after(&site, CONTINUE, "open_fence: changed");
+    let finished = last_event(&site.run(&format!("{CONTINUE} -o json")).exits(3));
+    assert_eq!(finished["not_compared"], serde_json::json!(["node01"]), "{finished}");
+    assert_has(finished["message"].as_str().unwrap(), "could not be compared");
+    Members::of(&site, 1).etcdctl(1, "put key served");
 }
 
 /// The rows of the table in docs/reference/recovery.md, except those that have a test of their own.
@@ -214,10 +242,9 @@ pub fn clients_from_before_a_restore_find_what_the_manual_says() {
 
     // Logins and tokens.
     for text in [&question, &result] {
-        assert_has(text, &format!("{RESTART_CLIENTS}, or their requests hang; known: `web` "));
-        assert!(!text.contains(EARLIER_CERTIFICATES[0]), "{text}");
+        assert!(!text.contains(RESTART_CLIENTS) && !text.contains(EARLIER_CERTIFICATES[0]), "{text}");
     }
-    assert_eq!(web.read_with(&token), NO_ANSWER);
+    assert_has(&web.read_with(&token), "invalid auth token");
     assert_has(&web.read_with(&web.log_in(password)), "\"kvs\"");
     // Alarms, endpoints, and a login by certificate.
     assert_eq!(app.call("put /app/after 1"), "OK");
@@ -246,10 +273,9 @@ pub fn clients_from_before_a_restore_find_what_the_manual_says() {
     // The record of clients, for a machine whose folder has none.
     assert_has(&site.lab.read("node01", "cat /etc/etcd/pki-record"), "endpoints late client");
 
-    let (question, result) = confirm_at_terminal(&site, "restore --undo");
-    for text in [&question, &result] {
-        assert_has(text, &format!("{RESTART_CLIENTS}, or their requests hang; known: `web` "));
-    }
+    let token = web.log_in(password);
+    confirm_at_terminal(&site, "restore --undo");
+    assert_has(&web.read_with(&token), "invalid auth token");
     assert_eq!(late.call("get /late/a --print-value-only"), "1");
 
     // A JSON Web Token gets an answer.
@@ -267,7 +293,7 @@ pub fn clients_from_before_a_restore_find_what_the_manual_says() {
     assert_has(&web.read_with(&token), "\"kvs\"");
 }
 
-pub fn v2_keys_are_named_before_and_after_a_restore() {
+pub fn v2_keys_are_not_lost_unasked() {
     let site = Site::up_with(3, &version_of("trixie")).with_release();
     let mut inventory = Inventory { settings: "enable-v2: true".to_owned(), ..site.inventory(1..=3) };
     inventory.hosts[0].2 = "paths: { wal: /srv/wal }".to_owned();
@@ -285,15 +311,29 @@ pub fn v2_keys_are_named_before_and_after_a_restore() {
     };
 
     put("first");
+    site.run("backup").exits(1).says(&["1 v2 key (/first)", "without_v2_keys: true"]);
+    site.run("deploy").exits(4).says(&["1 v2 key (/first)", "without_v2_keys: true"]);
+    let assert_refused = |command: &str| {
+        let pids = site.pids();
+        site.run(command).exits(4).says(&["1 v2 key", "`--discard-v2-keys`"]);
+        assert_eq!(site.pids(), pids);
+    };
+    assert_refused(RESTORE);
+    inventory.sections = "backup: { without_v2_keys: true }\n".to_owned();
+    site.write(&inventory);
     site.run("backup").exits(0);
-    let (question, result) = confirm_at_terminal(&site, "restore latest");
+    site.run("deploy").exits(0).is_unchanged(3);
+    kill_after(&site, &format!("{RESTORE} --discard-v2-keys"), "stage_data: changed");
+    assert_refused(RESTORE);
+    let (question, result) = confirm_at_terminal(&site, "restore latest --discard-v2-keys");
     assert_kept(&question, "the restored data lacks", "first");
     assert_kept(&result, "the restored data lacks", "first");
     assert!(!result.contains(RESTART_CLIENTS), "{result}");
     assert_gone("first");
 
     put("second");
-    let (question, result) = confirm_at_terminal(&site, "restore --undo");
+    assert_refused(UNDO);
+    let (question, result) = confirm_at_terminal(&site, "restore --undo --discard-v2-keys");
     assert_kept(&question, "this undo cannot bring back", "first");
     assert_kept(&result, "this undo cannot bring back", "first");
     assert_has(&question, "the restored data lacks 1 v2 key (/second)");
@@ -306,8 +346,9 @@ pub fn v2_keys_are_named_before_and_after_a_restore() {
         site.lab.read(&node(host), "systemctl stop etcd; rm -r /var/lib/etcd/member");
     }
     site.lab.read("node01", "systemctl stop etcd");
-    site.run(&format!("{RECOVER} --dry-run")).exits(0).says(&["1 v2 key (/third)"]);
-    let (question, result) = confirm_at_terminal(&site, "recover");
+    assert_refused(&format!("{RECOVER} --dry-run"));
+    assert_refused(RECOVER);
+    let (question, result) = confirm_at_terminal(&site, "recover --discard-v2-keys");
     assert_has(&question, "the restored data lacks 1 v2 key (/third)");
     assert_kept(&result, "the restored data lacks", "third");
     assert_gone("third");
