@@ -1,4 +1,4 @@
-# Runs what `.ci/run` leaves out, on the minor versions that etcd maintains. These include `default` and `starter` of releases.yaml.
+# Runs what `.ci/run` leaves out, on the minor versions that etcd maintains. These include `default` of releases.yaml.
 name: nightly
 on:
   schedule:
