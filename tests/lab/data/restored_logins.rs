@@ -119,7 +119,8 @@ fn old_tokens_fail_at_once(version: &str) {
     assert_answer(&site, &token, REFUSED);
 
     if let Some(next) = at_hand().into_iter().rfind(|next| next.minor == minor + 1) {
-        site.run(&format!("upgrade {next}")).exits(0).is_healthy(3);
+        let via = if minor == 5 { format!("--via {version}") } else { String::new() };
+        site.run(&format!("upgrade {next} {via}")).exits(0).is_healthy(3);
         assert_answer(&site, &token, REFUSED);
         assert!(may(&site, "web:of-web", "put /web/c 1"));
     }

@@ -217,7 +217,8 @@ pub fn clients_from_before_a_restore_find_what_the_manual_says() {
     let as_web = format!("-H 'Authorization: {}' {raise_alarm}", web.log_in(password));
     assert_has(&web.curl("/v3/maintenance/alarm", &as_web), "NOSPACE");
     admin.call("user revoke-role web root");
-    site.run("backup").exits(0);
+    // The revocation below starts the members' job, so this will not be the latest backup.
+    let backup = site.run("backup").exits(0).stdout.split(':').next().unwrap().to_owned();
     admin.call("alarm disarm");
 
     app.call(&format!("lease revoke {released_lease}"));
@@ -238,7 +239,7 @@ pub fn clients_from_before_a_restore_find_what_the_manual_says() {
     let seconds_left =
         |lease: &str| json(&admin.call(&format!("lease timetolive {lease} -w json")))["ttl"].as_i64().unwrap();
 
-    let (question, result) = confirm_at_terminal(&site, "restore latest");
+    let (question, result) = confirm_at_terminal(&site, &format!("restore {backup}"));
 
     // Logins and tokens.
     for text in [&question, &result] {
