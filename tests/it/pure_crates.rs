@@ -19,7 +19,7 @@ const DEPENDENCIES: [(&str, &str); 5] = [
     ),
     (
         "etcd-ha-etcd",
-        "crc32c data-encoding etcd-ha-common flate2 http prost ring semver serde serde-saphyr serde_json \
+        "bcrypt crc32c data-encoding etcd-ha-common flate2 http prost ring semver serde serde-saphyr serde_json \
          sha1 sha2 tar tempfile thiserror time zeroize zip zstd",
     ),
     (

@@ -62,7 +62,7 @@ fn a_restore_record_opens_and_never_counts_as_absent() {
     assert_eq!((restore.stage, restore.record.revision, restore.record.keys), (Stage::Done, 179_822_334_000_000, 1));
     let written = restore.record.text();
     assert_eq!(facts(&written).restores.last, Some(restore));
-    for unread in [written.replace("\"format\":1", "\"format\":2"), "{".to_owned()] {
+    for unread in [written.replace("\"format\":2", "\"format\":3"), "{".to_owned()] {
         let facts = facts(&unread);
         assert!(facts.restores.last.is_none() && facts.restores.unread.is_some(), "{unread}");
     }
