@@ -257,8 +257,9 @@ pub fn etcd_3_1_moves_to_the_newest_version_and_back() {
     let keys = "2 v2 keys (/old/a, /old/bcd)";
     adopt(&site, "").says(&[keys, "another value takes precedence", "peers need no certificate", "--allow-outage"]);
     site.run("explain").exits(3).says(&["accepts clients without a certificate", "--allow-outage"]);
+    site.run("backup").exits(1).says(&[&format!("no backup has the cluster's {keys}")]);
+    site.write_file("lab.yaml", &(inventory(&site) + "backup: { without_v2_keys: true }\n"));
     assert_usable(&site);
-    site.run("backup").exits(0).says(&[&format!("the backup lacks {keys}")]);
     site.run("deploy --take-over").exits(4).says(&["etcd 3.1.16 is too old", "--allow-outage"]);
     let upgrade = format!("upgrade {} --allow-outage", newest_at_hand());
     site.run("upgrade 3.5.16 --allow-outage").exits(4).says(&[&format!("a snapshot cannot move {keys}")]);

@@ -144,8 +144,12 @@ fn wipe(site: &Site, members: &Members<'_>, good: &str) {
     let restored = backup(site, "");
     site.run("restore latest --dry-run").exits(0).says(&[&restored]);
 
-    // The replaced cluster goes on uploading.
     edit(site, &replaced, |json| json["taken"] = json!("2099-01-01T00:00:00Z"));
+    site.run("backup get latest /a").exits(0).says(&[&format!("reading {restored}")]);
+
+    // The replaced cluster goes on uploading.
+    let now = shell(&site.path(""), "sleep 1; date -u +%FT%TZ");
+    edit(site, &replaced, |json| json["taken"] = json!(now.trim()));
     site.run("backup get latest /a").exits(4).says(&["a cluster that was replaced", &restored]);
     assert_eq!(site.run("backup prune --dry-run").exits(0).stdout, "");
     site.run(&format!("backup delete {replaced}")).exits(0);
