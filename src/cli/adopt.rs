@@ -168,19 +168,21 @@ impl Adopt {
             .tempdir_in(folder)
             .map_err(|error| cannot_write(path, error))?;
         let new_pki = scratch.path().join("pki");
-        let (adoption, explanation) = query.ask(&context, first, Patience::default(), async |hosts, stop| {
-            let adoption =
-                unless_stopped(stop.clone(), hosts.adopt(&search, &new_pki)).await.ok_or(TaskError::Interrupted)??;
-            let mut inventory = adoption.inventory.clone();
-            if self.change.dry_run {
-                inventory.pki.dir.clone_from(&new_pki);
-            } else {
-                std::fs::rename(&new_pki, &pki).map_err(|error| cannot_write(&pki, error))?;
-                write_new(path, &adoption.text)?;
-            }
-            let explanation = diagnosis(&hosts, inventory, stop).await;
-            Ok::<_, Error>((adoption, explanation))
-        })??;
+        let (adoption, explanation) =
+            query.ask(&context, first, Patience::needing_all_hosts(), async |hosts, stop| {
+                let adoption = unless_stopped(stop.clone(), hosts.adopt(&search, &new_pki))
+                    .await
+                    .ok_or(TaskError::Interrupted)??;
+                let mut inventory = adoption.inventory.clone();
+                if self.change.dry_run {
+                    inventory.pki.dir.clone_from(&new_pki);
+                } else {
+                    std::fs::rename(&new_pki, &pki).map_err(|error| cannot_write(&pki, error))?;
+                    write_new(path, &adoption.text)?;
+                }
+                let explanation = diagnosis(&hosts, inventory, stop).await;
+                Ok::<_, Error>((adoption, explanation))
+            })??;
         let explanation = or_warning(explanation, &context);
         if context.is_json() {
             context.output.out(&shown::as_json(&adoption, explanation.as_ref()))?;

@@ -69,21 +69,22 @@ impl Check {
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
         // Only JSON has the round trip times.
         let latency = context.is_json();
-        let report = self.query.ask_with_version(&context, inventory, Patience::default(), async |all, stop| {
-            let hosts: Vec<&Host> = hosts.iter().collect();
-            let progress = |step: &str| {
-                if interactive {
-                    output.err(&format!("{step}\n"));
-                }
-            };
-            let checking = async {
-                for note in all.check_backup_targets().await {
-                    output.warn(&note);
-                }
-                all.check(&hosts, disk, latency, progress).await
-            };
-            unless_stopped(stop, checking).await
-        })?;
+        let report =
+            self.query.ask_with_version(&context, inventory, Patience::needing_all_hosts(), async |all, stop| {
+                let hosts: Vec<&Host> = hosts.iter().collect();
+                let progress = |step: &str| {
+                    if interactive {
+                        output.err(&format!("{step}\n"));
+                    }
+                };
+                let checking = async {
+                    for note in all.check_backup_targets().await {
+                        output.warn(&note);
+                    }
+                    all.check(&hosts, disk, latency, progress).await
+                };
+                unless_stopped(stop, checking).await
+            })?;
         let Some(report) = report else { return Ok(ExitStatus::Interrupted) };
         context.output.out(&if context.is_json() {
             json::lines(&report)

@@ -5,7 +5,7 @@ use common::error::ExitStatus;
 use etcd_ha::inventory::Confirm;
 use etcd_ha::report::{
     Activity, Bar, Detail, Event, JsonLines, Output, ProgressLines, ReportError, Reporter, RunLog, Sink, Story, Style,
-    Surroundings, run_log_path, state_folder,
+    Surroundings, describe_wait, run_log_path, state_folder,
 };
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -104,12 +104,29 @@ impl Context {
     /// A reporter for a command that prints an answer. It writes to stderr, and only with `--verbose`.
     pub fn query_reporter(&self) -> Reporter {
         let detail = self.global.detail();
-        let display = (detail > Detail::Normal).then(|| self.around.display(self.story(detail, None), true));
-        Reporter::new(display.into_iter().collect())
+        if detail > Detail::Normal {
+            return Reporter::new(vec![self.around.display(self.story(detail, None), true)]);
+        }
+        if detail == Detail::Normal && !self.is_json() && std::io::stderr().is_terminal() {
+            return Reporter::new(vec![Box::new(AwaitedHosts(self.output.clone()))]);
+        }
+        Reporter::new(Vec::new())
     }
 
     fn story(&self, detail: Detail, run_log: Option<PathBuf>) -> Story {
         Story::new(self.around.stderr_style(), self.around.symbols(), detail, run_log)
+    }
+}
+
+/// Tells a user at a terminal for which hosts a query waits.
+struct AwaitedHosts(Output);
+
+impl Sink for AwaitedHosts {
+    fn event(&mut self, _at: OffsetDateTime, event: &Event) -> Result<(), ReportError> {
+        if let Event::HostAwaited { host, address } = event {
+            self.0.err(&format!("{}\n", describe_wait(host, address)));
+        }
+        Ok(())
     }
 }
 

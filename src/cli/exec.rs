@@ -64,7 +64,7 @@ impl Exec {
             return would(&context, &format!("run `{}` as root on {}", self.command[0], names.join(", ")));
         }
         let (context, command) = (&context, &self.command);
-        self.query.ask(context, inventory, Patience::default(), async |all, stop| {
+        self.query.ask(context, inventory, Patience::needing_all_hosts(), async |all, stop| {
             let labelled = context.is_json() || hosts.len() > 1;
             let limit = self.timeout.unwrap_or(Duration::MAX);
             let all = &all;

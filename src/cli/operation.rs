@@ -183,6 +183,7 @@ impl Operation {
             dry_run,
             nonce: rand::random(),
         };
+        host_options.silence.set_needed_addresses(request.list_needed_addresses());
         let execution =
             Execution { context, options: &options, reporter: &reporter, request: &request, edits: RefCell::default() };
         let notify = |notice| execution.notify(notice);

@@ -43,24 +43,31 @@ pub(super) struct Patience {
     pub silence: Option<Duration>,
     /// Whether this machine connects to members directly instead of through SSH.
     pub direct: bool,
+    /// Whether a silent host is waited for as long as in a deploy.
+    pub needs_all_hosts: bool,
 }
 
 impl Default for Patience {
     fn default() -> Self {
-        Self { call: Duration::from_secs(5), connect: None, silence: None, direct: false }
+        Self { call: Duration::from_secs(5), connect: None, silence: None, direct: false, needs_all_hosts: false }
     }
 }
 
 impl Patience {
+    /// The usual limits, for a command that fails without one of its hosts.
+    pub fn needing_all_hosts() -> Self {
+        Self { needs_all_hosts: true, ..Self::default() }
+    }
+
     /// One limit for connections and calls.
     pub const fn of(limit: Duration) -> Self {
-        Self { call: limit, connect: Some(limit), silence: None, direct: false }
+        Self { call: limit, connect: Some(limit), silence: None, direct: false, needs_all_hosts: false }
     }
 
     /// One limit for calls and for a dead host. A host that accepts the TCP connection gets the whole `ssh.connect_timeout`
     /// for the login, since it may only be busy.
     pub const fn allowing_slow_logins(limit: Duration) -> Self {
-        Self { call: limit, connect: None, silence: Some(limit), direct: false }
+        Self { call: limit, connect: None, silence: Some(limit), direct: false, needs_all_hosts: false }
     }
 
     /// The user's `--timeout`. Without one, a dead host costs only `default`, and a busy host gets more time.
@@ -128,6 +135,9 @@ impl Query {
         let mut options = FleetOptions::new(credentials, become_password, patience.call, FORKS.into());
         options.direct = patience.direct;
         options.may_borrow = true;
+        if patience.needs_all_hosts {
+            options.silence.set_needed_addresses(inventory.hosts.iter().map(|host| host.address.clone()).collect());
+        }
         options.run = self.command.map(|command| RunName { id: run_id(), by: who(), command: command.to_owned() });
         let hosts = Hosts::new(Arc::new(inventory), reporter.clone(), options);
         let answer = interrupt::run(None, asker.as_deref(), async |stop| {

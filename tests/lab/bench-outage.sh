@@ -116,6 +116,7 @@ outage() {
   fresh 3
   tar -xzf "$ARCHIVE" -C "$WORK" --strip-components=1
   inventory 3 | sed "s|^etcd:.*|etcd: { version: $VERSION, settings: { quota-backend-bytes: 8GiB } }|" >"$WORK/bench.yaml"
+  if [ -n "${BENCH_AUTH:-}" ]; then echo "auth: { enabled: true }" >>"$WORK/bench.yaml"; fi
   took ha deploy >/dev/null
   objects "${BENCH_KEYS:-$default_keys}" ${BENCH_RANDOM:+random}
   took ha backup --to "$WORK/backups" >/dev/null

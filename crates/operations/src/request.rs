@@ -5,6 +5,7 @@ use backup::Wanted;
 use model::cluster::Scope;
 use model::desired::upgrade::Choice;
 use model::inventory::{Host, Inventory};
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -37,6 +38,23 @@ pub struct Request {
 }
 
 impl Request {
+    /// Returns the addresses of the hosts that the run may have to change. It can do without all others.
+    #[must_use]
+    pub fn list_needed_addresses(&self) -> BTreeSet<String> {
+        let needed_names = match &self.intent {
+            Intent::Repair | Intent::Remove { .. } | Intent::PutBack(_) => return BTreeSet::new(),
+            Intent::Replace { with: Some(NamedHost { address: Some(address), .. }), .. } => {
+                return BTreeSet::from([address.clone()]);
+            }
+            Intent::Replace { with: Some(NamedHost { name, .. }), .. } | Intent::Replace { host: name, .. } => {
+                std::slice::from_ref(name)
+            }
+            _ => &self.limit,
+        };
+        let is_needed = |host: &&Host| needed_names.is_empty() || needed_names.contains(&host.name);
+        self.inventory.hosts.iter().filter(is_needed).map(|host| host.address.clone()).collect()
+    }
+
     /// Returns the scope in which a run looks at the hosts of `inventory` between its passes.
     pub(crate) fn scope_between_passes(&self, inventory: &Arc<Inventory>) -> Scope {
         Scope { downgrade: self.intent.allows_downgrade(), ..Scope::of(inventory) }

@@ -49,12 +49,11 @@ impl Hosts {
 
     #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
-        let (cluster, mut details) = survey(&self.fleet, Depth::Quick, limit).await;
-        let (reach, manual_backup, returned) = tokio::join!(
-            self.reach(limit),
-            self.manual_backup(),
+        let ((cluster, mut details), returned) = tokio::join!(
+            survey(&self.fleet, Depth::Quick, limit),
             Box::pin(operations::tasks::unretired::returned(&self.fleet))
         );
+        let (reach, manual_backup) = tokio::join!(self.reach(limit), self.manual_backup());
         details.upkeep = Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
@@ -69,9 +68,9 @@ impl Hosts {
         let fleet = &self.fleet;
         let period = past.unwrap_or_else(Period::recent);
         let limit = fleet.options.call_limit * CALLS_PER_OBSERVATION;
-        let (cluster, mut details) = examine(fleet, limit).await;
-        let (reach, returned) =
-            tokio::join!(self.reach(limit), Box::pin(operations::tasks::unretired::returned(fleet)));
+        let ((cluster, mut details), returned) =
+            tokio::join!(examine(fleet, limit), Box::pin(operations::tasks::unretired::returned(fleet)));
+        let reach = self.reach(limit).await;
         details.upkeep = Some(Upkeep { reach, returned, ..upkeep(fleet, &cluster).await });
         let observation = Observation::new(&cluster, &details);
         let unchecked = diagnose(&observation);

@@ -6,7 +6,7 @@ use backup::{Notice, Workspace};
 use common::error::{Error, ExitStatus};
 use futures::StreamExt as _;
 use hosts::fleet::{Fleet, FleetOptions, TaskError};
-use model::inventory::Inventory;
+use model::inventory::{Host, Inventory};
 use operations::{Finished, NotStarted, Outcome, Remote, Request, Settings, User};
 use report::{Activity, ReportError, Reporter};
 use std::sync::Arc;
@@ -40,9 +40,11 @@ impl Hosts {
 
     /// Asks a user at a terminal about the hosts whose SSH keys are unknown.
     pub async fn ask_about_new_keys(&self) {
-        let connector = &self.fleet.options.connector;
-        let hosts = futures::stream::iter(&self.inventory().hosts);
-        hosts.for_each_concurrent(MAX_CONNECTIONS, |host| connector.ask_about_new_keys(&host.ssh)).await;
+        let FleetOptions { connector, silence, .. } = &self.fleet.options;
+        let ask = async |host: &Host| {
+            connector.ask_about_new_keys(&host.ssh, &silence.watch(host, &self.fleet.reporter)).await
+        };
+        futures::stream::iter(&self.inventory().hosts).for_each_concurrent(MAX_CONNECTIONS, ask).await;
     }
 
     /// The warning if the inventory, or a member that has answered, has a minor version that etcd-ha does not know.

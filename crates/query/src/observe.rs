@@ -11,7 +11,7 @@ use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_clo
 use hosts::probe::{find_link_faults, probe_client_ports};
 use model::cluster::space::{Database, KeyCensus};
 use model::cluster::{Cluster, endpoints};
-use model::host::{HostAccess, OtherHost};
+use model::host::OtherHost;
 use model::inventory::Host;
 use model::users::{UserSurvey, plan_users};
 use pki::Connected;
@@ -23,7 +23,8 @@ use tokio::time::timeout;
 /// Observes all hosts and asks all members at once. `limit` is the time limit for a host's answer after the login.
 pub async fn survey(fleet: &Fleet, depth: Depth, limit: Duration) -> (Cluster<'_>, Details) {
     let SurveyedCluster { cluster, members_error: error } = fleet.survey_cluster(depth, limit).await;
-    let relayed = ask_through_other_hosts(fleet, &cluster);
+    let hosts_without_ssh = hosts_to_relay(&cluster);
+    let relayed = fleet.clients.find_answering_members(&hosts_without_ssh);
     let in_quorum = async {
         if may_hide_quorum(&cluster) {
             timeout(limit, find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache)).await.ok()
@@ -33,17 +34,6 @@ pub async fn survey(fleet: &Fleet, depth: Depth, limit: Duration) -> (Cluster<'_
     };
     let (relayed, in_quorum) = tokio::join!(relayed, in_quorum);
     (cluster, Details { relayed, in_quorum, not_asked: error.map(|error| line(&error)), ..Details::default() })
-}
-
-async fn ask_through_other_hosts(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<(OtherHost, Option<Report>)> {
-    let ask = async |host: OtherHost| {
-        // A host without any sign of life has already cost one time limit.
-        let is_silent =
-            cluster.facts.errors.get(host.name.as_str()).is_some_and(|failure| failure.access == HostAccess::Silent);
-        let limit = if is_silent { fleet.options.call_limit / 2 } else { Duration::MAX };
-        timeout(limit, fleet.clients.find_answering_members(&[host])).await.ok()?.pop()
-    };
-    join_all(hosts_to_relay(cluster).into_iter().map(ask)).await.into_iter().flatten().collect()
 }
 
 /// A survey with the journals, the ports and the paths between the hosts.

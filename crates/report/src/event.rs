@@ -66,6 +66,8 @@ pub enum Event {
         #[serde(serialize_with = "to_the_millisecond")]
         seconds: f64,
     },
+    /// The run waits for a host that has not answered yet.
+    HostAwaited { host: String, address: String },
     /// A rolling play changed a member, which is healthy again.
     TurnFinished {
         host: String,

@@ -38,7 +38,7 @@ pub use plain::Plain;
 pub use reporter::{Hold, Reporter, Sink};
 pub use run_log::{RunLog, cluster_folder, run_log_path, state_folder};
 pub use screen::Surroundings;
-pub use story::{Detail, Story};
+pub use story::{Detail, Story, describe_wait};
 pub use task_name::TaskName;
 pub use terminal::Terminal;
 pub use yaml::yaml;

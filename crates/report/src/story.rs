@@ -41,6 +41,12 @@ pub struct Story {
     warned: Vec<(Option<String>, String)>,
 }
 
+/// The words for [`Event::HostAwaited`].
+#[must_use]
+pub fn describe_wait(host: &str, address: &str) -> String {
+    one_line(&format!("waiting for {host} ({address}), which does not answer"))
+}
+
 /// The current play.
 #[derive(Debug, Clone)]
 struct Play {
@@ -125,6 +131,9 @@ impl Story {
                     lines.push(style.dim(text));
                 }
                 lines.extend(self.task(host, outcome));
+            }
+            Event::HostAwaited { host, address } if normal => {
+                lines.push(style.dim(format!("  {}", describe_wait(host, address))));
             }
             Event::TurnFinished { host, changes, seconds } if normal => {
                 let text = format!("{}  {}", one_line(host), one_line(&changes.join(", ")));

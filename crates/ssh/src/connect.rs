@@ -15,7 +15,7 @@ use super::algorithms::{HOST_KEY, HOST_KEY_ALGORITHMS, preferred};
 use super::auth::{Access, log_in};
 use super::client::{Client, ClientError, Events};
 use super::connection::{Connection, Slots};
-use super::dial::dial;
+use super::dial::{dial, resolve};
 use super::distance::Distance;
 use super::host_key::{KnownFiles, Verifier};
 use super::parked::Parked;
@@ -24,6 +24,7 @@ use super::proxy::ProxyCommand;
 use super::quick_ack::with_quick_ack;
 use super::text::printable;
 use super::transport::MonitoredStream;
+use super::watch::{Watch, watch_handshake};
 use crate::{ErrorKind, Hop, HostKeyFacts, Method, Peer, Proxy, Session, SshError};
 
 /// How often to connect again after the server has closed the connection before the login.
@@ -34,17 +35,30 @@ const WINDOW: u32 = 16 << 20;
 /// How many bytes from a host behind a jump host are buffered.
 const READ_AHEAD: usize = 1 << 20;
 
-/// Connects, and logs in unless `access` is `None`. `jump` is a session on the jump host.
+/// How the byte stream to a host is opened.
+#[derive(Clone, Copy)]
+pub(super) struct Approach<'a> {
+    /// A session on the jump host.
+    pub jump: Option<&'a Session>,
+    pub watch: Option<&'a dyn Watch>,
+}
+
+/// Opens the byte stream to a host, and closes it again.
+pub(super) async fn open_and_close(hop: &Hop, approach: Approach<'_>) -> Result<(), SshError> {
+    open(hop, approach, &mut hop.peer()).await.map(drop)
+}
+
+/// Connects, and logs in unless `access` is `None`.
 pub(super) async fn connect(
     hop: &Hop,
-    jump: Option<&Session>,
+    approach: Approach<'_>,
     access: Option<&Access<'_>>,
     files: &KnownFiles,
 ) -> Result<Session, SshError> {
     let mut attempts = Attempts::default();
     loop {
         // Boxed, because this future is large and deeply nested.
-        match Box::pin(connect_once(hop, jump, access, files, &attempts.rejected)).await {
+        match Box::pin(connect_once(hop, approach, access, files, &attempts.rejected)).await {
             Ok(connection) => return Ok(Session(Arc::new(connection))),
             Err(error) => attempts.next(error, &hop.host_keys.pinned).await?,
         }
@@ -97,12 +111,12 @@ impl Attempts {
 
 async fn connect_once(
     hop: &Hop,
-    jump: Option<&Session>,
+    approach: Approach<'_>,
     access: Option<&Access<'_>>,
     files: &KnownFiles,
     rejected: &[HostKeyFacts],
 ) -> Result<Connection, SshError> {
-    let mut connection = handshake(hop, jump, files, rejected, access.is_none()).await?;
+    let mut connection = handshake(hop, approach, files, rejected, access.is_none()).await?;
     let Some(access) = access else { return Ok(connection) };
     let changed_key = connection.events.changed_key();
     let mut login = hop.login.clone();
@@ -143,7 +157,7 @@ async fn connect_once(
 /// Connects, exchanges keys and verifies the host key. The connection is not authenticated.
 async fn handshake(
     hop: &Hop,
-    jump: Option<&Session>,
+    approach: Approach<'_>,
     files: &KnownFiles,
     rejected: &[HostKeyFacts],
     probing: bool,
@@ -152,7 +166,7 @@ async fn handshake(
     let mut peer = hop.peer();
     let verifier = Verifier::new(&hop.host_keys, files, probing).map_err(|kind| kind.on(&peer))?;
     let preferred = preferred(&hop.algorithms, &verifier.expected(), rejected).map_err(|kind| kind.on(&peer))?;
-    let (stream, distance, proxy) = open(hop, jump, &mut peer).await?;
+    let (stream, distance, proxy) = open(hop, approach, &mut peer).await?;
     let (stream, monitor) = MonitoredStream::new(stream, hop.keepalive * (hop.keepalive_max + 1));
     let events = Arc::<Events>::default();
     let client = Client { peer: peer.clone(), verifier, events: Arc::clone(&events) };
@@ -198,21 +212,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 async fn open(
     hop: &Hop,
-    jump: Option<&Session>,
+    approach: Approach<'_>,
     peer: &mut Peer,
 ) -> Result<(Box<dyn Stream>, Distance, Option<ProxyCommand>), SshError> {
-    match (&hop.proxy, jump) {
+    match (&hop.proxy, approach.jump) {
         (Proxy::Command(command), _) => match ProxyCommand::start(command) {
             Ok((stream, proxy)) => Ok((Box::new(stream), Distance::default(), Some(proxy))),
             Err(error) => Err(ErrorKind::ProxyCommand(error.to_string()).on(&Peer { via: None, ..peer.clone() })),
         },
-        (_, Some(jump)) => match jump.tunnel(&hop.host, hop.port).await {
-            Ok(tunnel) => Ok((Box::new(read_ahead(tunnel)), Distance::new(jump.is_far()), None)),
-            Err(error) => Err(ErrorKind::JumpHost(Arc::new(error)).on(peer)),
-        },
+        (_, Some(jump)) => {
+            let opening = async {
+                let opened = jump.tunnel(&hop.host, hop.port).await;
+                opened.map_err(|error| ErrorKind::JumpHost(Arc::new(error)).on(peer))
+            };
+            let tunnel = watch_handshake(approach.watch, hop, peer, opening).await?;
+            Ok((Box::new(read_ahead(tunnel)), Distance::new(jump.is_far()), None))
+        }
         (_, None) => {
-            let limit = hop.tcp_timeout.unwrap_or(Duration::MAX).min(hop.connect_timeout);
-            let (stream, distance) = dial(peer, limit).await?;
+            let addresses = resolve(peer, hop.tcp_limit()).await?;
+            let dialing = dial(peer, &addresses, hop.tcp_limit());
+            let (stream, distance) = watch_handshake(approach.watch, hop, &hop.peer(), dialing).await?;
             Ok((Box::new(with_quick_ack(stream)), distance, None))
         }
     }

@@ -11,12 +11,12 @@ use tokio::time::Instant;
 
 use super::auth::{Access, Unlocked};
 use super::config::SshConfig;
-use super::connect::connect;
+use super::connect::{Approach, connect, open_and_close};
 use super::host_key::{self, KnownFiles, ShownKeys};
 use super::route::route;
 use super::settings::Local;
 use crate::{
-    Credentials, ErrorKind, Hop, HostKeyStatus, PresentedKey, Prompt, Proxy, Route, Session, SshError, Target,
+    Credentials, ErrorKind, Hop, HostKeyStatus, PresentedKey, Prompt, Proxy, Route, Session, SshError, Target, Watch,
 };
 
 /// Connects to hosts. Clones share the answers of the user, the results of ssh_config, and the sessions on jump hosts.
@@ -85,16 +85,24 @@ impl Connector {
     ///
     /// # Errors
     /// Names the host and the step that failed.
-    #[boxed]
     pub async fn connect(&self, target: &Target) -> Result<Session, SshError> {
+        self.connect_watched(target, None).await
+    }
+
+    /// The same with a `watch` that may end the wait for a silent host.
+    ///
+    /// # Errors
+    /// Names the host and the step that failed.
+    #[boxed]
+    pub async fn connect_watched(&self, target: &Target, watch: Option<&dyn Watch>) -> Result<Session, SshError> {
         let route = self.route(target).await?;
-        let session = self.session(&route.hop, Some(&target.name)).await?;
+        let session = self.session(&route.hop, Some(&target.name), watch).await?;
         let (connector, name, is_trusted) = (self.clone(), target.name.clone(), session.trusted().is_ok());
         session.0.further.reconnect.get_or_init(|| {
             Box::new(move || {
                 let (connector, hop, name) = (connector.clone(), route.hop.clone(), name.clone());
                 Box::pin(async move {
-                    let further = connector.session(&hop, Some(&name)).await?;
+                    let further = connector.session(&hop, Some(&name), None).await?;
                     // The first connection decides whether the host gets secrets.
                     if is_trusted {
                         further.trusted()?;
@@ -106,30 +114,51 @@ impl Connector {
         Ok(session)
     }
 
+    /// Makes a TCP handshake with the target, and tells `watch` of an answer. It asks the user nothing, so it does nothing behind a
+    /// `ProxyCommand`, or behind a jump host without an open session.
+    ///
+    /// # Errors
+    /// The host has not accepted the connection.
+    #[boxed]
+    pub async fn test_port(&self, target: &Target, watch: &dyn Watch) -> Result<(), SshError> {
+        let hop = self.route(target).await?.hop;
+        let jump = match &hop.proxy {
+            Proxy::None => None,
+            Proxy::Command(_) => return Ok(()),
+            Proxy::Jump(jump_hop) => match &*self.jump(jump_hop).lock().await {
+                Some((_, Ok(session))) => Some(session.clone()),
+                _ => return Ok(()),
+            },
+        };
+        open_and_close(&hop, Approach { jump: jump.as_ref(), watch: Some(watch) }).await
+    }
+
     /// Connects to the target, which has a name in the inventory, or to a jump host.
-    async fn session(&self, hop: &Hop, target: Option<&str>) -> Result<Session, SshError> {
-        self.ask_if_new(hop).await?;
+    async fn session(&self, hop: &Hop, target: Option<&str>, watch: Option<&dyn Watch>) -> Result<Session, SshError> {
+        self.ask_if_new(hop, watch).await?;
         let jump = self.jump_session(hop).await?;
         let Shared { credentials, unlocked, known_files, .. } = &*self.0;
         let name = target.unwrap_or(&hop.name);
         let access = Access::new(credentials, unlocked, &hop.login, name, target.is_none());
         let access = access.map_err(|kind| kind.on(&hop.peer()))?;
         let trip = round_trip(name, "connect");
-        trip.of(connect(hop, jump.as_ref(), Some(&access), known_files)).await
+        trip.of(connect(hop, Approach { jump: jump.as_ref(), watch }, Some(&access), known_files)).await
     }
 
     /// Asks the user about the unknown keys on the way to a host, before any time limit of the caller begins. Errors are left to
     /// [`connect`](Self::connect).
-    pub async fn ask_about_new_keys(&self, target: &Target) {
+    pub async fn ask_about_new_keys(&self, target: &Target, watch: &dyn Watch) {
         if self.key_prompt().is_none() {
             return;
         }
         let Ok(route) = self.route(target).await else { return };
         let mut hop = &route.hop;
-        while self.ask_if_new(hop).await.is_ok()
+        let mut watch = Some(watch);
+        while self.ask_if_new(hop, watch).await.is_ok()
             && let Proxy::Jump(jump) = &hop.proxy
         {
             hop = jump;
+            watch = None;
         }
     }
 
@@ -139,13 +168,13 @@ impl Connector {
 
     /// Stores an unknown key if the user trusts it. No connection to the host stays open during the question.
     #[boxed]
-    async fn ask_if_new(&self, hop: &Hop) -> Result<(), SshError> {
+    async fn ask_if_new(&self, hop: &Hop, watch: Option<&dyn Watch>) -> Result<(), SshError> {
         let Some(prompt) = self.key_prompt() else { return Ok(()) };
         if !host_key::needs_question(&hop.host_keys, &self.0.known_files) {
             return Ok(());
         }
         let ask = || async {
-            let presented = self.presented_key(hop).await?;
+            let presented = self.presented_key(hop, watch).await?;
             if matches!(presented.status, HostKeyStatus::New(_)) && host_key::user_trusts(prompt, &presented.key).await
             {
                 self.trust(hop, &presented)?;
@@ -172,7 +201,7 @@ impl Connector {
             Some((end, Err(error))) if *end >= start => return Err(Arc::clone(error)),
             _ => {}
         }
-        let result = self.session(hop, None).await.map_err(Arc::new);
+        let result = self.session(hop, None, None).await.map_err(Arc::new);
         *jump = Some((Instant::now(), result.clone()));
         result
     }
@@ -194,12 +223,12 @@ impl Connector {
     #[boxed]
     pub async fn host_key(&self, hop: &Hop) -> Result<PresentedKey, SshError> {
         _ = self.0.shown_keys.of(&hop.host_keys).set(());
-        self.presented_key(hop).await
+        self.presented_key(hop, None).await
     }
 
-    async fn presented_key(&self, hop: &Hop) -> Result<PresentedKey, SshError> {
+    async fn presented_key(&self, hop: &Hop, watch: Option<&dyn Watch>) -> Result<PresentedKey, SshError> {
         let jump = self.jump_session(hop).await?;
-        let session = connect(hop, jump.as_ref(), None, &self.0.known_files).await?;
+        let session = connect(hop, Approach { jump: jump.as_ref(), watch }, None, &self.0.known_files).await?;
         session.0.events.host_key.get().cloned().ok_or_else(|| session.0.lost())
     }
 

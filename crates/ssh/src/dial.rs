@@ -15,17 +15,25 @@ use crate::{ErrorKind, Peer, SshError};
 /// The time between the attempts with two addresses (RFC 8305, 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
-/// Connects to the first address of `peer` that answers, and stores it there.
+/// Returns the addresses of `peer`, in the order in which to try them.
+pub(super) async fn resolve(peer: &Peer, limit: Duration) -> Result<Vec<SocketAddr>, SshError> {
+    let lookup = part("name resolution", timeout(limit, tokio::net::lookup_host((&*peer.host, peer.port)))).await;
+    match lookup.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+        Ok(addresses) => Ok(interleave(addresses.collect())),
+        Err(source) => Err(ErrorKind::Resolve(source).on(peer)),
+    }
+}
+
+/// Connects to the first of the addresses that answers, and stores it in `peer`.
 ///
 /// # Errors
 /// The most informative error of all addresses.
-pub(super) async fn dial(peer: &mut Peer, limit: Duration) -> Result<(TcpStream, Distance), SshError> {
-    let lookup = part("name resolution", timeout(limit, tokio::net::lookup_host((&*peer.host, peer.port)))).await;
-    let addresses: Vec<SocketAddr> = match lookup.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-        Ok(addresses) => interleave(addresses.collect()),
-        Err(source) => return Err(ErrorKind::Resolve(source).on(peer)),
-    };
-    let connected = part("TCP", connect_any(&addresses, limit)).await;
+pub(super) async fn dial(
+    peer: &mut Peer,
+    addresses: &[SocketAddr],
+    limit: Duration,
+) -> Result<(TcpStream, Distance), SshError> {
+    let connected = part("TCP", connect_any(addresses, limit)).await;
     let (stream, distance) = connected.map_err(|(address, kind)| kind.on(&Peer { address, ..peer.clone() }))?;
     peer.address = stream.peer_addr().ok().map(|address| address.ip());
     // With Nagle's algorithm, the delayed acknowledgements of the host add 40 ms to every command.
@@ -107,7 +115,7 @@ mod tests {
 
     use tokio::net::TcpListener;
 
-    use super::{ErrorKind, Peer, connect_any, dial, interleave};
+    use super::{ErrorKind, Peer, connect_any, interleave, resolve};
 
     #[tokio::test]
     async fn connect_any_uses_the_address_that_answers() {
@@ -162,8 +170,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn dial_reports_names_without_an_address() {
-        let error = dial(&mut Peer::new(&"x".repeat(300), 22), Duration::from_secs(5)).await.unwrap_err();
+    async fn resolve_reports_names_without_an_address() {
+        let error = resolve(&Peer::new(&"x".repeat(300), 22), Duration::from_secs(5)).await.unwrap_err();
         assert!(matches!(error.kind, ErrorKind::Resolve(_)), "{error:?}");
     }
 }

@@ -24,6 +24,8 @@ pub struct Hop {
     pub algorithms: Algorithms,
     /// The time limit for each of: TCP connect, key exchange, login.
     pub connect_timeout: Duration,
+    /// Whether ssh_config sets `ConnectTimeout`.
+    pub is_timeout_configured: bool,
     /// A lower limit for the TCP connect alone.
     pub tcp_timeout: Option<Duration>,
     /// The time between two keepalives on an idle connection.
@@ -35,6 +37,12 @@ pub struct Hop {
 }
 
 impl Hop {
+    /// The time limit for the TCP connect.
+    #[must_use]
+    pub fn tcp_limit(&self) -> Duration {
+        self.tcp_timeout.unwrap_or(Duration::MAX).min(self.connect_timeout)
+    }
+
     /// The host for messages, before its address is known.
     pub(super) fn peer(&self) -> Peer {
         let via = match &self.proxy {

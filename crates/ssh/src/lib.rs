@@ -41,6 +41,7 @@ mod settings;
 mod text;
 pub mod timing;
 mod transport;
+mod watch;
 
 pub use auth::{Attempt, AuthFailure, Credential, Credentials, Outcome, Unusable};
 pub use bandwidth::Bandwidth;
@@ -62,3 +63,4 @@ pub use running::{Running, Said, Status};
 pub use russh::MethodKind as Method;
 pub use session::{Pipe, Session, Tunnel};
 pub use settings::{Setting, Source};
+pub use watch::Watch;

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
 use super::connection::{Connection, NO_ANSWER, RAW, TERM, reason};
-use crate::{Bandwidth, ErrorKind, Peer, SshError};
+use crate::{Bandwidth, ErrorKind, Loss, Peer, SshError};
 use common::ssh_target::host_port;
 
 /// The time limit for closing a connection.
@@ -65,6 +65,12 @@ impl Session {
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.0.is_closed()
+    }
+
+    /// Whether the connection has ended because the host stopped answering.
+    #[must_use]
+    pub fn has_timed_out(&self) -> bool {
+        matches!(*self.0.events.loss.borrow(), Some(Loss::Silent))
     }
 
     /// Whether a round trip to the host, or to its jump host, takes as long as between cities. It then pays to send less, and to

@@ -172,6 +172,7 @@ impl Host<'_> {
             login,
             host_keys,
             connect_timeout: settings.seconds("ConnectTimeout", target.connect_timeout, 10),
+            is_timeout_configured: options.parsed::<u64>("ConnectTimeout").is_some_and(|seconds| seconds > 0),
             tcp_timeout: target.tcp_timeout,
             // With three keepalives, a dead connection is detected after 20 s.
             keepalive: settings.seconds("ServerAliveInterval", target.keepalive, 5),

@@ -1,6 +1,7 @@
 //! How a run reaches its hosts.
 
 use crate::fleet::Purpose;
+use crate::fleet::connections::silence::Silence;
 use crate::fleet::controller::passwords::OwnPasswordCache;
 use crate::host::Password;
 use model::cluster::SnapshotPlace;
@@ -39,6 +40,7 @@ pub struct FleetOptions {
     pub become_password: Option<Arc<Password>>,
     /// Connects to the hosts, so the command line must not get it.
     pub connector: Connector,
+    pub silence: Silence,
     /// The maximum number of hosts that are connected to or observed at once.
     pub forks: usize,
     /// This run's name in the hosts' logs.
@@ -58,6 +60,7 @@ impl FleetOptions {
         call_limit: Duration,
         forks: usize,
     ) -> Self {
+        let connector = Connector::new(credentials);
         Self {
             cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
             direct: false,
@@ -71,7 +74,8 @@ impl FleetOptions {
             health_timeout: call_limit,
             snapshots: SnapshotPlace::Unwanted,
             become_password,
-            connector: Connector::new(credentials),
+            silence: Silence::new(connector.clone()),
+            connector,
             forks,
             run: None,
             bandwidth: None,

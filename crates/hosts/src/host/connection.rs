@@ -5,7 +5,7 @@ use super::lock_script::{self, FOLDER};
 use super::privilege::{Access, ElevationFailure, Password};
 use common::boxed;
 use model::inventory::{Become, Host};
-use ssh::{Connector, ErrorKind, Peer, Session, SshError};
+use ssh::{Connector, ErrorKind, Peer, Session, SshError, Watch};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -35,9 +35,19 @@ impl Connection {
     ///
     /// # Errors
     /// The errors of SSH.
-    #[boxed]
     pub async fn open(connector: &Connector, host: &Host, password: Option<Arc<Password>>) -> Result<Self, HostError> {
-        let session = connector.connect(&host.ssh).await;
+        Self::open_watched(connector, host, password, None).await
+    }
+
+    /// The same with a `watch` that may end the wait for a silent host.
+    #[boxed]
+    pub(crate) async fn open_watched(
+        connector: &Connector,
+        host: &Host,
+        password: Option<Arc<Password>>,
+        watch: Option<&dyn Watch>,
+    ) -> Result<Self, HostError> {
+        let session = connector.connect_watched(&host.ssh, watch).await;
         let session = session.map_err(|source| HostError::Ssh { host: host.name.clone(), source: source.into() })?;
         let by = host.r#become.unwrap_or(if session.user() == "root" { Become::No } else { Become::Sudo });
         let password = password.filter(|_| by != Become::No && session.trusted().is_ok());

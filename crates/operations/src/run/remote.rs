@@ -25,7 +25,7 @@ use model::host::HostFacts;
 use model::inventory::Inventory;
 use release::Arch;
 use report::{Activity, Waits};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -197,6 +197,10 @@ impl Site for Remote<'_> {
 
     async fn take_side_step(&mut self, step: &SideStep) -> Result<(), TaskError> {
         self.carry_out(step).await
+    }
+
+    fn do_without_silent_hosts(&self) {
+        self.fleet.options.silence.set_needed_addresses(BTreeSet::new());
     }
 
     /// The client would also write to a member that leaves, or is not there yet.

@@ -54,6 +54,9 @@ pub trait Site {
         std::future::ready(Ok(()))
     }
 
+    /// From now on, no silent host gets more than the short wait.
+    fn do_without_silent_hosts(&self) {}
+
     /// Called before a pass changes anything.
     fn begin(&mut self, _pass: &Pass) -> impl Future<Output = ()> {
         std::future::ready(())

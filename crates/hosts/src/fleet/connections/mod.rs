@@ -2,14 +2,18 @@
 
 pub mod boot;
 pub mod lock;
+pub mod silence;
 
+use self::silence::RemoteCall;
 use crate::fleet::data::wals::WalProgress;
 use crate::fleet::error::TaskError;
 use crate::fleet::options::FleetOptions;
 use crate::host::{Connection, HostError, HostLock};
 use common::boxed;
 use common::error::Explain as _;
+use etcd::api::CallError;
 use futures::future::join_all;
+use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use report::{Event, Reporter};
 use std::collections::BTreeMap;
@@ -104,6 +108,11 @@ impl Connections {
         if let Some(result) = reuse_last_attempt(&last_attempt) {
             return result;
         }
+        if let Some(Ok(closed_connection)) = &*last_attempt
+            && closed_connection.session().has_timed_out()
+        {
+            self.options.silence.note_lost(host);
+        }
         let attempt = self.open_and_lock(host).await.map_err(Arc::new);
         *last_attempt = Some(attempt.clone());
         attempt.map_err(TaskError::Host)
@@ -112,7 +121,9 @@ impl Connections {
     /// Opens a new SSH connection with the run's options. If the run has already taken its locks, this host is locked too.
     async fn open_and_lock(&self, host: &Host) -> Result<Connection, HostError> {
         let password = self.options.become_password.clone();
-        let connection = Connection::open(&self.options.connector, host, password).await?;
+        let watch = self.options.silence.watch(host, &self.reporter);
+        let connection = Connection::open_watched(&self.options.connector, host, password, Some(&watch)).await?;
+        self.options.silence.note_session(host, connection.session());
         self.lock_late(host, &connection).await?;
         self.warn_if_untrusted(host, &connection);
         if let Some(bandwidth) = &self.options.bandwidth {
@@ -130,6 +141,18 @@ impl Connections {
             None => problem,
         };
         self.reporter.emit(Event::Warning { host: Some(host.name.clone()), message });
+    }
+
+    /// Waits for the `answer` of the member on `target`, unless that host is silent. The call goes through `relay`, or else from
+    /// this machine.
+    pub async fn call_unless_silent<T>(
+        &self,
+        target: &OtherHost,
+        relay: Option<&Host>,
+        answer: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        let call = RemoteCall { target, relay, limit: self.options.call_limit, uses_ssh: !self.options.direct };
+        self.options.silence.call_unless_silent(&self.inventory, &self.reporter, call, Box::pin(answer)).await
     }
 
     /// The connection to `host` if it is open, without waiting.

@@ -3,10 +3,11 @@
 use crate::fleet::scripts::AskQuorumScript;
 use crate::fleet::{Connections, FactsCache};
 use crate::host::Script;
+use etcd::api::CallError;
 use futures::future::join_all;
 use model::desired::config::own_address;
 use model::desired::deployed::as_deployed;
-use model::host::{HostFacts, USER};
+use model::host::{HostFacts, OtherHost, USER};
 use model::inventory::Host;
 
 const CONFIRMED: &str = "a quorum has confirmed the read";
@@ -42,11 +43,20 @@ async fn is_own_member_in_quorum(connections: &Connections, facts_cache: &FactsC
     does_quorum_confirm_read(connections, host, &facts, &url).await
 }
 
-/// Whether any of the inventory's hosts, with its own certificate, finds the member at `url` in a quorum.
-pub(crate) async fn is_member_in_quorum(connections: &Connections, facts_cache: &FactsCache, url: &str) -> bool {
+/// Whether any of the inventory's hosts, with its own certificate, finds the member of `target` in a quorum at `url`.
+pub(crate) async fn is_member_in_quorum(
+    connections: &Connections,
+    facts_cache: &FactsCache,
+    target: &OtherHost,
+    url: &str,
+) -> bool {
     let attempts = facts_cache.hosts().iter().map(async |host| {
         let Ok(facts) = facts_cache.get_or_observe(host).await else { return false };
-        does_quorum_confirm_read(connections, host, &facts, url).await
+        let read = async {
+            let is_confirmed = does_quorum_confirm_read(connections, host, &facts, url).await;
+            if is_confirmed { Ok(()) } else { Err(CallError::Tcp("no quorum has confirmed a read".to_owned())) }
+        };
+        connections.call_unless_silent(target, Some(host), read).await.is_ok()
     });
     join_all(attempts).await.contains(&true)
 }

@@ -9,6 +9,7 @@ use etcd::api::{CallError, MemberAddress};
 use futures::future::join_all;
 use model::cluster::Scope;
 use model::desired::config::{fence_address, ways_to};
+use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use rpc::{Access, MemberClient};
 use semver::Version;
@@ -121,7 +122,11 @@ impl MemberClients {
         let direct_addresses = merge_addresses(list_direct_addresses(&observed_host), list_direct_addresses(host));
         let tunnel_addresses = merge_addresses(list_tunnel_addresses(&observed_host), list_tunnel_addresses(host));
         // The direct addresses are also the fallback if the SSH server forbids tunnels.
-        connect(ssh, &direct_addresses, &tunnel_addresses, access, limit).await
+        let connecting = connect(ssh, &direct_addresses, &tunnel_addresses, access, limit);
+        if ssh.is_some() {
+            return connecting.await;
+        }
+        self.connections.call_unless_silent(&OtherHost::of(&observed_host), None, connecting).await
     }
 
     /// Connects through SSH to the private address at which a member listens while a restore hides it from clients.

@@ -7,6 +7,6 @@ pub mod handshakes;
 pub mod leader;
 pub mod member_list;
 pub mod peer_hash;
-mod relayed;
+pub(super) mod relayed;
 mod status;
 mod still_starting;

@@ -56,7 +56,8 @@ impl MemberClients {
     /// Finds out whether the member at `address` runs, when this machine cannot make a TLS handshake with it. The inventory's
     /// hosts call it with their own certificates. If it serves them, it runs, and only this machine lacks access.
     async fn ask_with_certificates_of_hosts(&self, address: &MemberAddress) -> RelayedAnswer {
-        let serves_hosts = is_member_in_quorum(&self.connections, &self.facts_cache, &address.url()).await;
+        let serves_hosts =
+            is_member_in_quorum(&self.connections, &self.facts_cache, &host_at(address), &address.url()).await;
         if serves_hosts { RelayedAnswer::RunsButDeniesAccess } else { RelayedAnswer::NoHandshake }
     }
 
@@ -102,7 +103,8 @@ impl MemberClients {
         let has_tls = address.server_name.is_some();
         let access_without_password = copy_without_login(access);
         let safe_access = if has_tls || self.options.direct { access } else { &access_without_password };
-        let member = MemberClient::direct(address, safe_access, self.options.call_limit).await?;
+        let connecting = MemberClient::direct(address, safe_access, self.options.call_limit);
+        let member = self.connections.call_unless_silent(&host_at(address), None, connecting).await?;
         member.report().await
     }
 
@@ -114,7 +116,8 @@ impl MemberClients {
         access: &Access,
     ) -> Result<Report, CallError> {
         let ssh = self.open_ssh(relay).await?;
-        let member = MemberClient::through(ssh.session(), address, access, self.options.call_limit).await?;
+        let connecting = MemberClient::through(ssh.session(), address, access, self.options.call_limit);
+        let member = self.connections.call_unless_silent(&host_at(address), Some(relay), connecting).await?;
         member.report().await
     }
 
@@ -174,7 +177,11 @@ async fn choose_best_answer(mut answers: impl Stream<Item = Result<Report, CallE
     }
 }
 
+fn host_at(address: &MemberAddress) -> OtherHost {
+    OtherHost { name: address.name.clone(), address: address.address.clone(), port: address.port }
+}
+
 /// Whether the address means "this machine", and thus leads elsewhere from the controller than from a host.
-fn is_loopback(address: &str) -> bool {
+pub(crate) fn is_loopback(address: &str) -> bool {
     address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }

@@ -20,6 +20,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
             return;
         }
         let Some(outage) = Outage::of_failed_pass(pass, &outcome.run) else { return };
+        self.site.do_without_silent_hosts();
         let Err(error) = self.end_outage(&outage, outcome).await else { return };
         let message = format!("the outage could not be ended: {}", line(&error));
         self.emit(Event::Warning { host: None, message });
