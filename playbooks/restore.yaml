@@ -71,6 +71,11 @@ plays:
     tasks:
       - firewall: { close: unused }
 
+  # Only for a survivor that stays alone, whose data has not left its host.
+  - name: Save the survivor's data, and compare its hash
+    hosts: controller
+    tasks: [compare_with_copy]
+
   - name: Schedule backups
     tasks:
       - schedule_backups: { optional: true }

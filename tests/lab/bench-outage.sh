@@ -38,10 +38,12 @@ recover_by_hand() {
     systemctl daemon-reload && timeout 300 systemctl start etcd'
 }
 
-# Returns to three voters after `recover_by_hand`.
+# Returns to three voters after a recovery that has left one.
 rebuild_cluster() {
   rm "$WORK/one-voter"
-  tests/lab/lab exec node01 sh -c 'rm -r /run/systemd/system/etcd.service.d; systemctl daemon-reload'
+  cp "$WORK/all-hosts.yaml" "$WORK/bench.yaml"
+  bring_back node02; bring_back node03
+  tests/lab/lab exec node01 sh -c 'rm -rf /run/systemd/system/etcd.service.d; systemctl daemon-reload'
   on_each "1 2 3" wipe_member
   took ha restore "$SNAPSHOT" --again --yes-restore bench >/dev/null
   discard_old_data
@@ -78,6 +80,8 @@ measured_ha() {
   done
 }
 
+lose_others() { touch "$WORK/one-voter"; lose_host node02; lose_host node03; }
+
 # cause_loss CASE: destroys what is gone in that case.
 cause_loss() {
   case $1 in
@@ -85,16 +89,20 @@ cause_loss() {
     lost) on_each "1 2 3" wipe_member;;
     # The survivor needs a moment to miss its leader.
     recover) on_each "2 3" wipe_member; sleep 3;;
+    alone) lose_others; sleep 3;;
     # After a reboot, the survivor waits for its quorum, and answers no call.
-    rebooted) on_each "2 3" wipe_member; tests/lab/lab exec node01 systemctl restart --no-block etcd; sleep 10;;
-    *) echo "bench: BENCH_CASES has serving, lost, recover or rebooted" >&2; exit 2;;
+    rebooted) lose_others; tests/lab/lab exec node01 systemctl restart --no-block etcd; sleep 10;;
+    *) echo "bench: BENCH_CASES has serving, lost, recover, alone or rebooted" >&2; exit 2;;
   esac
 }
 
 # outage_case CASE ROUNDS
 outage_case() {
   local our_gaps=() our_times=() their_gaps=() their_times=() words=(restore "$SNAPSHOT" --again) by_hand=restore_by_hand
-  if [ "$1" = recover ] || [ "$1" = rebooted ]; then words=(recover) by_hand=recover_by_hand; fi
+  case $1 in
+    recover) words=(recover) by_hand=recover_by_hand;;
+    alone|rebooted) words=(recover --without 'node02,node03') by_hand=recover_by_hand;;
+  esac
   : >"$WORK/memory"
   for _ in $(seq "$2"); do
     if [ -e "$WORK/one-voter" ]; then rebuild_cluster; fi
@@ -102,6 +110,7 @@ outage_case() {
     time_outage our_gaps our_times measured_ha "${words[@]}" --yes-restore bench
     discard_old_data
     rm -rf "$XDG_STATE_HOME"/etcd-ha/bench/{recovered,snapshots}
+    if [ -e "$WORK/one-voter" ]; then rebuild_cluster; fi
     cause_loss "$1"
     time_outage their_gaps their_times "$by_hand"
   done
@@ -117,11 +126,12 @@ outage() {
   tar -xzf "$ARCHIVE" -C "$WORK" --strip-components=1
   inventory 3 | sed "s|^etcd:.*|etcd: { version: $VERSION, settings: { quota-backend-bytes: 8GiB } }|" >"$WORK/bench.yaml"
   if [ -n "${BENCH_AUTH:-}" ]; then echo "auth: { enabled: true }" >>"$WORK/bench.yaml"; fi
+  cp "$WORK/bench.yaml" "$WORK/all-hosts.yaml"
   took ha deploy >/dev/null
   objects "${BENCH_KEYS:-$default_keys}" ${BENCH_RANDOM:+random}
   took ha backup --to "$WORK/backups" >/dev/null
   SNAPSHOT=$(echo "$WORK"/backups/*.db)
   echo "database: $(($(stat -c %s "$SNAPSHOT") / 1000000)) MB, link: ${BENCH_LINK:-local}"
   link
-  for case in ${BENCH_CASES:-serving lost recover rebooted}; do outage_case "$case" "$1"; done
+  for case in ${BENCH_CASES:-serving lost recover alone rebooted}; do outage_case "$case" "$1"; done
 }

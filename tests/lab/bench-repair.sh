@@ -10,7 +10,7 @@ break_cluster() {
     two-frozen) tests/lab/break node01 freeze; tests/lab/break node02 freeze;;
     two-hung) tests/lab/break node01 hang; tests/lab/break node02 hang;;
     two-stopped) tests/lab/break node01 stop; tests/lab/break node02 stop;;
-    dead-and-failed) tests/lab/lab kill node01; tests/lab/break node02 fail;;
+    dead-and-failed) lose_host node01; tests/lab/break node02 fail;;
     wiped-and-stopped) tests/lab/break node01 stop delete-data; tests/lab/break node02 stop;;
     full) while head -c 1000000 /dev/zero | ctl put filler &>/dev/null; do sleep 0.1; done;;
     *) echo "bench: \`$1\` is no state" >&2; exit 2;;
@@ -64,7 +64,7 @@ time_first_write() {
   FIRST_WRITE=$(took wait_for_write)
   wait "$repair_pid" || { cat "$WORK/repair-output" >&2; exit 1; }
 
-  tests/lab/lab start node01
+  bring_back node01
   took ha repair --yes >/dev/null
 }
 

@@ -1,10 +1,6 @@
 # shellcheck shell=bash
 # `bench silent`: what silent hosts cost each command, with a tiny database. `bench` sources this file.
 
-# Cuts the power of a host behind a router: nothing answers for it.
-lose_host() { tests/lab/lab silence "$1"; tests/lab/lab kill "$1"; }
-bring_back() { tests/lab/lab heal "$1"; tests/lab/lab start "$1"; }
-
 # time_command ROW EXIT_CODE ARG...: notes the time of a command that has to end with this code.
 time_command() {
   local row=$1 expected=$2 begun=$EPOCHREALTIME code=0
@@ -30,10 +26,9 @@ time_other_commands() {
   time_command "logs, one dead" 1 logs -n 1
   time_command "usage, one dead" 0 usage
   time_command "lock status, one dead" 1 lock status
-  time_command "etcdctl, one dead" 0 etcdctl get key
   time_command "backup list, one dead" 0 backup list
   time_command "undelete, one dead" 0 undelete
-  time_command "certs verify, one dead" 3 certs verify
+  time_command "certs verify, one dead" 1 certs verify
   time_command "check, one dead" 1 check
   time_command "plan, one dead" 1 plan
   time_command "deploy, one dead" 1 deploy

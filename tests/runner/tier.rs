@@ -70,6 +70,7 @@ const CI: &[&str] = &[
     "rewind::a_deleted_prefix",
     "rollback::a_rollback_after_a_failed",
     "schedule::an_accepted",
+    "silent_hosts::a_lone_survivor_opens",
     "takeover::a_takeover_keeps",
     "undelete::each_key",
     "usage::",

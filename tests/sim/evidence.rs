@@ -168,7 +168,7 @@ impl Sim<'_> {
                     .expect("a backup")
                     .clone());
             }
-            Origin::Survivor(host) => (self.place(&host.address), self.content(self.place(&host.address))),
+            Origin::Survivor(host, _) => (self.place(&host.address), self.content(self.place(&host.address))),
             Origin::Before(record, holders) => {
                 let site = self.site.borrow();
                 let old = |place: usize| -> Option<&Data> {
@@ -181,7 +181,12 @@ impl Sim<'_> {
         };
         self.call(500).await;
         self.connect(place).await?;
-        Ok(snapshot_of(&self.site.borrow(), content.ok_or_else(|| self.lost(place, "its data is gone"))?))
+        let mut snapshot =
+            snapshot_of(&self.site.borrow(), content.ok_or_else(|| self.lost(place, "its data is gone"))?);
+        if matches!(origin, Origin::Survivor(_, model::cluster::transfer::Download::AfterOpening)) {
+            snapshot.compared_by = model::host::ComparedBy::KeyCount;
+        }
+        Ok(snapshot)
     }
 }
 

@@ -331,7 +331,9 @@ impl World for Sim<'_> {
             ControllerTaskKind::RestrictUsers(task) if task.only_read_passwords => {}
             ControllerTaskKind::RestrictUsers(_) => _ = self.commit_entry("the users are restricted").await?,
             // These only look: at the members' hashes, which the simulation does not have.
-            ControllerTaskKind::CompareMembers(_) | ControllerTaskKind::Health(_) => {}
+            ControllerTaskKind::CompareMembers(_)
+            | ControllerTaskKind::CompareWithCopy(_)
+            | ControllerTaskKind::Health(_) => {}
             // The simulated controller is never refused, so `check_restore` sees each quorum.
             ControllerTaskKind::CheckLogs(_) => {}
             // Simulated hosts are only disabled, and have no mark.

@@ -7,7 +7,7 @@ use common::error::{Error, ExitStatus};
 use futures::StreamExt as _;
 use hosts::fleet::{Fleet, FleetOptions, TaskError};
 use model::inventory::{Host, Inventory};
-use operations::{Finished, NotStarted, Outcome, Remote, Request, Settings, User};
+use operations::{Finished, Intent, NotStarted, Outcome, Remote, Request, Settings, User};
 use report::{Activity, ReportError, Reporter};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -61,6 +61,9 @@ impl Hosts {
         activity: Option<Activity>,
         tell: &dyn Fn(Notice),
     ) -> (Result<Outcome, NotStarted>, Finished) {
+        if let Intent::Restore { without: gone_hosts, .. } = &request.intent {
+            gone_hosts.iter().for_each(|host| self.fleet.options.silence.expect_silence_of(host));
+        }
         let secrets = Box::pin(operations::require_secrets(request, &self.fleet)).await;
         let mut site = Remote::new(self.fleet, activity, tell, settings.stop.clone());
         let outcome = match secrets {

@@ -11,5 +11,6 @@ pub mod outvoted;
 pub mod power;
 pub mod processes;
 pub mod repair;
+pub mod silent_hosts;
 pub mod two_clusters;
 pub mod wrong_data;

@@ -1,10 +1,11 @@
 //! The data for a restore without a backup: that of a surviving member, or that which an earlier restore has put aside.
 
+use super::replayed::{RestoreSource, describe_replayed_copy};
 use crate::catalog::Catalog;
 use crate::snapshot::Opened;
 use crate::take::salvage::{
-    MemberFiles, apply_current_log, apply_log_to_copy, delete_working_copy, download_database_file, fetch_database,
-    make_unconfirmed_manifest,
+    MemberFiles, apply_log_to_copy, delete_working_copy, download_database_file, download_replayed_copy,
+    fetch_database, make_unconfirmed_manifest, replay_current_log,
 };
 use crate::take::store_backup;
 use crate::workspace::{Notifier, Workspace};
@@ -15,6 +16,7 @@ use futures::future::join_all;
 use hosts::fleet::{
     Connections, FactsCache, Fleet, TaskError, check_backup_identity, is_log_cut, read_member_wal, read_wal_in_folder,
 };
+use model::cluster::transfer::Download;
 use model::host::{HostFacts, RestoreRecord, USER};
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeMap;
@@ -29,30 +31,58 @@ fn has_writes_beyond(log: &Wal, database: &Opened) -> bool {
 }
 
 /// Makes a snapshot of a member's database with its write-ahead log applied, whether the member runs or not, and stores it on the
-/// controller. If the log cannot be applied, takes the database alone, unless that is known to lose writes.
+/// controller, unless `download` lets it stay on the host. If the log cannot be applied, takes the database alone, unless that is
+/// known to lose writes.
 ///
 /// # Errors
 /// The member's data is damaged, or cannot be copied.
-pub async fn salvage_survivor(fleet: &Fleet, workspace: &Workspace<'_>, host: &Host) -> Result<Opened, TaskError> {
+pub async fn salvage_survivor(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    download: Download,
+) -> Result<RestoreSource, TaskError> {
     let facts = fleet.facts(host).await?;
     let mut files = MemberFiles::current(host, &facts);
     files.is_stored_plain = fleet.inventory.backup.recipients.is_empty();
-    let mut snapshot = match apply_current_log(&fleet.connections, workspace, &files, &facts).await {
+    files.counts_keys = download == Download::AfterOpening;
+    let replay = replay_current_log(&fleet.connections, workspace, &files, &facts).await;
+    if download == Download::AfterOpening
+        && let Ok(replay) = &replay
+        && let Some(copy) = describe_replayed_copy(&fleet.connections, &files, replay).await?
+    {
+        return Ok(RestoreSource::OnHost(Box::new(copy)));
+    }
+    let downloaded = match replay {
+        Ok(replay) => download_replayed_copy(&fleet.connections, workspace, &files, &replay).await,
+        Err(log_error) => Err(log_error),
+    };
+    let mut snapshot = match downloaded {
         Ok(snapshot) => with_working_copy(snapshot, &files),
         Err(log_error) => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
     };
     snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
+    store_copy_of_survivor(fleet, workspace, &mut snapshot).await?;
+    Ok(RestoreSource::OnController(Box::new(snapshot)))
+}
+
+/// Stores a snapshot with a manifest among the copies of survivors, and names it by its new path.
+pub(super) async fn store_copy_of_survivor(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    snapshot: &mut Opened,
+) -> Result<(), TaskError> {
     // Check that the inventory's private key could decrypt the stored copy. The recovery does not need that, so it only warns.
     if let Err(error) = check_backup_identity(&fleet.inventory.backup).await {
         workspace.notifier.warn(line(&error));
     }
     let recovery_folder = workspace.folder.spare_place();
-    let results_per_place = store_backup(&Catalog::new(fleet, workspace), &snapshot, &[recovery_folder]).await?;
+    let results_per_place = store_backup(&Catalog::new(fleet, workspace), snapshot, &[recovery_folder]).await?;
     for stored in results_per_place {
         // Later messages call the snapshot by its stored path.
         snapshot.name = stored?.to_string();
     }
-    Ok(snapshot)
+    Ok(())
 }
 
 /// Notes that the host can stage the snapshot from the copy to which it has applied the log.

@@ -47,6 +47,8 @@ pub(crate) struct MemberFiles<'a> {
     is_installed_by_others: bool,
     /// Whether the download will be stored as it is. Any other one stays in a file without a name, which no kill leaves behind.
     pub is_stored_plain: bool,
+    /// Whether etcd counts the keys after it has applied the log.
+    pub counts_keys: bool,
 }
 
 impl<'a> MemberFiles<'a> {
@@ -69,6 +71,7 @@ impl<'a> MemberFiles<'a> {
             is_installed_by_others: facts.installation().is_foreign(),
             wal: layout.wal,
             is_stored_plain: false,
+            counts_keys: false,
         }
     }
 
@@ -87,6 +90,7 @@ impl<'a> MemberFiles<'a> {
                 user: "root".to_owned(),
                 is_installed_by_others: true,
                 is_stored_plain: false,
+                counts_keys: false,
             };
         }
         let etcd = format!("{}/releases/{release}/etcd", host.paths.install);
@@ -98,7 +102,13 @@ impl<'a> MemberFiles<'a> {
             user: USER.to_owned(),
             is_installed_by_others: release.ends_with("+found"),
             is_stored_plain: false,
+            counts_keys: false,
         }
+    }
+
+    /// The database in what [`apply_log_to_copy`] leaves on the host.
+    pub fn replayed_database(&self) -> String {
+        format!("{}/member/snap/db", copy_folder(self.host))
     }
 
     /// What [`apply_log_to_copy`] leaves on the host.
@@ -285,9 +295,20 @@ pub(crate) async fn apply_current_log(
     files: &MemberFiles<'_>,
     facts: &HostFacts,
 ) -> Result<Opened, TaskError> {
+    let replay = replay_current_log(connections, workspace, files, facts).await?;
+    download_replayed_copy(connections, workspace, files, &replay).await
+}
+
+/// The same without the download.
+pub(crate) async fn replay_current_log(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    facts: &HostFacts,
+) -> Result<Replay, TaskError> {
     refuse_upgrade_of_data(connections, files.host, facts).await?;
     refuse_cut_log(connections, files.host, facts).await?;
-    apply_log_to_copy(connections, workspace, files).await
+    replay_log(connections, workspace, files).await
 }
 
 /// Fails if etcd has cut the member's log at a damaged record. The database is ahead of such a log, and etcd would not become
@@ -344,6 +365,47 @@ pub(crate) async fn apply_log_to_copy(
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
 ) -> Result<Opened, TaskError> {
+    let replay = replay_log(connections, workspace, files).await?;
+    download_replayed_copy(connections, workspace, files, &replay).await
+}
+
+pub(crate) async fn download_replayed_copy(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    replay: &Replay,
+) -> Result<Opened, TaskError> {
+    let shell_function = "send";
+    download_by_function(connections, workspace, files, shell_function, replay.database_size).await
+}
+
+/// What a host has found while it applied the log to its working copy.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Replay {
+    /// In bytes. 0 if it is unknown, so that the download fails as too large.
+    pub database_size: u64,
+    /// A revision, and the number of keys at that revision.
+    pub key_count: Option<(i64, u64)>,
+}
+
+impl Replay {
+    fn parse(output: &[u8]) -> Self {
+        let text = String::from_utf8_lossy(output);
+        let lines: Vec<&str> = text.lines().collect();
+        let database_size = lines.last().and_then(|size| size.parse().ok()).unwrap_or_default();
+        let key_count = match lines[..] {
+            [revision, keys, _size] => revision.parse().ok().zip(keys.parse().ok()),
+            _ => None,
+        };
+        Self { database_size, key_count }
+    }
+}
+
+async fn replay_log(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+) -> Result<Replay, TaskError> {
     let host = files.host;
     let time_limit = salvage_time_limit(host);
     workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
@@ -357,10 +419,7 @@ pub(crate) async fn apply_log_to_copy(
 
     let replay = build_replay_script(connections, files).await?;
     let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
-    // The script prints the size of the resulting database. Without that number, the download fails as too large.
-    let database_size = parse_number(&answer).unwrap_or_default();
-    let shell_function = "send";
-    download_by_function(connections, workspace, files, shell_function, database_size).await
+    Ok(Replay::parse(&answer))
 }
 
 /// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.
@@ -373,5 +432,6 @@ async fn build_replay_script(connections: &Connections, files: &MemberFiles<'_>)
     };
     let intact_length = log.end.length;
     let commit_record = BASE64.encode(&log.end.commit_record());
-    Ok(script(files, &format!("replay {intact_length} {commit_record}")))
+    let query = if files.counts_keys { " count_keys" } else { "" };
+    Ok(script(files, &format!("replay {intact_length} {commit_record}{query}")))
 }

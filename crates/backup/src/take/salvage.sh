@@ -53,9 +53,9 @@ copy() {
   fi
 }
 
-# replay LENGTH RECORD: ends the log with a record that commits all entries, and has etcd apply them. It has no certificates
-# and no port, so it cannot meet other members or clients. A short election timeout saves a wait for itself. Prints the size
-# of the database.
+# replay LENGTH RECORD [QUERY]: ends the log with a record that commits all entries, and has etcd apply them. It has no certificates
+# and no port, so it cannot meet other members or clients. A short election timeout saves a wait for itself. Prints what
+# the function QUERY prints while etcd runs, and then the size of the database.
 replay() {
   in_copy sh -ec 'for wal in member/wal/*.wal; do :; done; truncate -s "$1" "$wal"; echo "$2" | base64 -d >>"$wal"' sh "$1" "$2"
   # systemd follows the path again, so the unit makes sure that it is in the same folder.
@@ -69,9 +69,16 @@ replay() {
     echo "etcd does not start with a copy of the data; \`journalctl -u $private\` says why" >&2
     exit 1
   fi
+  "${3:-:}"
   systemctl stop "$private"
   # The copy stays until the restore has used it, and leaves more room without its log.
   in_copy sh -ec 'rm -rf member/wal; stat -c %s member/snap/db'
+}
+
+# Prints the revision and the number of keys. With authentication, etcd refuses that, and nothing is printed.
+count_keys() {
+  in_copy env -i "${ETCD}ctl" --endpoints unix://client:0 get '' --prefix --keys-only --limit 1 -w fields 2>/dev/null |
+    sed -n -e 's/^"Revision" : //p' -e 's/^"Count" : //p' || :
 }
 
 # compressed FUNCTION: prints the function's output through gzip, and fails if either of the two does.

@@ -76,9 +76,27 @@ pub(super) fn walk<R: Read + Seek>(
 
 /// The same for the buckets with the names that `is_wanted` accepts. The pages of the others count as free.
 pub(super) fn walk_some<R: Read + Seek>(
-    mut source: R,
+    source: R,
     size: u64,
     is_wanted: impl Fn(&[u8]) -> bool,
+    visit: impl FnMut(Item<'_>) -> io::Result<()>,
+) -> io::Result<Extent> {
+    walk_leaves(source, size, |bucket| is_wanted(bucket).then_some(Leaves::All), visit)
+}
+
+/// Which pages with entries a walk reads in a bucket.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leaves {
+    All,
+    /// The one with the highest keys.
+    Last,
+}
+
+/// The same for the leaves that `choose_leaves` returns for a bucket's name.
+pub(super) fn walk_leaves<R: Read + Seek>(
+    mut source: R,
+    size: u64,
+    choose_leaves: impl Fn(&[u8]) -> Option<Leaves>,
     mut visit: impl FnMut(Item<'_>) -> io::Result<()>,
 ) -> io::Result<Extent> {
     let meta = newest_meta(&mut source, size)?;
@@ -88,13 +106,11 @@ pub(super) fn walk_some<R: Read + Seek>(
     }
     let visited = vec![false; usize::try_from(meta.pages).map_err(invalid_size)?];
     let mut pages = Pages { source, page_size: meta.page_size, visited };
-    pages.tree(meta.root, 0, &mut Vec::new(), &mut |pages, page, entry| {
+    pages.tree(meta.root, 0, Leaves::All, &mut Vec::new(), &mut |pages, page, entry| {
         if entry.flags & BUCKET_ENTRY == 0 {
             return Err(invalid_page(page, "has an entry outside of all buckets"));
         }
-        if !is_wanted(entry.key) {
-            return Ok(());
-        }
+        let Some(leaves) = choose_leaves(entry.key) else { return Ok(()) };
         visit(Item::Bucket(entry.key))?;
         let root = u64_at(entry.value, 0).ok_or_else(|| invalid_page(page, "has a truncated bucket"))?;
         let mut visit_entry = |_: &mut Pages<R>, page, entry: Entry<'_>| {
@@ -109,7 +125,7 @@ pub(super) fn walk_some<R: Read + Seek>(
                 let inline = entry.value.get(HEADER..).unwrap_or_default();
                 pages.leaf(page, entry.offset + HEADER as u64, inline, previous, &mut visit_entry)
             }
-            root => pages.tree(root, 0, previous, &mut visit_entry),
+            root => pages.tree(root, 0, leaves, previous, &mut visit_entry),
         }
     })?;
     // The first two are meta pages.
@@ -183,19 +199,27 @@ struct Entry<'a> {
 type Visit<'v, R> = &'v mut dyn FnMut(&mut Pages<R>, u64, Entry<'_>) -> io::Result<()>;
 
 impl<R: Read + Seek> Pages<R> {
-    /// Visits all leaves below a page. `previous` is the last key that was visited.
-    fn tree(&mut self, page: u64, depth: usize, previous: &mut Vec<u8>, visit: Visit<'_, R>) -> io::Result<()> {
+    /// Visits the leaves below a page. `previous` is the last key that was visited.
+    fn tree(
+        &mut self,
+        page: u64,
+        depth: usize,
+        leaves: Leaves,
+        previous: &mut Vec<u8>,
+        visit: Visit<'_, R>,
+    ) -> io::Result<()> {
         let bytes = self.read(page)?;
         match u16_at(&bytes, 8) {
             Some(LEAF_PAGE) => self.leaf(page, page * self.page_size, &bytes, previous, visit),
             Some(BRANCH_PAGE) if depth < MAX_DEPTH => {
                 let count = usize::from(u16_at(&bytes, 10).unwrap_or_default());
                 let child = |index| u64_at(&bytes, HEADER + HEADER * index + 8);
-                let children: Option<Vec<u64>> = (0..count).map(child).collect();
+                let first = if leaves == Leaves::Last { count.saturating_sub(1) } else { 0 };
+                let children: Option<Vec<u64>> = (first..count).map(child).collect();
                 // Free the page before its children are read.
                 drop(bytes);
                 let mut children = children.ok_or_else(|| invalid_page(page, "is truncated"))?.into_iter();
-                children.try_for_each(|child| self.tree(child, depth + 1, previous, visit))
+                children.try_for_each(|child| self.tree(child, depth + 1, leaves, previous, visit))
             }
             Some(BRANCH_PAGE) => Err(invalid_page(page, "is too deep in its tree")),
             _ => Err(invalid_page(page, "is neither a branch nor a leaf")),

@@ -38,7 +38,7 @@ pub use controller::chosen_release::choose_release;
 pub use controller::passwords::read_client_password;
 pub use controller::pki_inputs::{PkiInputs, PkiMemory, Purpose};
 pub use controller::secrets::{NeededSecrets, join_missing_secrets, list_missing_credentials_of_targets};
-pub use data::database::{read_cluster_from_database, read_cluster_from_file};
+pub use data::database::{read_cluster_and_revisions_from_file, read_cluster_from_database, read_cluster_from_file};
 pub use data::encryption::{check_backup_identity, encrypt_backup_file};
 pub use data::examine::is_log_cut;
 pub use data::snapshot::{Taken, download_snapshot, find_cluster_with_most_answers, on_disk};

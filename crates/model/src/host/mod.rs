@@ -55,7 +55,7 @@ pub use pod::{API_SERVER, ApiServer, Manifest, StaticPod, build_pod_program_func
 pub use record_gap::{RecordGap, find_record_gap};
 pub use remembered::{LeftV2Keys, Logins, Remembered, has_lost_certificates};
 pub use resources::{Mount, Resources};
-pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, RestoredUsers, Stage, UnreadRestore};
+pub use restore::{ComparedBy, Former, HostRestore, RESTORE_DATA, RestoreRecord, RestoredUsers, Stage, UnreadRestore};
 pub use script::{ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, RECEIVE, SYNC, enter_own, run_own};
 pub use spec_record::{Deploy, Deployed, FormerNames, SPEC_RECORD, SpecRecord, SpecState, Undo};
 pub use start_block::StartBlock;

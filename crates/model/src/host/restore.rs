@@ -68,6 +68,22 @@ pub struct RestoreRecord {
     pub raft_index: Option<u64>,
     #[serde(default)]
     pub users: RestoredUsers,
+    #[serde(default)]
+    pub compared_by: ComparedBy,
+}
+
+/// What restored members have to show before they open. Without a hash, the data has not left its host, and the record's `sha256`
+/// is empty. The hash is then compared after the opening.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ComparedBy {
+    /// The revision, the number of keys, and their hash.
+    #[default]
+    Hash,
+    /// The revision and the number of keys.
+    KeyCount,
+    /// With authentication, etcd counts no keys without a login.
+    Revision,
 }
 
 /// What becomes of the backup's users before the members open.
@@ -121,6 +137,12 @@ impl RestoreRecord {
         let mut json = serde_json::json!(self);
         json["format"] = FORMAT.version.into();
         json.to_string()
+    }
+
+    /// Whether the controller gets its copy of the data, and compares the hash, only after the opening.
+    #[must_use]
+    pub fn is_copied_afterwards(&self) -> bool {
+        self.compared_by != ComparedBy::Hash
     }
 
     /// The name of the restore's folder beside the member's data.

@@ -89,7 +89,7 @@ fn answer_with_made_up_snapshot(cluster: &Cluster<'_>, origin: Origin, answers: 
     }
     let snapshot = match &origin {
         Origin::Backup(name) => make_up_backup(name),
-        Origin::Survivor(host) => make_up_backup(&host.name),
+        Origin::Survivor(host, _) => make_up_backup(&host.name),
         Origin::Before(..) => return Err(Gap::TooCostly),
     };
     answers.set_snapshot(origin, snapshot);

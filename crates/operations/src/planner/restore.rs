@@ -44,7 +44,7 @@ impl Origin {
     pub(crate) fn loss(&self) -> Option<String> {
         match self {
             Self::Backup(_) => None,
-            Self::Survivor(_) => Some(LOSS_BY_RECOVERY.to_owned()),
+            Self::Survivor(..) => Some(LOSS_BY_RECOVERY.to_owned()),
             Self::Before(record, _) => {
                 Some(format!("This stops all members, and undoes {record}.\n{LOSS_SINCE_RESTORE}"))
             }
@@ -77,9 +77,9 @@ pub(super) fn plan_restore(
     check_hosts_declared_gone(cluster, evidence, gone_hosts, remarks)?;
 
     let planned = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks);
-    if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))))) = &planned {
+    if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(..) | Origin::Before(..))))) = &planned {
         announce_before_copy(request, cluster, evidence, origin, remarks)?;
-        if let Origin::Survivor(survivor) = origin {
+        if let Origin::Survivor(survivor, _) = origin {
             remarks.extend(describe_traffic_of_recovery(cluster, survivor).map(Remark::Note));
         }
     }

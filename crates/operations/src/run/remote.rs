@@ -15,7 +15,8 @@ use crate::engine::{Failure, Plan};
 use crate::planner::evidence::{Evidence, Need};
 use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request};
-use backup::{Notice, Opened};
+use backup::Notice;
+use backup::restore::RestoreSource;
 use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::finding::Finding;
 use hosts::fleet::{Fleet, TaskError, list_recorded_clients, reboot_controller_if_requested};
@@ -38,7 +39,7 @@ pub struct Remote<'a> {
     tell: &'a dyn Fn(Notice),
     stop: watch::Receiver<bool>,
     /// The snapshot of the evidence. A downloaded file lives as long as this.
-    opened: Option<Opened>,
+    opened: Option<RestoreSource>,
     /// The record of tasks, if a client is to write while members change, and has not begun yet.
     activity: Option<Activity>,
     probe: Option<Probe>,

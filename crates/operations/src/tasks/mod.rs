@@ -219,6 +219,8 @@ tasks! {
         restore::verify_restore::VerifyRestore,
         /// Restore: take away the access that the inventory lacks. With `only_read_passwords`, change nothing yet.
         restore::restrict_users::RestrictUsers,
+        /// Recovery: download the data of a member that has opened alone, and compare its hash.
+        restore::compare_with_copy::CompareWithCopy,
         /// Check that all members are healthy.
         check::health::Health,
     }

@@ -84,6 +84,7 @@ fn create_record() -> RestoreRecord {
         undoes: false,
         raft_index: None,
         users: Default::default(),
+        compared_by: Default::default(),
         former: Former::default(),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::fleet::scripts::ReadDatabaseScript;
 use crate::host::{Connection, HostError, Script};
-use etcd::snapshot::StoredCluster;
+use etcd::snapshot::{StoredCluster, StoredRevisions};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 
@@ -53,19 +53,41 @@ pub async fn read_cluster_from_database(
     read_cluster_from_file(connection, &format!("{data_folder}/member/snap/db")).await
 }
 
-/// Reads what the database at `path` says about its cluster. To avoid downloading the whole file, it parses the parts that it has,
-/// fetches the part that the parser misses, and repeats.
+/// Reads what the database at `path` says about its cluster.
 ///
 /// # Errors
 /// The host cannot be reached.
 pub async fn read_cluster_from_file(connection: &Connection, path: &str) -> Result<Option<StoredCluster>, HostError> {
+    parse_remote_file(connection, path, |file, size| StoredCluster::read(file, size)).await
+}
+
+/// The same with the revisions at which the database ends.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn read_cluster_and_revisions_from_file(
+    connection: &Connection,
+    path: &str,
+) -> Result<Option<(StoredCluster, StoredRevisions)>, HostError> {
+    let parse =
+        |file: &mut Parts, size| Ok((StoredCluster::read(&mut *file, size)?, StoredRevisions::read(file, size)?));
+    parse_remote_file(connection, path, parse).await
+}
+
+/// To avoid downloading the whole file, this parses the parts that it has, fetches the part that the parser misses, and repeats.
+/// `parse` also gets the size of the file.
+async fn parse_remote_file<T>(
+    connection: &Connection,
+    path: &str,
+    parse: impl Fn(&mut Parts, u64) -> io::Result<T>,
+) -> Result<Option<T>, HostError> {
     let mut partial_file = Parts::default();
     let mut part_number = 0;
     for _ in 0..MAX_PARTS {
         let Some(part) = download_database_part(connection, path, part_number).await? else { return Ok(None) };
         partial_file.parts.insert(part_number, part.bytes);
-        if let Ok(cluster) = StoredCluster::read(&mut partial_file, part.file_size) {
-            return Ok(Some(cluster));
+        if let Ok(parsed) = parse(&mut partial_file, part.file_size) {
+            return Ok(Some(parsed));
         }
         // `partial_file` notes which part the parser has missed. A failure without such a part means damage.
         let Some(missing_part) = partial_file.missing.take() else { return Ok(None) };

@@ -1,6 +1,6 @@
 //! Calls to the members, through their hosts' SSH connections or directly.
 
-use super::still_starting::repeat_timeout_if_still_starting;
+use super::still_starting::give_up_if_still_starting;
 use crate::fleet::{Connections, FactsCache, FleetOptions, MemberCredentials, TaskError};
 use crate::host::Connection;
 use common::boxed;
@@ -85,7 +85,7 @@ impl MemberClients {
         let connected = tokio::select! {
             biased;
             connected = self.connect_anew(ssh.as_ref(), host, access, self.options.call_limit) => connected,
-            timeout = repeat_timeout_if_still_starting(ssh.as_ref(), host, state.last_timeout.clone()) => Err(timeout),
+            timeout = give_up_if_still_starting(&self.options, ssh.as_ref(), host, state.last_timeout.clone()) => Err(timeout),
         };
         state.last_timeout = match &connected {
             Err(timeout @ CallError::Timeout { .. }) => Some(timeout.clone()),

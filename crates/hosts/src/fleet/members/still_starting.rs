@@ -1,6 +1,7 @@
 //! Shortens the calls to a member that waits for its quorum. Such a member accepts connections, but answers none, and a recovery
 //! calls it a dozen times while the cluster is down.
 
+use crate::fleet::FleetOptions;
 use crate::fleet::scripts::ReadUnitPhaseScript;
 use crate::host::{Connection, Script};
 use etcd::api::CallError;
@@ -12,20 +13,23 @@ use std::time::Duration;
 /// How long the member has for its answer before systemd is asked.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-/// Returns `last_timeout`, the error of the last call, as soon as systemd confirms that the member is still not ready.
-/// In all other cases, this function never returns, so the caller's own time limit applies.
-pub(super) async fn repeat_timeout_if_still_starting(
+/// Returns a timeout once the last call has had one, or another host has turned out to be silent, and systemd confirms that the
+/// member is still not ready. In all other cases, this function never returns, so the caller's own time limit applies.
+pub(super) async fn give_up_if_still_starting(
+    options: &FleetOptions,
     ssh: Option<&Connection>,
     host: &Host,
     last_timeout: Option<CallError>,
 ) -> CallError {
-    if let (Some(ssh), Some(timeout)) = (ssh, last_timeout) {
+    let Some(ssh) = ssh else { return pending().await };
+    tokio::time::sleep(HEAD_START).await;
+    while last_timeout.is_none() && !options.silence.has_silent_host() {
         tokio::time::sleep(HEAD_START).await;
-        if is_unit_starting(ssh, host).await {
-            return timeout;
-        }
     }
-    pending().await
+    if !is_unit_starting(ssh, host).await {
+        return pending().await;
+    }
+    last_timeout.unwrap_or(CallError::Timeout { call: "connect", limit: options.call_limit })
 }
 
 async fn is_unit_starting(ssh: &Connection, host: &Host) -> bool {

@@ -38,6 +38,14 @@ pub struct GzipFile {
     pub size: u64,
 }
 
+/// When the controller gets its copy of a survivor's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Download {
+    BeforeStaging,
+    /// If the host can stage the data by itself.
+    AfterOpening,
+}
+
 /// A file on a host that should have the snapshot's database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OwnCopy {

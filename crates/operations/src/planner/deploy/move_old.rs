@@ -13,6 +13,7 @@ use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use hosts::fleet::{TaskError, V2Keys, survivors};
 use model::cluster::restore::{Action, Restore};
+use model::cluster::transfer::Download;
 use model::cluster::{Cluster, member_version};
 use model::desired::upgrade::Candidates;
 use model::inventory::{Host, Inventory};
@@ -201,7 +202,7 @@ fn prepare_restore_of_old_data(
 ) -> Result<Restore, Halt> {
     let inventory = &request.inventory;
     let source_host = find_host_with_newest_log(inventory, cluster, evidence)?;
-    let snapshot = evidence.ask_for_snapshot(Origin::Survivor(source_host.clone().into()))?;
+    let snapshot = evidence.ask_for_snapshot(Origin::Survivor(source_host.clone().into(), Download::BeforeStaging))?;
     // The restore counts as a recovery, since its data comes from a member.
     let new_restore = NewRestore {
         snapshot,

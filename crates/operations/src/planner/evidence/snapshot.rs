@@ -1,8 +1,8 @@
 //! What the planner knows about the snapshot that a restore uses.
 
 use etcd::snapshot::Auth;
-use model::cluster::transfer::SnapshotSources;
-use model::host::RestoreRecord;
+use model::cluster::transfer::{Download, SnapshotSources};
+use model::host::{ComparedBy, RestoreRecord};
 use model::inventory::Host;
 use semver::Version;
 use std::collections::BTreeMap;
@@ -14,12 +14,12 @@ pub enum Origin {
     /// `latest`, or the name, path or URL of a backup.
     Backup(String),
     /// A copy of this host's data.
-    Survivor(Box<Host>),
+    Survivor(Box<Host>, Download),
     /// A copy of what this restore put aside, on one of these hosts. Each has the name of its release.
     Before(Box<RestoreRecord>, BTreeMap<String, String>),
 }
 
-/// A verified snapshot on the controller.
+/// A verified snapshot on the controller or, without a hash to compare by, a survivor's copy on its host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Snapshot {
     /// Where it comes from, for messages.
@@ -58,4 +58,5 @@ pub struct Snapshot {
     pub foreign: Option<String>,
     /// What the user has to know before a restore of it.
     pub warning: Option<String>,
+    pub compared_by: ComparedBy,
 }

@@ -18,7 +18,7 @@ use model::cluster::bootstrap::strays::live_cluster;
 use model::cluster::left_out::{host_of, outside};
 use model::cluster::restore::{Action, Restore};
 use model::desired::Founding;
-use model::host::{Former, HostFacts, OtherHost, RestoreRecord, RestoredUsers};
+use model::host::{ComparedBy, Former, HostFacts, OtherHost, RestoreRecord, RestoredUsers};
 use model::inventory::{Host, Inventory};
 use semver::Version;
 use time::OffsetDateTime;
@@ -204,6 +204,10 @@ fn build_restore_record(
     let last_number = cluster.last_restore().map_or(0, |last_restore| last_restore.record.number);
     let token = format!("{}-{nonce:016x}", inventory.cluster);
     let revisions = compute_restored_revisions(snapshot, bumped_revision);
+    let mut hash = 0;
+    if snapshot.compared_by == ComparedBy::Hash {
+        hash = evidence.ask_for_hash_of_restored_data(bumped_revision)?;
+    }
     Ok(RestoreRecord {
         number: last_number.saturating_add(1),
         begun: cluster.local.begun,
@@ -217,7 +221,7 @@ fn build_restore_record(
         token,
         bump: revisions.bump,
         revision: revisions.current,
-        hash: evidence.ask_for_hash_of_restored_data(bumped_revision)?,
+        hash,
         keys: snapshot.keys,
         compacted: revisions.compacted,
         serving: cluster.members.as_ref().map_or(0, |health| health.serving()),
@@ -225,6 +229,7 @@ fn build_restore_record(
         undoes: false,
         raft_index: None,
         users: RestoredUsers::default(),
+        compared_by: snapshot.compared_by,
     })
 }
 

@@ -12,11 +12,13 @@ use crate::request::Request;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
+use etcd::version::can_bump_revision;
 use hosts::fleet::{find_cluster_with_most_answers, survivors};
 use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use model::cluster::restore::{Action, LastRestore, Restore, Unfinished};
+use model::cluster::transfer::Download;
 use model::cluster::{Cluster, Fact, Survivor};
 use model::host::RestoreRecord;
 use model::inventory::{Host, Inventory};
@@ -27,6 +29,7 @@ struct RecoverySource<'a> {
     host: &'a Host,
     /// Whether it has another history than the other members, and the user has chosen it against them.
     has_diverged: bool,
+    is_damaged: bool,
 }
 
 /// Plans `etcd-ha recover`, which rebuilds the cluster from the data of one surviving member: `from_host`, or else the best one.
@@ -63,7 +66,8 @@ fn prepare_recovery(
     warn_of_changed_settings(cluster, &expected_inventory, remarks);
 
     let is_chosen_by_user = from_host.is_some();
-    let snapshot = ask_for_copy_of_source(evidence, &source, is_chosen_by_user, remarks)?;
+    let download = choose_time_of_download(cluster, &expected_inventory, &source);
+    let snapshot = ask_for_copy_of_source(evidence, &source, download, is_chosen_by_user, remarks)?;
     // The size or the version of the copy may call for other settings.
     let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
     warn_of_changed_settings(cluster, inventory, remarks);
@@ -99,15 +103,15 @@ fn choose_recovery_source<'a>(
     refuse_unseen_quorum(cluster, evidence)?;
     let candidates = survivors(cluster, evidence.ask_for_raft_logs()?);
     remarks.push(Remark::Note(format_survivor_table(inventory, &candidates)));
-    let source = match find_diverged_source(cluster, evidence, from_host, remarks)? {
+    let diverged_host = find_diverged_source(cluster, evidence, from_host, remarks)?;
+    let host = match diverged_host {
         // The user has named a diverged member, which is allowed even if the others have a quorum.
-        Some(host) => RecoverySource { host, has_diverged: true },
-        None => {
-            // Refuses if no host has data, or if the cluster can be brought back without a loss.
-            let named_or_newest_host = best(cluster, &candidates, gone_hosts.len(), from_host)?;
-            RecoverySource { host: named_or_newest_host, has_diverged: false }
-        }
+        Some(host) => host,
+        // Refuses if no host has data, or if the cluster can be brought back without a loss.
+        None => best(cluster, &candidates, gone_hosts.len(), from_host)?,
     };
+    let is_damaged = candidates.iter().any(|survivor| survivor.host.name == host.name && survivor.damage.is_some());
+    let source = RecoverySource { host, has_diverged: diverged_host.is_some(), is_damaged };
     refuse_retired_source(cluster, source.host)?;
     let name = &source.host.name;
     remarks.push(Remark::Note(format!(
@@ -192,15 +196,31 @@ fn warn_of_newer_databases(
     Ok(())
 }
 
+/// Decides whether clients have to wait for the controller's copy. A member that stays alone can be staged from its own copy.
+fn choose_time_of_download(cluster: &Cluster<'_>, inventory: &Inventory, source: &RecoverySource<'_>) -> Download {
+    let Fact::Known(facts) = cluster.node(source.host).facts() else { return Download::BeforeStaging };
+    let stays_alone = inventory.hosts.len() == 1;
+    // The copy has to belong to the user that stages it.
+    let runs_our_unit = !source.host.is_pod() && !facts.installation().has_other_unit();
+    // Only a raised revision gives the member a hash that stays the same while clients write.
+    let raises_revision = can_bump_revision(&inventory.version);
+    if stays_alone && runs_our_unit && raises_revision && !source.is_damaged {
+        Download::AfterOpening
+    } else {
+        Download::BeforeStaging
+    }
+}
+
 /// Returns a copy of the data of `source`, the member from which the cluster is recovered. Refuses if a backup is newer than the
 /// copy, since restoring that would lose less. If the user has chosen the member, a newer backup is only a warning.
 fn ask_for_copy_of_source<'e>(
     evidence: &'e Evidence,
     source: &RecoverySource<'_>,
+    download: Download,
     is_chosen_by_user: bool,
     remarks: &mut Vec<Remark>,
 ) -> Result<&'e Snapshot, Halt> {
-    let origin = Origin::Survivor(source.host.clone().into());
+    let origin = Origin::Survivor(source.host.clone().into(), download);
     if source.has_diverged {
         // The backups are of another history, so their revisions say nothing about which is newer.
         return evidence.ask_for_snapshot(origin);

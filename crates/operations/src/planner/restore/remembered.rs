@@ -80,7 +80,7 @@ pub(super) fn announce_and_record(
     }
     let mut news = record.former.remembered.clone();
     // Another warning about the same would repeat the question.
-    if let Some((Origin::Survivor(_) | Origin::Before(..), _)) = &evidence.snapshot {
+    if let Some((Origin::Survivor(..) | Origin::Before(..), _)) = &evidence.snapshot {
         news.v2_keys.clear();
     }
     remarks.extend(news.describe().into_iter().map(Remark::Warning));

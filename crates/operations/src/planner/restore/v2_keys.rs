@@ -92,7 +92,7 @@ fn list_hosts_to_search<'c>(cluster: &'c Cluster<'_>, origin: Option<&Origin>) -
         }
     }
     hosts.sort_by_key(|host| {
-        let is_source = matches!(origin, Some(Origin::Survivor(source)) if source.name == host.name);
+        let is_source = matches!(origin, Some(Origin::Survivor(source, _)) if source.name == host.name);
         let serves = health.and_then(|health| health.member(&host.name)).is_some_and(|member| member.serves());
         (!is_source, !serves)
     });

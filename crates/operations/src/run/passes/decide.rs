@@ -47,7 +47,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
                 }
                 Err(Halt::Needs(need)) => need,
             };
-            if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need
+            if let Need::Snapshot(origin @ (Origin::Survivor(..) | Origin::Before(..))) = &need
                 && self.site.copies_data()
             {
                 if outcome.dry {

@@ -8,22 +8,24 @@ use crate::tasks::Firewall;
 use backup::choose::open_to_restore;
 use backup::put_back::plan_put_back;
 use backup::restore::{
-    CertificatesOfBackups, OwnWritesCheck, accepts_own_password, delete_working_copies, describe_newer_backup,
-    explain_foreign_backup, find_user_of_own_certificate, read_auth_flag_from_databases, read_live_auth,
-    refuse_damaged_backup, salvage_data_before_restore, salvage_survivor, take_certificates_from_backups,
+    CertificatesOfBackups, OwnWritesCheck, ReplayedCopy, RestoreSource, accepts_own_password, delete_working_copies,
+    describe_newer_backup, explain_foreign_backup, find_user_of_own_certificate, read_auth_flag_from_databases,
+    read_live_auth, refuse_damaged_backup, salvage_data_before_restore, salvage_survivor,
+    take_certificates_from_backups,
 };
 use backup::rewind::find_unsaved_old_data;
 use backup::{Catalog, Notice, Opened, Stakes, Workspace};
 use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
-use etcd::snapshot::Manifest;
+use etcd::snapshot::{Auth, Manifest};
 use futures::future::join_all;
 use hosts::fleet::{
     Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, list_connected_clients,
     read_all_wals,
 };
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
-use model::host::OtherHost;
+use model::cluster::transfer::SnapshotSources;
+use model::host::{ComparedBy, OtherHost};
 use model::inventory::{Host, Inventory};
 use report::ReportError;
 use std::sync::Arc;
@@ -31,7 +33,10 @@ use std::sync::Arc;
 impl Remote<'_> {
     pub(super) async fn gather(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
         let fleet = &*self.fleet;
-        let opened = || self.opened.as_ref().ok_or_else(|| TaskError::unsound(vec!["there is no snapshot".to_owned()]));
+        let opened = || match &self.opened {
+            Some(RestoreSource::OnController(snapshot)) => Ok(&**snapshot),
+            _ => Err(TaskError::unsound(vec!["there is no snapshot".to_owned()])),
+        };
         match need {
             Need::Observation(needs) => evidence.needs = needs,
             Need::Hosts(hosts) => {
@@ -83,7 +88,10 @@ impl Remote<'_> {
             Need::Revision => evidence.revision = Some(fleet.clients.ask_highest_revision().await),
             Need::Snapshot(origin) => {
                 let opened = self.open(&origin).await?;
-                let described = self.describe(&opened).await;
+                let described = match &opened {
+                    RestoreSource::OnController(snapshot) => self.describe(snapshot).await,
+                    RestoreSource::OnHost(copy) => Ok(describe_copy_on_host(copy)),
+                };
                 // The end of the run deletes the working copy of this snapshot, also after an error.
                 self.opened = Some(opened);
                 evidence.set_snapshot(origin, described?);
@@ -224,15 +232,17 @@ impl Remote<'_> {
     }
 
     /// Opens a backup, or makes a snapshot of a copy on a host. Only a copy from which the snapshot was made stays, for the staging.
-    async fn open(&self, origin: &Origin) -> Result<Opened, TaskError> {
+    async fn open(&self, origin: &Origin) -> Result<RestoreSource, TaskError> {
         let workspace = self.workspace(self.tell)?;
         let opened = match origin {
             Origin::Backup(name) => {
-                return self
-                    .unless_stopped(open_to_restore(&self.fleet, &Catalog::new(&self.fleet, &workspace), name))
-                    .await;
+                let catalog = Catalog::new(&self.fleet, &workspace);
+                let backup = self.unless_stopped(open_to_restore(&self.fleet, &catalog, name)).await?;
+                return Ok(RestoreSource::OnController(Box::new(backup)));
             }
-            Origin::Survivor(host) => self.unless_stopped(salvage_survivor(&self.fleet, &workspace, host)).await,
+            Origin::Survivor(host, download) => {
+                self.unless_stopped(salvage_survivor(&self.fleet, &workspace, host, *download)).await
+            }
             Origin::Before(record, holders) => {
                 let with_other_way = |error: TaskError| {
                     let refusal = Refusal::from(RestoreObstacle::OldDataUnusable { why: line(&error) });
@@ -241,9 +251,9 @@ impl Remote<'_> {
                 let inventory = &self.fleet.inventory;
                 let connections = &self.fleet.connections;
                 self.unless_stopped(async {
-                    salvage_data_before_restore(inventory, connections, &workspace, record, holders)
-                        .await
-                        .map_err(with_other_way)
+                    let salvaged =
+                        salvage_data_before_restore(inventory, connections, &workspace, record, holders).await;
+                    Ok(RestoreSource::OnController(Box::new(salvaged.map_err(with_other_way)?)))
                 })
                 .await
             }
@@ -296,6 +306,7 @@ impl Remote<'_> {
             pki_record: certificates.record,
             foreign,
             warning: opened.warning.clone(),
+            compared_by: ComparedBy::Hash,
         })
     }
 
@@ -313,5 +324,25 @@ impl Remote<'_> {
             fleet.close().await;
         }
         found
+    }
+}
+
+/// Describes a survivor's copy as far as a recovery needs it, which keeps the users and the certificates.
+fn describe_copy_on_host(copy: &ReplayedCopy) -> Snapshot {
+    let stored = &copy.cluster;
+    Snapshot {
+        name: copy.name.clone(),
+        path: copy.path.clone().into(),
+        sources: SnapshotSources { own_copies: copy.own_copies.clone(), ..SnapshotSources::default() },
+        size: copy.size,
+        revision: copy.revisions.of_newest_key,
+        newest: copy.revisions.current,
+        keys: copy.keys.unwrap_or_default(),
+        version: stored.version.clone(),
+        peer_urls: stored.members.iter().flat_map(|member| member.peer_urls.clone()).collect(),
+        raft_index: stored.index,
+        auth: Auth { is_enabled: stored.is_auth_enabled, ..Auth::default() },
+        compared_by: if copy.keys.is_some() { ComparedBy::KeyCount } else { ComparedBy::Revision },
+        ..Snapshot::default()
     }
 }

@@ -1,8 +1,7 @@
 //! Deletes the copies of members' data that a recovery or an undo has made on the hosts.
 
 use super::Remote;
-use backup::Opened;
-use backup::restore::delete_working_copies;
+use backup::restore::{RestoreSource, delete_working_copies};
 use common::error::line;
 use hosts::fleet::TaskError;
 use model::cluster::transfer::OwnCopy;
@@ -10,24 +9,24 @@ use model::host::{HostFacts, Stage};
 use model::inventory::Host;
 
 /// Returns the folder of the copy from which `host` has made the snapshot.
-fn find_working_copy<'a>(snapshot: &'a Opened, host: &Host) -> Option<&'a str> {
-    match snapshot.own_copies.get(&host.name)? {
+fn find_working_copy<'a>(snapshot: &'a RestoreSource, host: &Host) -> Option<&'a str> {
+    match snapshot.own_copies().get(&host.name)? {
         OwnCopy::WorkingCopy { folder, .. } => Some(folder),
         OwnCopy::Backup { .. } => None,
     }
 }
 
-fn has_staged(facts: &HostFacts, snapshot: &Opened) -> bool {
+fn has_staged(facts: &HostFacts, snapshot: &RestoreSource) -> bool {
     let Some(restore) = &facts.restores.last else { return false };
-    restore.stage >= Stage::Staged && restore.record.sha256 == snapshot.contents.sha256
+    restore.stage >= Stage::Staged && restore.record.sha256 == snapshot.sha256()
 }
 
 impl Remote<'_> {
     /// Deletes all working copies but the one that has become the snapshot. Returns `opened`, unless a deletion fails.
     pub(super) async fn delete_unused_working_copies(
         &self,
-        opened: Result<Opened, TaskError>,
-    ) -> Result<Opened, TaskError> {
+        opened: Result<RestoreSource, TaskError>,
+    ) -> Result<RestoreSource, TaskError> {
         let fleet = &self.fleet;
         let mut other_hosts = Vec::new();
         for host in &fleet.inventory.hosts {
@@ -48,7 +47,7 @@ impl Remote<'_> {
     }
 
     /// Deletes the copy from which the snapshot was made, in case that the run has ended before the staging. A failure is a warning.
-    pub(super) async fn delete_working_copy_of(&self, snapshot: &Opened) {
+    pub(super) async fn delete_working_copy_of(&self, snapshot: &RestoreSource) {
         let fleet = &self.fleet;
         for host in &fleet.inventory.hosts {
             let Some(folder) = find_working_copy(snapshot, host) else { continue };

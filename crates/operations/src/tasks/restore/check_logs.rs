@@ -1,9 +1,11 @@
-//! `check_logs`: checks that no member has taken a write since a recovery copied the survivor. The logs need no credentials.
+//! `check_logs`: checks that no member has taken a write since a recovery copied the survivor, and that no silent host is back. The
+//! logs need no credentials.
 
 use super::readmit_left_out::ReadmitLeftOut;
 use super::restoring::{LIMIT, request, restoring_script};
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
+use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
@@ -40,20 +42,31 @@ impl ControllerTask for CheckLogs {
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        let ends = &request(cluster)?.record.former.logs;
-        for host in &cluster.inventory.hosts {
-            let Some(&(term, index)) = ends.get(&host.name) else { continue };
-            if !read_member_wal(&fleet.connections, &fleet.facts_cache, host)
-                .await?
-                .is_some_and(|wal| wal.has_write_since(LogPosition { term, index }))
-            {
-                continue;
-            }
-            if cluster.restore_reached(Stage::Stopped) {
-                resume_service(cluster, fleet).await?;
-            }
-            return Err(Obstacle::WritesSinceCopy { host: host.name.clone() }.into());
+        let Some(objection) = find_objection(cluster, fleet).await? else { return Ok(()) };
+        if cluster.restore_reached(Stage::Stopped) {
+            resume_service(cluster, fleet).await?;
         }
-        Ok(())
+        Err(objection)
     }
+}
+
+/// Returns why the recovery must not go on, if there is a reason.
+async fn find_objection(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<Option<TaskError>, TaskError> {
+    let restore = request(cluster)?;
+    for host in &cluster.inventory.hosts {
+        let Some(&(term, index)) = restore.record.former.logs.get(&host.name) else { continue };
+        let log = read_member_wal(&fleet.connections, &fleet.facts_cache, host).await?;
+        if log.is_some_and(|log| log.has_write_since(LogPosition { term, index })) {
+            return Ok(Some(Obstacle::WritesSinceCopy { host: host.name.clone() }.into()));
+        }
+    }
+    for host in &restore.left_out {
+        if fleet.options.silence.has_come_back(&host.address) {
+            let problem = format!("`{}` was silent when the recovery began, and answers now", host.name);
+            let hint = "its member may restore the quorum, or have newer writes; run the same command again to decide with \
+                        that host. If it always answers late, set `ssh.connect_timeout`";
+            return Ok(Some(TaskError::problem(ExitStatus::Refused, problem, hint)));
+        }
+    }
+    Ok(None)
 }

@@ -2,6 +2,7 @@
 
 use super::restoring::{request, run};
 use crate::tasks::{Decision, HostTask, TaskContext};
+use backup::restore::delete_working_copies;
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::host::Stage;
@@ -19,6 +20,13 @@ impl HostTask for FinishRestore {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        run(node, context, "finish the restore", "write restore/stage done").await
+        let mut calls = "write restore/stage done".to_owned();
+        if request(node.cluster)?.record.is_copied_afterwards() {
+            // The run that has made this copy may have been killed.
+            let fleet = context.fleet;
+            delete_working_copies(std::slice::from_ref(node.host), &fleet.connections, &fleet.facts_cache).await?;
+            calls += "\ndrop_source";
+        }
+        run(node, context, "finish the restore", &calls).await
     }
 }

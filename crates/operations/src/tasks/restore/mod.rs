@@ -2,6 +2,7 @@
 
 pub(super) mod check_logs;
 pub(super) mod check_restore;
+pub(super) mod compare_with_copy;
 pub(super) mod discard_old_data;
 pub(super) mod finish_restore;
 pub(super) mod forget_left_out;

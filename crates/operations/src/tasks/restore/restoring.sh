@@ -61,7 +61,12 @@ take_working_copy() {
   as_user "$2" rm -rf "$1"
 }
 
+# link_source FILE: makes a database on this host the snapshot, and keeps it in `source` until the controller has its copy.
+link_source() { as_etcd sh -ec 'umask 077; mkdir -p source/snap; ln "$1" source/snap/db || cp "$1" source/snap/db; ln -s ../source/snap/db work/snapshot' sh "$1"; }
+drop_source() { on_data 'rm -rf source' enter_aside; }
+
 # restore_snapshot TOOL SHA256 SOURCE LENGTH CHECKSUM OPTION...: turns the snapshot into `work/data` in the folders of this restore.
+# Without SHA256, SOURCE is the path of a database that has not left this host.
 restore_snapshot() (
   tool=$1 expected_digest=$2 source=$3 length=$4 checksum=$5
   shift 5
@@ -71,9 +76,14 @@ restore_snapshot() (
     set -- "$@" --wal-dir /dev/fd/7/work/data/wal
   fi
   enter_staging "$DATA"
-  write_snapshot "$source" "$length" "$checksum"
+  if [ -n "$expected_digest" ]; then
+    write_snapshot "$source" "$length" "$checksum"
+  else
+    link_source "$source"
+    set -- "$@" --skip-hash-check
+  fi
   if said=$(as_etcd env -i nice "$tool" snapshot restore work/snapshot --data-dir work/data "$@" 2>&1); then return 0; fi
-  if [ "$(as_etcd cat work/snapshot | sha256sum)" != "$expected_digest  -" ]; then
+  if [ -n "$expected_digest" ] && [ "$(as_etcd cat work/snapshot | sha256sum)" != "$expected_digest  -" ]; then
     echo "the snapshot differs from the verified one" >&2
     exit "$WRONG_SNAPSHOT"
   fi

@@ -18,7 +18,7 @@ use model::cluster::transfer::OwnCopy;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::Founding;
 use model::desired::config::peer_url;
-use model::host::Stage;
+use model::host::{ComparedBy, Stage};
 use report::{count, human_bytes};
 use serde::Deserialize;
 use std::path::Path;
@@ -76,10 +76,13 @@ impl HostTask for StageData {
         if node.has_restored_data() {
             return Ok(Decision::Nothing);
         }
-        let (keys, size) = (count(record.keys as usize, "key"), human_bytes(record.size));
+        let mut amount = human_bytes(record.size);
+        if record.compared_by != ComparedBy::Revision {
+            amount = format!("{}, {amount}", count(record.keys as usize, "key"));
+        }
         let source = &record.source;
         let what = if record.undoes { format!("the data from before {source}") } else { format!("`{source}`") };
-        let mut summary = format!("restore {what} ({keys}, {size}) beside the current data");
+        let mut summary = format!("restore {what} ({amount}) beside the current data");
         if let Some(version) = find_release_needed_to_restore(node.facts) {
             summary += &format!(", with `etcdutl` from the release {version}");
         }
@@ -137,7 +140,7 @@ fn is_wrong_snapshot(error: &TaskError) -> bool {
 struct Staging<'a> {
     node: &'a HostNode<'a>,
     restore: &'a Restore,
-    /// The snapshot on the controller.
+    /// The snapshot on the controller or, if that is copied afterwards, the database on the host.
     file: &'a Path,
     program_folder: String,
     /// The folder of an earlier staging, which this one replaces. Empty if there is none.
@@ -149,6 +152,10 @@ impl Staging<'_> {
     async fn run(&mut self, context: &TaskContext<'_>, function: &str) -> Result<String, TaskError> {
         let restore = self.restore;
         let limit = LIMIT + 3 * disk_time(restore.record.size);
+        if restore.record.is_copied_afterwards() {
+            let text = self.build_script(function, &self.file.to_string_lossy());
+            return context.output(Script::new("restore the snapshot", &text).extend_limit(limit)).await;
+        }
         if let Some(own_copy) = restore.sources.own_copies.get(&self.node.host.name) {
             context.progress("restoring the snapshot from its own copy");
             let text = self.build_script(function, &build_command_to_print(own_copy));

@@ -1,7 +1,7 @@
 //! `verify_restore`: behind the fence, compares each member with the backup and disarms the alarms that came with it. After an undo,
 //! waits for the members that served before.
 
-mod comparison;
+pub(super) mod comparison;
 
 use self::comparison::compare_with_backup;
 use super::restoring::request;
@@ -40,8 +40,12 @@ impl ControllerTask for VerifyRestore {
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         // A connection from before the members had a quorum has no login.
         fleet.forget_answers().await;
-        let uncompared = compare_with_backup(fleet, &request(cluster)?.record).await?;
-        record_uncompared_members(fleet, &uncompared).await;
+        let record = &request(cluster)?.record;
+        let uncompared = compare_with_backup(fleet, record).await?;
+        // Otherwise, `compare_with_copy` has the last word.
+        if !record.is_copied_afterwards() {
+            record_uncompared_members(fleet, &uncompared).await;
+        }
         let Some(host) = cluster.inventory.hosts.first() else { return Ok(()) };
         disarm_alarms(fleet, host).await
     }

@@ -31,6 +31,7 @@ fn record() -> RestoreRecord {
         undoes: false,
         raft_index: None,
         users: Default::default(),
+        compared_by: Default::default(),
     }
 }
 
@@ -185,6 +186,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("restrict_users", "behind the fence", restricting(at(&[Swapped])),
             changes(["remove the users and rights that the inventory does not allow, and set its passwords"])),
         case("restrict_users", "`--keep-backup-users`", asking(restricting(at(&[Swapped])), |restore| restore.keeps_backup_users = true), nothing()),
+        case("compare_with_copy", "the hash was compared before the opening", at(&[Verified]), nothing()),
         case("open_fence", "verified", at(&[Swapped]), opens()),
         case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.restores.fenced = true), opens()),
         case("open_fence", "open", at(&[Verified]), nothing()),

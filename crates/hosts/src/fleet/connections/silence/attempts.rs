@@ -11,8 +11,6 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// How long only the run's own call is under way. A host that answers by then sees no other connection.
-const FIRST_DELAY: Duration = Duration::from_millis(300);
 /// How often new routes are looked for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between two attempts on a route. TCP repeats its request after a second, so one is sent in each second. A shorter
@@ -38,7 +36,7 @@ impl Relays {
 /// Tries each route to the machine again and again, until one gets an answer.
 pub(super) async fn try_routes_until_answer(machine: Arc<Machine>, connector: Connector, relays: Relays) {
     let start_attempts = async {
-        while machine.time_of_silence() < FIRST_DELAY {
+        while !machine.seems_silent() {
             sleep(POLL_INTERVAL).await;
         }
         let mut started_routes = Vec::new();

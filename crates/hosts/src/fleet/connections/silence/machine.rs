@@ -11,6 +11,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+/// How long only the run's own call is under way. A host that answers by then sees no other connection.
+const USUAL_ANSWER_TIME: Duration = Duration::from_millis(300);
+/// The least time for a handshake between two hosts. etcd needs shorter round trips than this.
+const LATE_RELAY_LIMIT: Duration = Duration::from_millis(500);
 /// How long a run waits before it says for which host.
 const NOTICE_DELAY: Duration = Duration::from_secs(1);
 
@@ -34,6 +38,9 @@ pub(super) struct Machine {
     /// Each route, with the time of its first attempt.
     routes: Mutex<Vec<(Route, Option<Instant>)>>,
     is_wait_reported: AtomicBool,
+    is_silence_expected: AtomicBool,
+    /// Whether a caller has taken the machine for gone, and none has logged in since.
+    is_given_up: AtomicBool,
 }
 
 impl Machine {
@@ -46,11 +53,26 @@ impl Machine {
             has_answered: watch::Sender::new(is_loopback(&host.address)),
             routes: Mutex::default(),
             is_wait_reported: AtomicBool::new(false),
+            is_silence_expected: AtomicBool::new(false),
+            is_given_up: AtomicBool::new(false),
         }
     }
 
     pub fn note_answer(&self) {
         self.has_answered.send_replace(true);
+    }
+
+    pub fn note_login(&self) {
+        self.is_given_up.store(false, Ordering::Relaxed);
+        self.note_answer();
+    }
+
+    pub fn is_taken_for_gone(&self) -> bool {
+        self.is_given_up.load(Ordering::Relaxed) && !self.has_answered()
+    }
+
+    pub fn has_come_back(&self) -> bool {
+        self.is_given_up.load(Ordering::Relaxed) && self.has_answered()
     }
 
     pub fn has_answered(&self) -> bool {
@@ -79,10 +101,18 @@ impl Machine {
         lock(&self.routes).iter().map(|(route, _)| route.clone()).collect()
     }
 
-    /// The time since the first attempt on any route.
-    pub fn time_of_silence(&self) -> Duration {
-        let first_attempt = lock(&self.routes).iter().filter_map(|(_, first_attempt)| *first_attempt).min();
-        first_attempt.map_or(Duration::ZERO, |first_attempt| first_attempt.elapsed())
+    pub fn expect_silence(&self) {
+        self.is_silence_expected.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether it is time to try all routes.
+    pub fn seems_silent(&self) -> bool {
+        let is_late = self.first_attempt_on_any_route().is_some_and(|attempt| attempt.elapsed() >= USUAL_ANSWER_TIME);
+        is_late || self.is_silence_expected.load(Ordering::Relaxed)
+    }
+
+    fn first_attempt_on_any_route(&self) -> Option<Instant> {
+        lock(&self.routes).iter().filter_map(|(_, first_attempt)| *first_attempt).min()
     }
 
     /// Notes that an attempt begins on this route, and returns when the first one began.
@@ -99,16 +129,23 @@ impl Machine {
     /// Returns once the route has been silent for `limit`, counted from its first attempt. Never returns if any route has had an
     /// answer by then.
     pub async fn wait_for_silence(&self, route: Route, limit: Duration, reporter: &Reporter) {
+        let is_relayed = matches!(route, Route::ClientPort { relay: Some(_), .. });
         let first_attempt = self.note_attempt(route);
-        let deadline = first_attempt + limit;
+        let silent_since = self.first_attempt_on_any_route().unwrap_or(first_attempt);
+        let mut deadline = first_attempt + limit;
+        if is_relayed {
+            // A host to which the run connects later does not begin the whole wait again.
+            deadline = deadline.min((silent_since + limit).max(first_attempt + LATE_RELAY_LIMIT));
+        }
         if Instant::now() < deadline {
-            sleep_until(deadline.min(first_attempt + NOTICE_DELAY)).await;
+            sleep_until(deadline.min(silent_since + NOTICE_DELAY)).await;
             self.report_wait_once(reporter);
             sleep_until(deadline).await;
         }
         if self.has_answered() {
             std::future::pending::<()>().await;
         }
+        self.is_given_up.store(true, Ordering::Relaxed);
     }
 
     fn report_wait_once(&self, reporter: &Reporter) {
@@ -116,5 +153,52 @@ impl Machine {
             return;
         }
         reporter.emit(Event::HostAwaited { host: self.name.clone(), address: self.address.clone() });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::{sleep, timeout};
+
+    const LIMIT: Duration = Duration::from_secs(3);
+
+    fn machine(address: &str) -> Machine {
+        Machine::new(&OtherHost { name: "a".to_owned(), address: address.to_owned(), port: 2379 }, None)
+    }
+
+    /// The milliseconds until the route counts as silent, or `None` if it never does.
+    async fn wait(machine: &Machine, relay: Option<&str>) -> Option<u128> {
+        let route = Route::ClientPort { relay: relay.map(str::to_owned), port: 2379 };
+        let (begun, reporter) = (Instant::now(), Reporter::new(Vec::new()));
+        timeout(LIMIT * 100, machine.wait_for_silence(route, LIMIT, &reporter)).await.ok()?;
+        Some(begun.elapsed().as_millis())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_host_costs_one_wait_until_it_is_back() {
+        let machine = machine("192.0.2.1");
+        assert_eq!(tokio::join!(wait(&machine, None), wait(&machine, Some("b"))), (Some(3000), Some(3000)));
+        assert_eq!(tokio::join!(wait(&machine, None), wait(&machine, Some("b"))), (Some(0), Some(0)));
+        assert_eq!(wait(&machine, Some("new relay")).await, Some(500));
+        assert!(!machine.has_come_back());
+
+        machine.note_answer();
+        assert!(machine.has_come_back());
+        assert_eq!(wait(&machine, None).await, None);
+        machine.note_login();
+        assert!(!machine.has_come_back());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_on_any_route_keeps_the_usual_limits() {
+        let slow = machine("192.0.2.1");
+        let answer = async {
+            sleep(LIMIT - Duration::from_millis(1)).await;
+            slow.note_answer();
+        };
+        assert_eq!(tokio::join!(wait(&slow, Some("b")), answer).0, None);
+        assert!(!slow.has_come_back());
+        assert_eq!(wait(&machine("127.0.0.1"), None).await, None);
     }
 }

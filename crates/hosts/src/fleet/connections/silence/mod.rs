@@ -71,9 +71,27 @@ impl Silence {
         SshWatch { machine, target: host.ssh.clone(), is_needed, reporter: reporter.clone() }
     }
 
+    /// Begins the wait for a host that is expected to be silent, so that it runs beside other work.
+    pub fn expect_silence_of(&self, host: &Host) {
+        let machine = self.find_or_add_machine(&OtherHost::of(host), || Some(host.ssh.clone()));
+        machine.add_first_ssh_route();
+        machine.expect_silence();
+    }
+
+    /// Whether the run has given up on a host that is still silent.
+    pub(crate) fn has_silent_host(&self) -> bool {
+        lock(&self.machines).values().any(|machine| machine.is_taken_for_gone())
+    }
+
+    /// Whether the run has taken the host with this address for gone, and the host has answered since.
+    #[must_use]
+    pub fn has_come_back(&self, address: &str) -> bool {
+        lock(&self.machines).get(address).is_some_and(|machine| machine.has_come_back())
+    }
+
     /// Notes that the host has answered, and tries the routes to silent hosts through it from now on.
     pub(super) fn note_session(&self, host: &Host, session: &Session) {
-        self.find_or_add_machine(&OtherHost::of(host), || Some(host.ssh.clone())).note_answer();
+        self.find_or_add_machine(&OtherHost::of(host), || Some(host.ssh.clone())).note_login();
         self.relays.add(&host.name, session);
     }
 
@@ -170,4 +188,25 @@ fn find_ssh_target(inventory: &Inventory, other: &OtherHost) -> Option<Target> {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::cluster::testing::inventory;
+
+    #[test]
+    fn only_a_host_that_the_run_can_do_without_gets_the_short_limit() {
+        for (what, ssh, limit_of_command, is_needed, expected) in [
+            ("a dead member's host", "{}", None, false, Some(3)),
+            ("a host of a deploy", "{}", None, true, None),
+            ("a limit in the inventory", "{ connect_timeout: 30s }", None, false, None),
+            ("`status`", "{ connect_timeout: 5s }", Some(2), false, Some(2)),
+            ("`history`", "{}", Some(5), false, Some(3)),
+        ] {
+            let mut target = inventory(&format!("cluster: a\nssh: {ssh}\nhosts: [192.0.2.1]")).hosts[0].ssh.clone();
+            target.tcp_timeout = limit_of_command.map(Duration::from_secs);
+            assert_eq!(choose_short_limit(Some(&target), is_needed), expected.map(Duration::from_secs), "{what}");
+        }
+    }
 }

@@ -1,0 +1,147 @@
+//! Hosts for which nothing answers, and the recovery of a survivor that stays alone.
+
+use crate::members::{Members, node};
+use crate::restore::{RECOVER, UNDO, kill_after, revision, value};
+use crate::site::{Inventory, Site, shell};
+use crate::waiting::eventually;
+use std::time::Duration;
+
+fn recover_alone() -> String {
+    format!("{RECOVER} --without node02,node03")
+}
+
+/// Writes the inventory of three hosts without the lab's own time limit, which would replace the one under test.
+fn write_inventory(site: &Site, sections: &str) {
+    let mut inventory = Inventory { sections: sections.to_owned(), ..site.inventory(1..=3) };
+    inventory.ssh = inventory.ssh.replace("connect_timeout: 3s", "");
+    site.write(&inventory);
+}
+
+fn on_both_others(site: &Site, verb: &str) {
+    for host in ["node02", "node03"] {
+        site.lab.run(&[verb, host]);
+    }
+}
+
+/// Returns the ID of the cluster that has accepted a write through this host, if one has.
+fn try_write(members: &Members<'_>, host: usize, key: &str) -> Option<u64> {
+    let put = format!("{} --command-timeout 2s put {key} kept -w json", members.etcdctl_line(host));
+    let output = members.site.lab.exec(&node(host), &put);
+    let answer: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
+    answer["header"]["cluster_id"].as_u64()
+}
+
+fn list_copies(site: &Site) -> String {
+    shell(&site.path(""), "find state -path '*/recovered/*.db'")
+}
+
+/// Fills a tree of several levels, and ends with a deletion and a compaction, so that no key has the newest revision.
+fn fill(members: &Members<'_>) {
+    let etcdctl = members.etcdctl_line(1);
+    let script = format!(
+        "for batch in 1 2 3; do {{ echo; seq -f \"put fill/$batch/%g $(printf %01000d 0)\" 100; echo; echo; }} | {etcdctl} txn; done"
+    );
+    members.site.lab.read("node01", &script);
+    for words in ["put key saved", "put gone 1", "del gone"] {
+        members.etcdctl(1, words);
+    }
+    members.etcdctl(1, &format!("compact --physical {}", revision(members)));
+}
+
+pub fn a_lone_survivor_opens_before_its_data_is_downloaded() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    write_inventory(&site, "");
+    fill(&members);
+    let old_revision = revision(&members);
+    on_both_others(&site, "silence");
+    on_both_others(&site, "kill");
+
+    kill_after(&site, &recover_alone(), "(301 keys, ");
+    let killed = site.start(&recover_alone()).kill_at("Close unused ports");
+    assert_eq!(killed.stderr.matches("waiting for node02").count(), 1, "{}", killed.report());
+    eventually("a client can write", Duration::from_secs(30), || try_write(&members, 1, "early").is_some());
+    eventually("the lock is free", Duration::from_secs(30), || site.run("lock status").code != Some(5));
+    assert!(revision(&members) > old_revision + 1_000_000);
+
+    let finished = site.run(&recover_alone()).exits(0).is_healthy(1);
+    let copy = finished.line_with("snapshot from before").rsplit(' ').next().unwrap().to_owned();
+    assert_eq!(site.run(&format!("backup get {copy} key")).exits(0).stdout, "saved");
+    assert_eq!((value(&members), members.etcdctl(1, "get early --print-value-only")), ("saved".into(), "kept".into()));
+    assert_eq!(site.lab.read("node01", "cd /var/lib/etcd; find . -name source -o -name '*salvage'"), "");
+
+    site.run(UNDO).exits(0).is_healthy(1);
+    assert_eq!((value(&members), members.etcdctl(1, "get early")), ("saved".into(), String::new()));
+}
+
+pub fn a_lone_survivor_that_differs_from_its_copy_fails_the_recovery() {
+    let site = Site::up(3).with_release();
+    write_inventory(&site, "auth: { enabled: true }\n");
+    site.run("deploy").exits(0);
+    let etcdctl = |words: &str| site.run_with(&format!("etcdctl -i lab.yaml {words}")).exits(0).stdout;
+    etcdctl("put key saved-value");
+    on_both_others(&site, "silence");
+
+    kill_after(&site, &recover_alone(), "stop_for_swap: changed");
+    assert_eq!(list_copies(&site), "");
+    site.lab.read("node01", "sed -i s/saved-value/wrong-value/g /var/lib/etcd/restore-*/new/snap/db");
+    let failed = site.run(&recover_alone()).exits(3).says(&["node01 serves other data than its copy has"]);
+
+    let printed = failed.line_with("restores the copy");
+    let command = printed.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();
+    site.run_printed_line(&format!("{command} --yes-restore lab")).exits(0).is_healthy(1);
+    assert_eq!(etcdctl("get key --print-value-only").trim(), "saved-value");
+}
+
+pub fn a_host_that_comes_back_during_a_recovery_forms_no_second_cluster() {
+    const STOPS: bool = true;
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    write_inventory(&site, "");
+    let mut late_keys = Vec::new();
+    for (step, must_stop) in [
+        ("waiting for node02", STOPS),
+        ("applying the log", STOPS),
+        ("check_restore: ok", STOPS),
+        ("stage_config: ", STOPS),
+        ("check_logs: ok", STOPS),
+        ("leave_out: ", STOPS),
+        ("stop_for_swap: changed", !STOPS),
+        ("swap_data: changed", !STOPS),
+        ("verify_restore: ok", !STOPS),
+        ("open_fence: changed", !STOPS),
+        ("compare_with_copy: ok", !STOPS),
+    ] {
+        on_both_others(&site, "silence");
+        eventually("the quorum is lost", Duration::from_secs(30), || try_write(&members, 1, "probe").is_none());
+        let mut run = site.start(&recover_alone());
+        run.read_until(step);
+        run.signal("STOP");
+        site.lab.run(&["heal", "node02"]);
+        // The survivor may be stopping already, so the quorum need not come back.
+        let key = format!("late/{}", late_keys.len());
+        if (0..4).any(|_| try_write(&members, 2, &key).is_some()) {
+            late_keys.push(key);
+        }
+        run.signal("CONT");
+        let ran = run.wait();
+
+        let has_recovered = ran.code == Some(0);
+        assert!(!(must_stop && has_recovered) && matches!(ran.code, Some(0 | 4)), "{step}: {}", ran.report());
+        eventually("one cluster serves", Duration::from_secs(60), || try_write(&members, 1, "probe").is_some());
+        let (first, second) = (try_write(&members, 1, "probe"), try_write(&members, 2, "probe"));
+        assert!(second.is_none() || second == first, "{step}: two clusters accept writes\n{}", ran.report());
+        for key in &late_keys {
+            assert_eq!(members.etcdctl(1, &format!("get {key} --print-value-only")), "kept", "{step}");
+        }
+
+        on_both_others(&site, "heal");
+        if has_recovered {
+            write_inventory(&site, "");
+            site.run("destroy --data --no-snapshot --yes-destroy lab").exits(0);
+            site.run("deploy --new-cluster").exits(0);
+            late_keys.clear();
+        }
+        site.wait_until_healthy();
+    }
+}
