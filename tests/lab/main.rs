@@ -120,6 +120,8 @@ fn main() -> ExitCode {
         silent_hosts::a_lone_survivor_opens_before_its_data_is_downloaded,
         silent_hosts::a_lone_survivor_that_differs_from_its_copy_fails_the_recovery,
         silent_hosts::a_host_that_comes_back_during_a_recovery_forms_no_second_cluster,
+        silent_hosts::a_recovery_finishes_if_its_copy_cannot_be_saved,
+        silent_hosts::a_restore_stops_if_a_silent_host_comes_back,
         harm::a_password_that_fails_costs_neither_data_nor_service,
         harm::root_runs_no_etcdctl_that_another_user_has_put_in_its_place,
         harm::root_takes_nothing_from_a_config_folder_that_another_user_has_replaced,

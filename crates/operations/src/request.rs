@@ -41,18 +41,20 @@ impl Request {
     /// Returns the addresses of the hosts that the run may have to change. It can do without all others.
     #[must_use]
     pub fn list_needed_addresses(&self) -> BTreeSet<String> {
-        let needed_names = match &self.intent {
-            Intent::Repair | Intent::Remove { .. } | Intent::PutBack(_) => return BTreeSet::new(),
-            Intent::Replace { with: Some(NamedHost { address: Some(address), .. }), .. } => {
-                return BTreeSet::from([address.clone()]);
-            }
-            Intent::Replace { with: Some(NamedHost { name, .. }), .. } | Intent::Replace { host: name, .. } => {
-                std::slice::from_ref(name)
-            }
-            _ => &self.limit,
+        let (leaving_host, new_address) = match &self.intent {
+            Intent::Repair | Intent::PutBack(_) => return BTreeSet::new(),
+            Intent::Remove { host, .. } => (Some(&host.name), None),
+            Intent::Replace { host, with: Some(new_host) } => (Some(host), new_host.address.clone()),
+            _ => (None, None),
         };
-        let is_needed = |host: &&Host| needed_names.is_empty() || needed_names.contains(&host.name);
-        self.inventory.hosts.iter().filter(is_needed).map(|host| host.address.clone()).collect()
+        let mut addresses = BTreeSet::from_iter(new_address);
+        for host in &self.inventory.hosts {
+            let is_within_limit = self.limit.is_empty() || self.limit.contains(&host.name);
+            if is_within_limit && leaving_host != Some(&host.name) {
+                addresses.insert(host.address.clone());
+            }
+        }
+        addresses
     }
 
     /// Returns the scope in which a run looks at the hosts of `inventory` between its passes.

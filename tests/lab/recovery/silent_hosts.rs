@@ -63,6 +63,7 @@ pub fn a_lone_survivor_opens_before_its_data_is_downloaded() {
     eventually("a client can write", Duration::from_secs(30), || try_write(&members, 1, "early").is_some());
     eventually("the lock is free", Duration::from_secs(30), || site.run("lock status").code != Some(5));
     assert!(revision(&members) > old_revision + 1_000_000);
+    members.etcdctl(1, &format!("compact --physical {}", revision(&members)));
 
     let finished = site.run(&recover_alone()).exits(0).is_healthy(1);
     let copy = finished.line_with("snapshot from before").rsplit(' ').next().unwrap().to_owned();
@@ -137,6 +138,9 @@ pub fn a_host_that_comes_back_during_a_recovery_forms_no_second_cluster() {
 
         on_both_others(&site, "heal");
         if has_recovered {
+            for host in ["node02", "node03"] {
+                site.lab.read(host, "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
+            }
             write_inventory(&site, "");
             site.run("destroy --data --no-snapshot --yes-destroy lab").exits(0);
             site.run("deploy --new-cluster").exits(0);
@@ -144,4 +148,36 @@ pub fn a_host_that_comes_back_during_a_recovery_forms_no_second_cluster() {
         }
         site.wait_until_healthy();
     }
+}
+
+pub fn a_recovery_finishes_if_its_copy_cannot_be_saved() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put key saved");
+    on_both_others(&site, "silence");
+    shell(&site.path(""), "mkdir -p state/etcd-ha/lab; touch state/etcd-ha/lab/recovered");
+
+    site.run(&recover_alone()).exits(3).says(&["was not copied", "the data of node01 could not be compared"]);
+    assert_eq!(value(&members), "saved");
+    site.lab.read("node01", "grep -q saved /var/lib/etcd/restore-*/source/snap/db");
+    site.run("deploy").exits(0).is_healthy(1);
+}
+
+pub fn a_restore_stops_if_a_silent_host_comes_back() {
+    let site = Site::deployed();
+    write_inventory(&site, "");
+    let backup = site.run("backup --to now").exits(0).stdout.split(':').next().unwrap().to_owned();
+    on_both_others(&site, "silence");
+    // Without its data, node01 knows no member that could show the others.
+    site.lab.read("node01", "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
+
+    let mut run = site.start(&format!("restore {backup} --without node02,node03 --yes-restore lab"));
+    run.read_until("check_restore: ok");
+    run.signal("STOP");
+    on_both_others(&site, "heal");
+    let members = Members::of(&site, 3);
+    eventually("the old cluster serves", Duration::from_secs(60), || try_write(&members, 2, "probe").is_some());
+    run.signal("CONT");
+    run.wait().exits(4).says(&["was silent when this run began"]);
+    assert_eq!(try_write(&members, 1, "probe"), None);
 }

@@ -54,7 +54,7 @@ pub struct ReplayedCopy {
     pub own_copies: BTreeMap<String, OwnCopy>,
 }
 
-/// Reads the few pages of the working copy that a restore has to know. `None` if they cannot be read that way.
+/// Reads the member list and the revisions from a few pages of the working copy. `None` if those pages are damaged or too large.
 pub(super) async fn describe_replayed_copy(
     connections: &Connections,
     files: &MemberFiles<'_>,
@@ -66,7 +66,7 @@ pub(super) async fn describe_replayed_copy(
     let Some((cluster, revisions)) = read_cluster_and_revisions_from_file(&connection, &path).await? else {
         return Ok(None);
     };
-    // A lease may have expired between the count and the stop.
+    // A lease may expire after etcd has counted the keys, so the count holds only at the same revision.
     let keys = match replay.key_count {
         Some((revision, keys)) if revision == revisions.current => Some(keys),
         _ => None,

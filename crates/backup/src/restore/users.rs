@@ -25,7 +25,8 @@ pub async fn accepts_own_password(fleet: &Fleet, snapshot: &Opened) -> Result<bo
     answer.map_err(|source| TaskError::Local { path: snapshot.name.clone(), source })
 }
 
-/// Returns the common name of the certificate with which this run calls the members. `None` if it has no valid one, or has the CA key.
+/// Returns the common name of the certificate with which this run calls the members. `None` if this machine has the CA key,
+/// or no valid certificate.
 #[boxed(?Send)]
 pub async fn find_user_of_own_certificate(fleet: &Fleet) -> Option<String> {
     if !fleet.inventory.pki.is_without_ca_key() {

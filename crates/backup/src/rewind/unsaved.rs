@@ -10,7 +10,7 @@ use model::host::Stage;
 use model::inventory::Host;
 use std::collections::BTreeSet;
 
-/// Returns the paths of such data. Hosts that have it at the same path count once.
+/// Returns the paths of data that restores have put aside, and whose last writes no snapshot is known to have. Hosts that have it at the same path count once.
 ///
 /// # Errors
 /// A host or the folder of the snapshots cannot be read.
@@ -21,8 +21,8 @@ pub async fn find_unsaved_old_data(fleet: &Fleet, workspace: &Workspace<'_>) -> 
         let store = workspace.folder.snapshots_of_runs();
         let snapshots = on_disk(host, move || store.list()).await?;
         for (cluster, folder) in list_data_put_aside(fleet, host).await? {
-            let any_release = "";
-            let files = MemberFiles::put_aside(&folder, host, any_release);
+            // No program runs here, so the release does not matter.
+            let files = MemberFiles::put_aside(&folder, host, "");
             let log = read_wal_in_folder(&fleet.connections, host, &files.wal).await?;
             let is_saved =
                 log.is_some_and(|log| snapshots.iter().any(|snapshot| snapshot.has_all_writes_of(cluster, &log)));

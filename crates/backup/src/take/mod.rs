@@ -114,7 +114,7 @@ async fn require_same_cluster(fleet: &Fleet, host: &Host, cluster_id: &str, proo
     let ask_for_report = async { fleet.member(host).await?.report().await.map_err(failed) };
     let present_id = match ask_for_report.await {
         Ok(report) => report.status.cluster,
-        // A member that fails right after its snapshot makes the backup all the more valuable.
+        // Other members have confirmed the snapshot's hash, so it is kept even if this one no longer answers.
         Err(_) if proof.is_confirmed() => return Ok(()),
         Err(error) => return Err(error),
     };

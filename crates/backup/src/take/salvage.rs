@@ -299,7 +299,7 @@ pub(crate) async fn apply_current_log(
     download_replayed_copy(connections, workspace, files, &replay).await
 }
 
-/// The same without the download.
+/// Applies the log of a host's present member to a copy on that host. Refuses if the log is cut, or the data would be upgraded.
 pub(crate) async fn replay_current_log(
     connections: &Connections,
     workspace: &Workspace<'_>,

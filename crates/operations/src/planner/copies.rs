@@ -99,6 +99,10 @@ pub(super) fn advise_put_back_before_undo(
         return Ok(());
     };
     let record = last.record;
+    // Such a recovery has made no other copy than the one that it has restored.
+    if record.is_copied_afterwards() {
+        return Ok(());
+    }
     let is_from_before = |copy: &&DataCopy| {
         // The copy that a recovery has restored has nothing more than the cluster.
         copy.cluster == record.former.cluster_id && copy.taken >= Some(record.begun) && copy.name != record.source

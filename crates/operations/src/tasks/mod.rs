@@ -207,7 +207,7 @@ tasks! {
         service::disarm_alarm::DisarmAlarm,
         /// If etcd has found different data and all members have the same again, have the cluster accept writes.
         service::disarm_corrupt::DisarmCorrupt,
-        /// Recovery: check that no member has taken a write since the copy. If one has, start the stopped members again.
+        /// Restore: check that no silent host is back and, in a recovery, that no member has taken a write since the copy. Otherwise, start the stopped members again.
         restore::check_logs::CheckLogs,
         /// Restore: disable the hosts that take no part, and note them on the others. With `only_note`, disable none.
         restore::leave_out::LeaveOut,

@@ -16,6 +16,7 @@ use futures::future::join_all;
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use report::{Event, Reporter};
+use ssh::ErrorKind;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -114,6 +115,12 @@ impl Connections {
             self.options.silence.note_lost(host);
         }
         let attempt = self.open_and_lock(host).await.map_err(Arc::new);
+        if let Err(error) = &attempt
+            && let HostError::Ssh { source, .. } = &**error
+            && matches!(source.kind, ErrorKind::TcpTimeout(_))
+        {
+            self.options.silence.note_lost(host);
+        }
         *last_attempt = Some(attempt.clone());
         attempt.map_err(TaskError::Host)
     }

@@ -271,6 +271,8 @@ fn find_equal_staged_restore(
     }
     let staged = last_restore.record;
     let has_same_data = staged.sha256 == new_record.sha256
+        && staged.compared_by == new_record.compared_by
+        && (staged.keys, staged.revision - staged.bump) == (new_record.keys, new_record.revision - new_record.bump)
         && staged.version == new_record.version
         && staged.recovers == new_record.recovers
         && staged.raft_index.is_some() == new_record.raft_index.is_some()

@@ -204,7 +204,8 @@ fn choose_time_of_download(cluster: &Cluster<'_>, inventory: &Inventory, source:
     let runs_our_unit = !source.host.is_pod() && !facts.installation().has_other_unit();
     // Only a raised revision gives the member a hash that stays the same while clients write.
     let raises_revision = can_bump_revision(&inventory.version);
-    if stays_alone && runs_our_unit && raises_revision && !source.is_damaged {
+    let is_in_doubt = source.is_damaged || source.has_diverged;
+    if stays_alone && runs_our_unit && raises_revision && !is_in_doubt {
         Download::AfterOpening
     } else {
         Download::BeforeStaging

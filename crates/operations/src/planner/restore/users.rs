@@ -9,7 +9,8 @@ use model::cluster::Cluster;
 use model::host::RestoredUsers;
 use model::inventory::{Inventory, certificates_name_users};
 
-/// Refuses a restore that could not take the backup's access away, or that would lock this machine out.
+/// Decides whether the backup's users are restricted to the inventory. Refuses if this machine could not log in to do that, or
+/// afterwards.
 pub(super) fn decide_about_users(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
@@ -23,7 +24,8 @@ pub(super) fn decide_about_users(
     let turns_auth_on = users.need_auth && !snapshot.auth.is_enabled;
     let has_password = inventory.auth.is_some() && cluster.local.password_problem.is_none();
     let has_declared_users = !inventory.users.clients.is_empty() || has_password;
-    users.follow_inventory = turns_auth_on || (has_declared_users && !snapshot.auth.users.is_empty());
+    let has_users_to_restrict = has_declared_users && !snapshot.auth.users.is_empty();
+    users.follow_inventory = turns_auth_on || has_users_to_restrict;
     if !users.follow_inventory || has_certificate_of_administrator(inventory, snapshot) {
         return Ok(users);
     }

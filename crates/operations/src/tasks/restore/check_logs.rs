@@ -38,7 +38,13 @@ async fn resume_service(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), Task
 
 impl ControllerTask for CheckLogs {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        Ok(if request(cluster)?.recovers() && cluster.is_before_swap() { Decision::Probe } else { Decision::Nothing })
+        let restore = request(cluster)?;
+        let is_due = if restore.recovers() {
+            cluster.is_before_swap()
+        } else {
+            !restore.left_out.is_empty() && !cluster.restore_reached(Stage::Stopped)
+        };
+        Ok(if is_due { Decision::Probe } else { Decision::Nothing })
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
@@ -50,7 +56,7 @@ impl ControllerTask for CheckLogs {
     }
 }
 
-/// Returns why the recovery must not go on, if there is a reason.
+/// Returns why the restore must not go on, if there is a reason.
 async fn find_objection(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<Option<TaskError>, TaskError> {
     let restore = request(cluster)?;
     for host in &cluster.inventory.hosts {
@@ -62,8 +68,8 @@ async fn find_objection(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<Option<T
     }
     for host in &restore.left_out {
         if fleet.options.silence.has_come_back(&host.address) {
-            let problem = format!("`{}` was silent when the recovery began, and answers now", host.name);
-            let hint = "its member may restore the quorum, or have newer writes; run the same command again to decide with \
+            let problem = format!("`{}` was silent when this run began, and answers now", host.name);
+            let hint = "its member may serve the old data, or have newer writes; run the same command again to decide with \
                         that host. If it always answers late, set `ssh.connect_timeout`";
             return Ok(Some(TaskError::problem(ExitStatus::Refused, problem, hint)));
         }

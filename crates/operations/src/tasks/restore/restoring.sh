@@ -63,7 +63,7 @@ take_working_copy() {
 
 # link_source FILE: makes a database on this host the snapshot, and keeps it in `source` until the controller has its copy.
 link_source() { as_etcd sh -ec 'umask 077; mkdir -p source/snap; ln "$1" source/snap/db || cp "$1" source/snap/db; ln -s ../source/snap/db work/snapshot' sh "$1"; }
-drop_source() { on_data 'rm -rf source' enter_aside; }
+drop_source() { if [ ! -e restore/uncompared ]; then on_data 'rm -rf source' enter_aside; fi; }
 
 # restore_snapshot TOOL SHA256 SOURCE LENGTH CHECKSUM OPTION...: turns the snapshot into `work/data` in the folders of this restore.
 # Without SHA256, SOURCE is the path of a database that has not left this host.

@@ -1,14 +1,16 @@
 //! `verify_restore`: behind the fence, compares each member with the backup and disarms the alarms that came with it. After an undo,
 //! waits for the members that served before.
 
-pub(super) mod comparison;
+mod comparison;
+mod lone_member;
 
 use self::comparison::compare_with_backup;
+use self::lone_member::check_and_record_hash;
 use super::restoring::request;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use hosts::fleet::{Fleet, TaskError, record_uncompared_members};
 use model::cluster::restore::Action;
-use model::cluster::{Cluster, Needs};
+use model::cluster::{Cluster, HostNode, Needs};
 use model::host::{HostFacts, Stage};
 use model::inventory::Host;
 use serde::Deserialize;
@@ -41,9 +43,13 @@ impl ControllerTask for VerifyRestore {
         // A connection from before the members had a quorum has no login.
         fleet.forget_answers().await;
         let record = &request(cluster)?.record;
-        let uncompared = compare_with_backup(fleet, record).await?;
-        // Otherwise, `compare_with_copy` has the last word.
-        if !record.is_copied_afterwards() {
+        if record.is_copied_afterwards() {
+            for (host, facts) in cluster.observed() {
+                check_and_record_hash(&HostNode { cluster, host, facts, turn: None, probe: None }, fleet, record)
+                    .await?;
+            }
+        } else {
+            let uncompared = compare_with_backup(fleet, record).await?;
             record_uncompared_members(fleet, &uncompared).await;
         }
         let Some(host) = cluster.inventory.hosts.first() else { return Ok(()) };

@@ -187,6 +187,8 @@ pub(super) fn cases() -> Vec<Case> {
             changes(["remove the users and rights that the inventory does not allow, and set its passwords"])),
         case("restrict_users", "`--keep-backup-users`", asking(restricting(at(&[Swapped])), |restore| restore.keeps_backup_users = true), nothing()),
         case("compare_with_copy", "the hash was compared before the opening", at(&[Verified]), nothing()),
+        case("compare_with_copy", "the data has not left its host",
+            asking(at(&[Verified]), |restore| restore.record.compared_by = model::host::ComparedBy::KeyCount), probe()),
         case("open_fence", "verified", at(&[Swapped]), opens()),
         case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.restores.fenced = true), opens()),
         case("open_fence", "open", at(&[Verified]), nothing()),

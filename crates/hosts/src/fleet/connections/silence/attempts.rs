@@ -28,6 +28,10 @@ impl Relays {
         lock(&self.0).insert(host_name.to_owned(), session.clone());
     }
 
+    pub fn is_near(&self, host_name: &str) -> bool {
+        lock(&self.0).get(host_name).is_some_and(|session| !session.is_far())
+    }
+
     pub fn has(&self, host_name: &str) -> bool {
         lock(&self.0).contains_key(host_name)
     }

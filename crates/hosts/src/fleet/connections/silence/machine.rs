@@ -28,6 +28,15 @@ pub(super) enum Route {
     },
 }
 
+/// How long a route has to be silent.
+#[derive(Clone, Copy)]
+pub(super) enum Limit {
+    /// Counted from the first attempt on this route.
+    OfRoute(Duration),
+    /// Counted from the first attempt on any route, so that a relay which joins later does not begin the whole wait again.
+    OfMachine(Duration),
+}
+
 #[derive(Debug)]
 pub(super) struct Machine {
     name: String,
@@ -126,17 +135,14 @@ impl Machine {
         now
     }
 
-    /// Returns once the route has been silent for `limit`, counted from its first attempt. Never returns if any route has had an
-    /// answer by then.
-    pub async fn wait_for_silence(&self, route: Route, limit: Duration, reporter: &Reporter) {
-        let is_relayed = matches!(route, Route::ClientPort { relay: Some(_), .. });
+    /// Returns once the route has been silent for `limit`. Never returns if any route has had an answer by then.
+    pub async fn wait_for_silence(&self, route: Route, limit: Limit, reporter: &Reporter) {
         let first_attempt = self.note_attempt(route);
         let silent_since = self.first_attempt_on_any_route().unwrap_or(first_attempt);
-        let mut deadline = first_attempt + limit;
-        if is_relayed {
-            // A host to which the run connects later does not begin the whole wait again.
-            deadline = deadline.min((silent_since + limit).max(first_attempt + LATE_RELAY_LIMIT));
-        }
+        let deadline = match limit {
+            Limit::OfRoute(limit) => first_attempt + limit,
+            Limit::OfMachine(limit) => (silent_since + limit).max(first_attempt + LATE_RELAY_LIMIT),
+        };
         if Instant::now() < deadline {
             sleep_until(deadline.min(silent_since + NOTICE_DELAY)).await;
             self.report_wait_once(reporter);
@@ -170,8 +176,9 @@ mod tests {
     /// The milliseconds until the route counts as silent, or `None` if it never does.
     async fn wait(machine: &Machine, relay: Option<&str>) -> Option<u128> {
         let route = Route::ClientPort { relay: relay.map(str::to_owned), port: 2379 };
+        let limit = if relay.is_some() { Limit::OfMachine(LIMIT) } else { Limit::OfRoute(LIMIT) };
         let (begun, reporter) = (Instant::now(), Reporter::new(Vec::new()));
-        timeout(LIMIT * 100, machine.wait_for_silence(route, LIMIT, &reporter)).await.ok()?;
+        timeout(LIMIT * 100, machine.wait_for_silence(route, limit, &reporter)).await.ok()?;
         Some(begun.elapsed().as_millis())
     }
 

@@ -7,15 +7,16 @@ mod attempts;
 mod machine;
 
 use self::attempts::{Relays, try_routes_until_answer};
-use self::machine::{Machine, Route};
+use self::machine::{Limit, Machine, Route};
 use etcd::api::CallError;
 use futures::future::BoxFuture;
 use model::cluster::left_out::entry_for;
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use report::Reporter;
-use ssh::{Connector, Hop, Session, Target, Watch};
+use ssh::{Connector, Hop, Proxy, Session, Target, Watch};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -95,10 +96,10 @@ impl Silence {
         self.relays.add(&host.name, session);
     }
 
-    /// Forgets the earlier answers of a host whose connection has timed out.
+    /// Forgets the earlier answers of a host whose connection, or attempt to connect, has timed out.
     pub(super) fn note_lost(&self, host: &Host) {
         let mut machines = lock(&self.machines);
-        if machines.get(&host.address).is_some_and(|machine| machine.has_answered()) {
+        if machines.get(&host.address).is_some_and(|machine| machine.has_answered() && !machine.has_come_back()) {
             machines.remove(&host.address);
         }
     }
@@ -118,8 +119,11 @@ impl Silence {
         let short_limit = choose_short_limit(machine.ssh.as_ref(), self.is_needed(&call.target.address));
         let limit = short_limit.map_or(call.limit, |short_limit| short_limit.min(call.limit));
         let route = Route::ClientPort { relay: call.relay.map(|relay| relay.name.clone()), port: call.target.port };
+        let has_near_relay = call.relay.is_some_and(|relay| self.relays.is_near(&relay.name));
+        let limit_of_silence =
+            if has_near_relay && short_limit.is_some() { Limit::OfMachine(limit) } else { Limit::OfRoute(limit) };
         let silence = async {
-            machine.wait_for_silence(route, limit, reporter).await;
+            machine.wait_for_silence(route, limit_of_silence, reporter).await;
             // Without attempts in the background, only the call itself can show that the host is back.
             if call.relay.is_some_and(|relay| !self.relays.has(&relay.name)) {
                 std::future::pending::<()>().await;
@@ -156,9 +160,14 @@ impl Silence {
 impl Watch for SshWatch {
     fn wait_for_silence<'a>(&'a self, hop: &'a Hop) -> BoxFuture<'a, Duration> {
         let short_limit = choose_short_limit(Some(&self.target), self.is_needed || hop.is_timeout_configured);
-        let limit = short_limit.map_or(hop.tcp_limit(), |short_limit| short_limit.min(hop.tcp_limit()));
+        let mut limit = short_limit.map_or(hop.tcp_limit(), |short_limit| short_limit.min(hop.tcp_limit()));
+        // A jump host looks a name up as part of the handshake, and its name server may be slow.
+        if matches!(hop.proxy, Proxy::Jump(_)) && hop.host.parse::<IpAddr>().is_err() {
+            limit = hop.connect_timeout;
+        }
         Box::pin(async move {
-            self.machine.wait_for_silence(Route::Ssh(Box::new(self.target.clone())), limit, &self.reporter).await;
+            let route = Route::Ssh(Box::new(self.target.clone()));
+            self.machine.wait_for_silence(route, Limit::OfRoute(limit), &self.reporter).await;
             limit
         })
     }

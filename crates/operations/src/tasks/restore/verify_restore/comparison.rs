@@ -8,7 +8,7 @@ use futures::future::{join_all, try_join_all};
 use hosts::fleet::{Fleet, HashRequest, TaskError, ask_peer_port_for_hash};
 use model::cluster::compare::{Answer, Comparison};
 use model::cluster::problem::Problem;
-use model::host::{ComparedBy, RestoreRecord};
+use model::host::RestoreRecord;
 use model::inventory::Host;
 use std::time::Duration;
 
@@ -88,25 +88,6 @@ async fn compare_member(
     }
 }
 
-/// Returns the member's hash at the first revision of the restore. `None` after a later compaction, or if it tells no hash.
-pub(in crate::tasks::restore) async fn ask_first_hash(
-    fleet: &Fleet,
-    host: &Host,
-    record: &RestoreRecord,
-) -> Result<Option<u32>, TaskError> {
-    let member = fleet.member(host).await?;
-    let mut answer = member.comparable_hash(record.revision, record.compacted).await;
-    if answer.as_ref().is_err_and(CallError::is_denied) {
-        let at_peer_port = ask_peer_port(fleet, host, record, record.revision).await;
-        answer = at_peer_port.map(|answer| answer.map(|(hash, _newest)| hash));
-    }
-    match answer {
-        Ok(Some(hash)) if hash.compacted == record.compacted => Ok(Some(hash.hash)),
-        Err(source) if !source.is_compacted_revision() => Err(TaskError::Member { member: host.name.clone(), source }),
-        _ => Ok(None),
-    }
-}
-
 async fn compare_with_login(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<Finding, TaskError> {
     let member = fleet.member(host).await?;
     let failed = |source| TaskError::Member { member: host.name.clone(), source };
@@ -157,16 +138,8 @@ fn judge_newest_hash(
 
 /// Only a client with a login can count the `keys`.
 fn require_equal(host: &str, hash: KeyHash, keys: Option<u64>, record: &RestoreRecord) -> Result<Finding, Obstacle> {
-    let keys = keys.filter(|_| record.compared_by != ComparedBy::Revision);
-    let is_count_equal = keys.is_none_or(|keys| keys == record.keys);
-    if is_count_equal && (hash.hash == record.hash || record.is_copied_afterwards()) {
+    if hash.hash == record.hash && keys.is_none_or(|keys| keys == record.keys) {
         return Ok(Finding::Equal);
-    }
-    if let Some(keys) = keys
-        && record.is_copied_afterwards()
-    {
-        let what = format!("({host} has {keys} keys, and the copy of its data has {})", record.keys);
-        return Err(Obstacle::RestoredDataDiffers { problem: Problem::Data(what) });
     }
     let host = host.to_owned();
     let hash = hash.hash;
@@ -224,7 +197,7 @@ async fn ask_client_port(fleet: &Fleet, host: &Host, revision: i64) -> Result<Op
     member.hash_and_revision(revision).await.map(Some)
 }
 
-async fn ask_peer_port(
+pub(super) async fn ask_peer_port(
     fleet: &Fleet,
     host: &Host,
     record: &RestoreRecord,
