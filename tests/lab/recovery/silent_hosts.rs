@@ -71,7 +71,10 @@ pub fn a_lone_survivor_opens_before_its_data_is_downloaded() {
     assert_eq!((value(&members), members.etcdctl(1, "get early --print-value-only")), ("saved".into(), "kept".into()));
     assert_eq!(site.lab.read("node01", "cd /var/lib/etcd; find . -name source -o -name '*salvage'"), "");
 
-    site.run(UNDO).exits(0).is_healthy(1);
+    on_both_others(&site, "heal");
+    on_both_others(&site, "start");
+    write_inventory(&site, "");
+    site.run(&format!("{UNDO} --allow-outage")).exits(0).is_healthy(3);
     assert_eq!((value(&members), members.etcdctl(1, "get early")), ("saved".into(), String::new()));
 }
 
@@ -99,6 +102,7 @@ pub fn a_host_that_comes_back_during_a_recovery_forms_no_second_cluster() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     write_inventory(&site, "");
+    let backup = site.run("backup --to now").exits(0).stdout.split(':').next().unwrap().to_owned();
     let mut late_keys = Vec::new();
     for (step, must_stop) in [
         ("waiting for node02", STOPS),
@@ -142,8 +146,7 @@ pub fn a_host_that_comes_back_during_a_recovery_forms_no_second_cluster() {
                 site.lab.read(host, "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
             }
             write_inventory(&site, "");
-            site.run("destroy --data --no-snapshot --yes-destroy lab").exits(0);
-            site.run("deploy --new-cluster").exits(0);
+            site.run(&format!("restore {backup} --again --yes-restore lab")).exits(0);
             late_keys.clear();
         }
         site.wait_until_healthy();

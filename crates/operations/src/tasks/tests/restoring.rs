@@ -62,6 +62,12 @@ fn restricting(scene: Scene) -> Scene {
     asking(scene, |restore| restore.record.users.follow_inventory = true)
 }
 
+fn copied_afterwards(scene: Scene) -> Scene {
+    let record = RestoreRecord { compared_by: model::host::ComparedBy::KeyCount, ..record() };
+    let scene = scene.facts(|facts| facts.restores.last.as_mut().unwrap().record = record.clone());
+    asking(scene, |restore| restore.record = record)
+}
+
 fn asking(mut scene: Scene, change: impl FnOnce(&mut Restore)) -> Scene {
     change(scene.restore.as_mut().unwrap());
     scene
@@ -188,7 +194,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("restrict_users", "`--keep-backup-users`", asking(restricting(at(&[Swapped])), |restore| restore.keeps_backup_users = true), nothing()),
         case("compare_with_copy", "the hash was compared before the opening", at(&[Verified]), nothing()),
         case("compare_with_copy", "the data has not left its host",
-            asking(at(&[Verified]), |restore| restore.record.compared_by = model::host::ComparedBy::KeyCount), probe()),
+            copied_afterwards(at(&[Verified])), probe()),
         case("open_fence", "verified", at(&[Swapped]), opens()),
         case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.restores.fenced = true), opens()),
         case("open_fence", "open", at(&[Verified]), nothing()),
