@@ -109,7 +109,8 @@ impl Restoring {
 }
 
 /// What the user has to know afterwards.
-fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, finished: &Finished) -> Vec<String> {
+fn notes(restore: &Restore, inventory: &Inventory, finished: &Finished) -> Vec<String> {
+    let Restore { action, record, .. } = restore;
     if *action == Action::Cancel {
         return vec![format!(
             "{record} had stopped no member: only its staged files were deleted, and the data is unchanged"
@@ -139,6 +140,7 @@ fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory, finish
     // It loses less than an undo, so it comes first.
     if let Some(snapshot) = &finished.snapshot
         && !record.undoes
+        && !restore.keeps_newest_data()
     {
         notes.push(advise_put_back(inventory, &snapshot.to_string_lossy(), record));
         if finished.complete_snapshot.is_none() {

@@ -66,6 +66,7 @@ pub fn a_lone_survivor_opens_before_its_data_is_downloaded() {
     members.etcdctl(1, &format!("compact --physical {}", revision(&members)));
 
     let finished = site.run(&recover_alone()).exits(0).is_healthy(1);
+    assert!(!finished.stderr.contains("put-back"), "{}", finished.report());
     let copy = finished.line_with("snapshot from before").rsplit(' ').next().unwrap().to_owned();
     assert_eq!(site.run(&format!("backup get {copy} key")).exits(0).stdout, "saved");
     assert_eq!((value(&members), members.etcdctl(1, "get early --print-value-only")), ("saved".into(), "kept".into()));

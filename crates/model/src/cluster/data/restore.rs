@@ -85,9 +85,8 @@ impl Restore {
     /// Whether clients may have written to the data that the run puts aside, up to the stop. A recovery keeps its cluster's data.
     #[must_use]
     pub fn may_drop_writes(&self) -> bool {
-        let record = &self.record;
         match self.action {
-            Action::Restore => record.serving > 0 && (!record.recovers || record.former.is_overruled),
+            Action::Restore => self.record.serving > 0 && !self.keeps_newest_data(),
             Action::Undo => true,
             Action::Cancel => false,
         }
@@ -97,6 +96,12 @@ impl Restore {
     #[must_use]
     pub fn recovers(&self) -> bool {
         self.action == Action::Restore && self.record.recovers
+    }
+
+    /// Whether the run recovers from a survivor beside which no other members serve, so that the cluster keeps its newest data.
+    #[must_use]
+    pub fn keeps_newest_data(&self) -> bool {
+        self.recovers() && !self.record.former.is_overruled
     }
 }
 

@@ -177,10 +177,7 @@ impl Snapshot {
                 // An interrupted run has taken it before it stopped the members.
                 let stopping = cluster.restore_reached(Stage::Stopped)
                     && cluster.observed().any(|(_, facts)| facts.unit.is_stopping());
-                let recovers = cluster
-                    .pass
-                    .restore
-                    .is_some_and(|restore| restore.recovers() && !restore.record.former.is_overruled);
+                let recovers = cluster.pass.restore.is_some_and(|restore| restore.keeps_newest_data());
                 let is_late = stopping || recovers || !cluster.is_before_swap();
                 // Its member may serve.
                 if let Some(host) = silent(cluster).filter(|_| !answers && !is_late) {

@@ -11,7 +11,7 @@ use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use hosts::fleet::{Fleet, TaskError, record_uncompared_members};
 use model::cluster::restore::Action;
 use model::cluster::{Cluster, HostNode, Needs};
-use model::host::{HostFacts, Stage};
+use model::host::{HostFacts, RestoreRecord, Stage};
 use model::inventory::Host;
 use serde::Deserialize;
 
@@ -27,12 +27,10 @@ impl ControllerTask for VerifyRestore {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let restore = request(cluster)?;
         let serving = cluster.members.as_ref().map_or(0, |members| members.serving());
-        let with_data =
-            cluster.nodes().filter(|node| node.host().is_some() && node.facts().is_unknown_or(HostFacts::has_data));
-        let before = restore.record.serving.min(with_data.count());
+        let awaited = count_members_awaited_after_undo(cluster, &restore.record, serving);
         Ok(match restore.action {
-            Action::Undo if serving < before => {
-                Decision::unhealthy(format!("{serving} of {before} members serve again"), ObservedIn::Cluster)
+            Action::Undo if serving < awaited => {
+                Decision::unhealthy(format!("{serving} of {awaited} members serve again"), ObservedIn::Cluster)
             }
             Action::Restore if !cluster.restore_reached(Stage::Verified) => Decision::Probe,
             _ => Decision::Nothing,
@@ -55,6 +53,17 @@ impl ControllerTask for VerifyRestore {
         let Some(host) = cluster.inventory.hosts.first() else { return Ok(()) };
         disarm_alarms(fleet, host).await
     }
+}
+
+/// Returns how many members have to serve for an undo to be complete. `serving_now` is how many do.
+fn count_members_awaited_after_undo(cluster: &Cluster<'_>, record: &RestoreRecord, serving_now: usize) -> usize {
+    // No member served before such a recovery, but the lost ones may have come back and formed a quorum.
+    if record.recovers && record.serving == 0 && serving_now > 0 {
+        return cluster.observed().filter(|(_, facts)| facts.unit.ready() || facts.unit.comes_up()).count();
+    }
+    let with_data =
+        cluster.nodes().filter(|node| node.host().is_some() && node.facts().is_unknown_or(HostFacts::has_data));
+    record.serving.min(with_data.count())
 }
 
 /// Newer versions of etcd let only `root` disarm an alarm. A refused login must not keep the restored data from its users, who

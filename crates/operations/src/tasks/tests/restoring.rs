@@ -77,6 +77,10 @@ fn undo(stages: &[Stage]) -> Scene {
     asking(at(stages), |restore| restore.action = Action::Undo)
 }
 
+fn undo_of_recovery() -> Scene {
+    asking(undo(&[Undone]), |restore| (restore.record.recovers, restore.record.serving) = (true, 0))
+}
+
 /// `etcd-ha remove` of a host that a restore left out.
 fn retiring(reached: bool) -> Scene {
     let mut scene = Scene { leaving: Some("node03".into()), ..Scene::deployed() };
@@ -188,6 +192,8 @@ pub(super) fn cases() -> Vec<Case> {
         case("verify_restore", "after an undo", undo(&[Undone]).members(&[Leads, Follows, Down]), not_yet("2 of 3 members serve again")),
         case("verify_restore", "the host of that member does not answer", undo(&[Undone]).members(&[Leads, Follows, Down]).unobserved("node03"),
             not_yet("2 of 3 members serve again")),
+        case("verify_restore", "the lost members are back", undo_of_recovery().members(&[Down, Leads, Follows]), not_yet("2 of 3 members serve again")),
+        case("verify_restore", "the quorum is still lost", undo_of_recovery().members(&[Down, Down, Down]), nothing()),
         case("restrict_users", "the record asks for nothing", at(&[Swapped]), nothing()),
         case("restrict_users", "behind the fence", restricting(at(&[Swapped])),
             changes(["remove the users and rights that the inventory does not allow, and set its passwords"])),
