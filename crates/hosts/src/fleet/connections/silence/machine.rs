@@ -13,6 +13,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// How long only the run's own call is under way. A host that answers by then sees no other connection.
 const USUAL_ANSWER_TIME: Duration = Duration::from_millis(300);
+/// The other routes are first tried up to this much later. Their waits end together with that of the first route.
+const HEAD_START_OF_FIRST_ROUTE: Duration = Duration::from_millis(400);
 /// The least time for a handshake between two hosts. etcd needs shorter round trips than this.
 const LATE_RELAY_LIMIT: Duration = Duration::from_millis(500);
 /// How long a run waits before it says for which host.
@@ -31,7 +33,7 @@ pub(super) enum Route {
 /// How long a route has to be silent.
 #[derive(Clone, Copy)]
 pub(super) enum Limit {
-    /// Counted from the first attempt on this route.
+    /// Counted from the first attempt on this route, less the head start of the first route.
     OfRoute(Duration),
     /// Counted from the first attempt on any route, so that a relay which joins later does not begin the whole wait again.
     OfMachine(Duration),
@@ -76,8 +78,10 @@ impl Machine {
         self.note_answer();
     }
 
+    /// Whether the machine is still silent, and a caller has given up on it or the user has declared it gone.
     pub fn is_taken_for_gone(&self) -> bool {
-        self.is_given_up.load(Ordering::Relaxed) && !self.has_answered()
+        let is_silent_as_expected = self.is_silence_expected.load(Ordering::Relaxed) && self.is_late();
+        (self.is_given_up.load(Ordering::Relaxed) || is_silent_as_expected) && !self.has_answered()
     }
 
     pub fn has_come_back(&self) -> bool {
@@ -116,8 +120,11 @@ impl Machine {
 
     /// Whether it is time to try all routes.
     pub fn seems_silent(&self) -> bool {
-        let is_late = self.first_attempt_on_any_route().is_some_and(|attempt| attempt.elapsed() >= USUAL_ANSWER_TIME);
-        is_late || self.is_silence_expected.load(Ordering::Relaxed)
+        self.is_late() || self.is_silence_expected.load(Ordering::Relaxed)
+    }
+
+    fn is_late(&self) -> bool {
+        self.first_attempt_on_any_route().is_some_and(|attempt| attempt.elapsed() >= USUAL_ANSWER_TIME)
     }
 
     fn first_attempt_on_any_route(&self) -> Option<Instant> {
@@ -140,7 +147,9 @@ impl Machine {
         let first_attempt = self.note_attempt(route);
         let silent_since = self.first_attempt_on_any_route().unwrap_or(first_attempt);
         let deadline = match limit {
-            Limit::OfRoute(limit) => first_attempt + limit,
+            Limit::OfRoute(limit) => {
+                (silent_since + limit).max(first_attempt + limit.saturating_sub(HEAD_START_OF_FIRST_ROUTE))
+            }
             Limit::OfMachine(limit) => (silent_since + limit).max(first_attempt + LATE_RELAY_LIMIT),
         };
         if Instant::now() < deadline {
@@ -195,6 +204,28 @@ mod tests {
         assert_eq!(wait(&machine, None).await, None);
         machine.note_login();
         assert!(!machine.has_come_back());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_route_that_begins_in_the_background_adds_no_wait() {
+        for (delay, expected) in [(350, 2650), (2000, 2600)] {
+            let machine = machine("192.0.2.1");
+            machine.note_attempt(Route::ClientPort { relay: None, port: 1 });
+            sleep(Duration::from_millis(delay)).await;
+            assert_eq!(wait(&machine, None).await, Some(expected));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_host_that_the_user_has_declared_gone_counts_as_gone_once_it_is_late() {
+        let machine = machine("192.0.2.1");
+        machine.expect_silence();
+        machine.note_attempt(Route::ClientPort { relay: None, port: 1 });
+        assert!(!machine.is_taken_for_gone());
+        sleep(USUAL_ANSWER_TIME).await;
+        assert!(machine.is_taken_for_gone());
+        machine.note_answer();
+        assert!(!machine.is_taken_for_gone() && !machine.has_come_back());
     }
 
     #[tokio::test(start_paused = true)]

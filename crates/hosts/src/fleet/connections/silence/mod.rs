@@ -79,7 +79,7 @@ impl Silence {
         machine.expect_silence();
     }
 
-    /// Whether the run has given up on a host that is still silent.
+    /// Whether the run takes a host for gone that is still silent.
     pub(crate) fn has_silent_host(&self) -> bool {
         lock(&self.machines).values().any(|machine| machine.is_taken_for_gone())
     }
