@@ -76,6 +76,8 @@ pub fn an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced() {
     site.run(&format!("{RESTORE} --without node02,node03")).exits(0).is_healthy(1);
     assert_eq!(value(&members), "saved");
     site.run("remove node02 --forget").exits(0);
+    site.run("status").exits(0).says(&["its keys still work", "`etcd-ha certs revoke -i lab.yaml node02`"]);
+    site.run("certs revoke node02").exits(0);
     site.run("status").exits(0).says(&["node03"]).never_says(&["node02"]);
 }
 
