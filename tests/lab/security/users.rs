@@ -101,7 +101,9 @@ pub fn declared_rights_outlast_a_rollback_and_return_after_a_restore() {
     assert_eq!(site.pid(1), pid);
 
     site.run("restore latest --yes-restore lab").exits(0).says(&["etcd-ha plan"]);
-    site.run("plan").exits(0).says(&["may read and write the keys below /new/", "delete the user `web`"]);
+    assert!(!may_write(&site, "web", Some("first: #1"), "/web/x") && !may_write(&site, "shop", None, "/shop/x"));
+    assert!(!may_write(&site, "shop", None, "/new/x"));
+    site.run("plan").exits(0).says(&["may read and write the keys below /new/"]);
     site.run("deploy").exits(0);
     assert!(may_write(&site, "shop", None, "/new/x") && !may_write(&site, "web", Some("first: #1"), "/web/x"));
 
