@@ -122,6 +122,7 @@ fn main() -> ExitCode {
         silent_hosts::a_host_that_comes_back_during_a_recovery_forms_no_second_cluster,
         silent_hosts::a_recovery_finishes_if_its_copy_cannot_be_saved,
         silent_hosts::a_restore_stops_if_a_silent_host_comes_back,
+        silent_hosts::a_restore_gives_up_on_one_dead_host_and_waits_for_a_broken_link,
         harm::a_password_that_fails_costs_neither_data_nor_service,
         harm::root_runs_no_etcdctl_that_another_user_has_put_in_its_place,
         harm::root_takes_nothing_from_a_config_folder_that_another_user_has_replaced,

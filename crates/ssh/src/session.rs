@@ -73,6 +73,19 @@ impl Session {
         matches!(*self.0.events.loss.borrow(), Some(Loss::Silent))
     }
 
+    /// Returns once the host has answered a request, or the connection has ended.
+    pub async fn ping(&self) {
+        // An error means that the connection has ended, which `is_closed` tells.
+        let _ = self.0.handle.send_ping().await;
+    }
+
+    /// Ends the connection as if its keepalives had got no answer.
+    pub fn end_as_timed_out(&self) {
+        for connection in self.0.chain() {
+            connection.monitor.time_out();
+        }
+    }
+
     /// Whether a round trip to the host, or to its jump host, takes as long as between cities. It then pays to send less, and to
     /// wait less often. Behind a `ProxyCommand`, no host counts as far.
     #[must_use]

@@ -24,6 +24,7 @@ const GREETING: usize = 512;
 #[derive(Debug, Default)]
 struct Shared {
     is_closed: AtomicBool,
+    has_timed_out: AtomicBool,
     reader: AtomicWaker,
     writer: AtomicWaker,
     greeting: Mutex<Vec<u8>>,
@@ -46,6 +47,12 @@ impl Monitor {
         self.0.is_closed.store(true, Ordering::SeqCst);
         self.0.reader.wake();
         self.0.writer.wake();
+    }
+
+    /// Makes reads fail with a timeout.
+    pub(super) fn time_out(&self) {
+        self.0.has_timed_out.store(true, Ordering::SeqCst);
+        self.0.reader.wake();
     }
 
     /// The number of bytes that TCP has accepted.
@@ -106,6 +113,9 @@ impl<S> MonitoredStream<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for MonitoredStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.shared.reader.register(cx.waker());
+        if self.shared.has_timed_out.load(Ordering::SeqCst) {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
         if self.shared.is_closed.load(Ordering::SeqCst) {
             return Poll::Ready(Ok(()));
         }

@@ -185,3 +185,37 @@ pub fn a_restore_stops_if_a_silent_host_comes_back() {
     run.wait().exits(4).says(&["was silent when this run began"]);
     assert_eq!(try_write(&members, 1, "probe"), None);
 }
+
+pub fn a_restore_gives_up_on_one_dead_host_and_waits_for_a_broken_link() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    write_inventory(&site, "");
+    let backup = site.run("backup --to now").exits(0).stdout.split(':').next().unwrap().to_owned();
+    let restore = format!("restore {backup} --again --yes-restore lab");
+    let silence_during_restore = |hosts: &[&str]| {
+        let mut run = site.start(&restore);
+        run.read_until("stop_for_swap: changed");
+        run.signal("STOP");
+        for host in hosts {
+            site.lab.run(&["silence", host]);
+        }
+        run.signal("CONT");
+        run
+    };
+
+    // This is how a fault of the controller's own link looks.
+    let run = silence_during_restore(&["node01", "node02", "node03"]);
+    std::thread::sleep(Duration::from_secs(6));
+    site.lab.run(&["heal", "node01"]);
+    on_both_others(&site, "heal");
+    run.wait().exits(0).is_healthy(3);
+
+    // The keepalive would end the connection before the run began to wait for the host.
+    members.etcdctl(1, "put key later");
+    let mut run = silence_during_restore(&["node03"]);
+    run.read_until("waiting for node03");
+    let undone = run.wait().exits(6).says(&["the old members serve again", "not finished on node03"]);
+    let (before_wait, _) = undone.stderr.split_once("waiting for node03").unwrap();
+    assert!(!before_wait.contains(": failed"), "{}", undone.report());
+    assert!(try_write(&members, 1, "probe").is_some() && value(&members) == "later");
+}

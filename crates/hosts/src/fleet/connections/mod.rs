@@ -5,6 +5,7 @@ pub mod lock;
 pub mod silence;
 
 use self::silence::RemoteCall;
+use self::silence::outage::OutageWatch;
 use crate::fleet::data::wals::WalProgress;
 use crate::fleet::error::TaskError;
 use crate::fleet::options::FleetOptions;
@@ -160,6 +161,24 @@ impl Connections {
     ) -> Result<T, CallError> {
         let call = RemoteCall { target, relay, limit: self.options.call_limit, uses_ssh: !self.options.direct };
         self.options.silence.call_unless_silent(&self.inventory, &self.reporter, call, Box::pin(answer)).await
+    }
+
+    /// Ends the connection to `host` within seconds if that host dies, until [`silence::Silence::end_outage`].
+    ///
+    /// # Errors
+    /// The host cannot be reached.
+    pub async fn watch_during_outage(&self, host: &Host) -> Result<(), TaskError> {
+        let session = self.get(host).await?.session().clone();
+        let mut other_sessions = Vec::new();
+        for other in self.inventory.hosts.iter().filter(|other| other.name != host.name) {
+            // The task of that host reports its failure.
+            if let Ok(connection) = self.get(other).await {
+                other_sessions.push(connection.session().clone());
+            }
+        }
+        let (silence, reporter) = (self.options.silence.clone(), self.reporter.clone());
+        OutageWatch { silence, reporter, host: host.clone(), session, other_sessions }.start();
+        Ok(())
     }
 
     /// The connection to `host` if it is open, without waiting.

@@ -32,6 +32,7 @@ impl HostTask for OpenFence {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        context.fleet.options.silence.end_outage();
         run(node, context, "open the fence", "open_fence").await
     }
 }

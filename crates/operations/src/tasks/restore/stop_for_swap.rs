@@ -36,6 +36,7 @@ impl HostTask for StopForSwap {
         if !undoes {
             // This machine will have to call the restored members. No check can ask for that, since a preview issues no certificates.
             context.fleet.credentials.get_valid().await?;
+            context.fleet.connections.watch_during_outage(node.host).await?;
         }
         run(node, context, "stop etcd", if undoes { "take_down undoing" } else { "take_down stopped" }).await
     }

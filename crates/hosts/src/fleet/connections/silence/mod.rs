@@ -5,6 +5,7 @@
 
 mod attempts;
 mod machine;
+pub(super) mod outage;
 
 use self::attempts::{Relays, try_routes_until_answer};
 use self::machine::{Limit, Machine, Route};
@@ -17,6 +18,7 @@ use report::Reporter;
 use ssh::{Connector, Hop, Proxy, Session, Target, Watch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -32,6 +34,8 @@ pub struct Silence {
     /// The addresses of the hosts that the run cannot do without.
     needed_addresses: Arc<Mutex<BTreeSet<String>>>,
     relays: Relays,
+    /// Whether a restore has stopped the members, and not begun to open them.
+    is_outage: Arc<AtomicBool>,
 }
 
 /// A call to a member that needs no SSH connection to the member's own host.
@@ -55,7 +59,13 @@ pub struct SshWatch {
 
 impl Silence {
     pub(crate) fn new(connector: Connector) -> Self {
-        Self { connector, machines: Arc::default(), needed_addresses: Arc::default(), relays: Relays::default() }
+        Self {
+            connector,
+            machines: Arc::default(),
+            needed_addresses: Arc::default(),
+            relays: Relays::default(),
+            is_outage: Arc::default(),
+        }
     }
 
     /// Gives the hosts with these addresses their full time limits, and all others the short one.
@@ -77,6 +87,11 @@ impl Silence {
         let machine = self.find_or_add_machine(&OtherHost::of(host), || Some(host.ssh.clone()));
         machine.add_first_ssh_route();
         machine.expect_silence();
+    }
+
+    /// Leaves it to the keepalive again to notice a host that falls silent.
+    pub fn end_outage(&self) {
+        self.is_outage.store(false, Ordering::Relaxed);
     }
 
     /// Whether the run takes a host for gone that is still silent.
