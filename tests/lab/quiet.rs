@@ -118,6 +118,11 @@ pub fn no_write_fails_in_a_rotation_of_the_ca() {
     crate::rotation::rotate_under_load(&Site::deployed(), without_failed_writes);
 }
 
+/// The test has to connect the hosts again within the run's wait.
+pub fn a_host_that_answers_within_the_wait_is_not_taken_for_dead() {
+    crate::silent_hosts::replace_and_recover_beside_hosts_that_answer_late();
+}
+
 pub fn no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);

@@ -162,6 +162,15 @@ impl Intent {
         }
     }
 
+    /// Whether hosts are likely to be dead, while others need files or data before the first change of a member.
+    pub(crate) fn stages_beside_dead_hosts(&self) -> bool {
+        matches!(
+            self,
+            Self::Replace { with: Some(_), .. }
+                | Self::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. }
+        )
+    }
+
     /// Whether members may go down a minor version.
     pub(crate) fn allows_downgrade(&self) -> bool {
         match self {

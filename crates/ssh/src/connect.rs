@@ -184,6 +184,7 @@ async fn handshake(
                 bandwidth,
                 slots,
                 distance,
+                may_be_slow_to_answer: hop.is_timeout_configured || matches!(hop.proxy, Proxy::Command(_)),
                 parked: Parked::default(),
                 further: Further::default(),
                 _proxy: proxy,

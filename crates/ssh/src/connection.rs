@@ -59,6 +59,7 @@ pub(super) struct Connection {
     pub(super) bandwidth: OnceLock<Bandwidth>,
     pub(super) slots: Slots,
     pub(super) distance: Distance,
+    pub(super) may_be_slow_to_answer: bool,
     pub(super) parked: Parked,
     pub(super) further: Further,
     /// Killed when dropped.

@@ -73,10 +73,15 @@ impl Session {
         matches!(*self.0.events.loss.borrow(), Some(Loss::Silent))
     }
 
-    /// Returns once the host has answered a request, or the connection has ended.
-    pub async fn ping(&self) {
-        // An error means that the connection has ended, which `is_closed` tells.
-        let _ = self.0.handle.send_ping().await;
+    /// Waits for the host's answer to a request. Returns false if the connection ends first.
+    pub async fn ping(&self) -> bool {
+        self.0.handle.send_ping().await.is_ok() && !self.is_closed()
+    }
+
+    /// Whether ssh_config gives the host its own `ConnectTimeout`, or a `ProxyCommand`, whose delays are unknown.
+    #[must_use]
+    pub fn may_be_slow_to_answer(&self) -> bool {
+        self.0.may_be_slow_to_answer
     }
 
     /// Ends the connection as if its keepalives had got no answer.

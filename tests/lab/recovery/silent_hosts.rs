@@ -2,7 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::restore::{RECOVER, UNDO, kill_after, revision, value};
-use crate::site::{Inventory, Site, shell};
+use crate::site::{Inventory, Ran, Site, shell};
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -154,6 +154,41 @@ pub fn a_host_that_comes_back_during_a_recovery_forms_no_second_cluster() {
     }
 }
 
+/// Cuts `hosts` off, and connects them again as soon as the run goes ahead without the first one.
+fn run_with_hosts_that_answer_late(site: &Site, words: &str, hosts: &[&str]) -> Ran {
+    for host in hosts {
+        site.lab.run(&["silence", host]);
+    }
+    let mut run = site.start(words);
+    run.read_until(&format!("waiting for {}", hosts[0]));
+    for host in hosts {
+        site.lab.run(&["heal", host]);
+    }
+    run.wait()
+}
+
+pub fn replace_and_recover_beside_hosts_that_answer_late() {
+    let site = Site::up(4).with_release();
+    write_inventory(&site, "");
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put key saved");
+    let cluster = try_write(&members, 1, "probe");
+
+    // A member that serves leaves after its successor has joined, and its host never starts it again.
+    let replace = format!("replace node03 --with node04={}", site.lab.address(4));
+    run_with_hosts_that_answer_late(&site, &replace, &["node03"]).exits(0).says(&["`node03` answers after all"]);
+    assert_eq!(site.lab.read("node03", "systemctl is-active etcd || :").trim(), "inactive");
+    assert_eq!(members.etcdctl(1, "member list").matches("started").count(), 3);
+
+    let recover = format!("{RECOVER} --without node02,node04");
+    let refused = run_with_hosts_that_answer_late(&site, &recover, &["node02", "node04"]);
+    refused.exits(4).says(&["`node02` answers after all"]);
+    eventually("the old cluster serves", Duration::from_secs(30), || try_write(&members, 2, "probe") == cluster);
+    assert_eq!(value(&members), "saved");
+    site.run("deploy").exits(0).is_healthy(3);
+}
+
 pub fn a_recovery_finishes_if_its_copy_cannot_be_saved() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
@@ -178,6 +213,8 @@ pub fn a_restore_stops_if_a_silent_host_comes_back() {
     let mut run = site.start(&format!("restore {backup} --without node02,node03 --yes-restore lab"));
     run.read_until("check_restore: ok");
     run.signal("STOP");
+    // An answer within the wait would make the run decide again.
+    std::thread::sleep(Duration::from_secs(3));
     on_both_others(&site, "heal");
     let members = Members::of(&site, 3);
     eventually("the old cluster serves", Duration::from_secs(60), || try_write(&members, 2, "probe").is_some());

@@ -131,6 +131,14 @@ impl<W: World> Engine<'_, W> {
         let steps = Steps::new(self);
         let (mut run, mut gone) = (Run::default(), None);
         for (number, (play, hosts)) in self.playbook.plays.iter().zip(&hosts_of).enumerate() {
+            if !play.only_prepares() {
+                self.world.end_head_start().await;
+            }
+            if self.world.has_passed_over_live_host() || steps.stopped() {
+                run.stopped_in = Some(play.name.clone());
+                run.plays_left = self.playbook.plays.len() - number - 1;
+                break;
+            }
             (self.report)(started(play, hosts));
             if number == 0 {
                 // The tasks report what cannot be observed.

@@ -93,6 +93,16 @@ pub trait World {
         std::future::ready(false)
     }
 
+    /// Finishes the wait for silent hosts, if the run has gone ahead during it.
+    fn end_head_start(&self) -> impl Future<Output = ()> {
+        std::future::ready(())
+    }
+
+    /// Whether the run has gone ahead without a host that has then answered in time. The plan may not fit that host.
+    fn has_passed_over_live_host(&self) -> bool {
+        false
+    }
+
     /// Has a host return to the files from before its last change, and start its member with them.
     fn roll_back(&self, host: &Host) -> impl Future<Output = Result<Applied, TaskError>>;
 
@@ -201,6 +211,14 @@ impl World for Fleet {
 
     fn writes(&self) -> u64 {
         Self::writes(self)
+    }
+
+    async fn end_head_start(&self) {
+        self.options.silence.end_head_start().await;
+    }
+
+    fn has_passed_over_live_host(&self) -> bool {
+        self.options.silence.has_passed_over_live_host()
     }
 
     async fn roll_back(&self, host: &Host) -> Result<Applied, TaskError> {

@@ -192,6 +192,15 @@ impl Play {
         tasks.iter().any(|named| is_wanted(&named.task))
     }
 
+    /// Whether the play only checks and stages, so that it is safe even if a host that seems silent is alive.
+    pub(crate) fn only_prepares(&self) -> bool {
+        match &self.tasks {
+            Tasks::Hosts { mode: Mode::Rolling, .. } => false,
+            Tasks::Hosts { tasks, .. } => tasks.iter().all(|named| only_prepares_host(&named.task)),
+            Tasks::Controller(tasks) => tasks.iter().all(|named| only_prepares_on_controller(&named.task)),
+        }
+    }
+
     /// Limits the play to these hosts.
     pub(crate) fn on_hosts(mut self, names: Vec<String>) -> Self {
         if let Tasks::Hosts { hosts, .. } = &mut self.tasks {
@@ -203,5 +212,30 @@ impl Play {
     pub(crate) fn checks_health(&self) -> bool {
         let Tasks::Controller(tasks) = &self.tasks else { return false };
         tasks.iter().any(|named| matches!(named.task, ControllerTaskKind::Health(_)))
+    }
+}
+
+fn only_prepares_host(task: &HostTaskKind) -> bool {
+    matches!(
+        task,
+        HostTaskKind::Preflight(_)
+            | HostTaskKind::CheckRestore(_)
+            | HostTaskKind::FormerAddresses(_)
+            | HostTaskKind::PrepareHost(_)
+            | HostTaskKind::StageRelease(_)
+            | HostTaskKind::StageConfig(_)
+            | HostTaskKind::KeepFound(_)
+            | HostTaskKind::StageData(_)
+    )
+}
+
+fn only_prepares_on_controller(task: &ControllerTaskKind) -> bool {
+    match task {
+        ControllerTaskKind::CheckPeers(_)
+        | ControllerTaskKind::FetchRelease(_)
+        | ControllerTaskKind::Certificates(_) => true,
+        ControllerTaskKind::Firewall(firewall) => firewall.close.is_none(),
+        ControllerTaskKind::RestrictUsers(restriction) => restriction.only_read_passwords,
+        _ => false,
     }
 }

@@ -104,6 +104,8 @@ pub(crate) async fn run_passes(
         runner.evidence.forget_members();
         runner.foreseen.take();
         runner.site.enter(&first_scope).await.map_err(NotStarted::Failed)?;
+    } else if request.intent.stages_beside_dead_hosts() {
+        runner.site.begin_head_start();
     }
     runner.site.lock().await.map_err(NotStarted::Failed)?;
     runner.passes(false).await
@@ -121,7 +123,12 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
 
     async fn passes(&mut self, dry: bool) -> Result<Outcome, NotStarted> {
         let mut outcome = Outcome { dry, ..Outcome::default() };
-        let source = match self.until_fulfilled(&mut outcome).await {
+        let mut result = self.until_fulfilled(&mut outcome).await;
+        let live_hosts = self.site.take_passed_over_live_hosts().await;
+        if !live_hosts.is_empty() && !*self.settings.stop.borrow() {
+            result = Box::pin(self.start_again_with(&live_hosts, &mut outcome)).await;
+        }
+        let source = match result {
             Ok(()) => return Ok(outcome),
             Err(Ended::NotStarted(error)) if outcome.run.changes == 0 && !outcome.run.touched => return Err(error),
             Err(Ended::NotStarted(error)) => TaskError::explained(&error),
@@ -139,6 +146,20 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
         });
         outcome.run.failures.push(Failure { host, task: task.into(), raised_by: RaisedBy::Planner, source });
         Ok(outcome)
+    }
+
+    /// Decides and runs everything again, since `live_hosts` only seemed silent. So far, the run has only checked and staged.
+    async fn start_again_with(&mut self, live_hosts: &[String], outcome: &mut Outcome) -> Result<(), Ended> {
+        for host in live_hosts {
+            let message = format!("`{host}` answers after all, so the run starts again with that host");
+            self.emit(Event::Warning { host: None, message });
+        }
+        let staging = Run { changes: outcome.run.changes, touched: outcome.run.touched, ..Run::default() };
+        *outcome = Outcome { run: staging, ..Outcome::default() };
+        self.evidence = Evidence { effort: self.evidence.effort, ..Evidence::default() };
+        self.site.enter(&self.request.scope_between_passes(&self.request.inventory)).await?;
+        self.site.lock().await?;
+        self.until_fulfilled(outcome).await
     }
 
     async fn until_fulfilled(&mut self, outcome: &mut Outcome) -> Result<(), Ended> {

@@ -204,6 +204,16 @@ impl Site for Remote<'_> {
         self.fleet.options.silence.set_needed_addresses(BTreeSet::new());
     }
 
+    fn begin_head_start(&self) {
+        self.fleet.options.silence.begin_head_start();
+    }
+
+    async fn take_passed_over_live_hosts(&self) -> Vec<String> {
+        let silence = &self.fleet.options.silence;
+        silence.end_head_start().await;
+        silence.take_passed_over_live_hosts()
+    }
+
     /// The client would also write to a member that leaves, or is not there yet.
     async fn begin(&mut self, pass: &Pass) {
         match pass.step {

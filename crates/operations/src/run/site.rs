@@ -57,6 +57,14 @@ pub trait Site {
     /// From now on, no silent host gets more than the short wait.
     fn do_without_silent_hosts(&self) {}
 
+    /// Lets the run check and stage during the wait for silent hosts. The engine finishes that wait before it does more.
+    fn begin_head_start(&self) {}
+
+    /// Finishes that wait, and returns the names of the hosts that seemed silent but have answered in time.
+    fn take_passed_over_live_hosts(&self) -> impl Future<Output = Vec<String>> {
+        std::future::ready(Vec::new())
+    }
+
     /// Called before a pass changes anything.
     fn begin(&mut self, _pass: &Pass) -> impl Future<Output = ()> {
         std::future::ready(())

@@ -176,8 +176,15 @@ impl Connections {
                 other_sessions.push(connection.session().clone());
             }
         }
-        let (silence, reporter) = (self.options.silence.clone(), self.reporter.clone());
-        OutageWatch { silence, reporter, host: host.clone(), session, other_sessions }.start();
+        let watch = OutageWatch {
+            silence: self.options.silence.clone(),
+            reporter: self.reporter.clone(),
+            host: host.clone(),
+            session,
+            other_sessions,
+            host_count: self.inventory.hosts.len(),
+        };
+        watch.start();
         Ok(())
     }
 

@@ -32,11 +32,15 @@ impl HostTask for StopForSwap {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let undoes = request(node.cluster)?.action == Action::Undo;
+        let restore = request(node.cluster)?;
+        let undoes = restore.action == Action::Undo;
         if !undoes {
             // This machine will have to call the restored members. No check can ask for that, since a preview issues no certificates.
             context.fleet.credentials.get_valid().await?;
-            context.fleet.connections.watch_during_outage(node.host).await?;
+            // To give up on a host early only helps if the run can bring the old cluster back.
+            if restore.old_cluster.is_some() {
+                context.fleet.connections.watch_during_outage(node.host).await?;
+            }
         }
         run(node, context, "stop etcd", if undoes { "take_down undoing" } else { "take_down stopped" }).await
     }

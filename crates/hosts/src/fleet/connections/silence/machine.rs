@@ -1,12 +1,13 @@
 //! What is known about one address: whether it has answered, and since when each route to it is silent.
 
+use super::head_start::HeadStart;
 use super::lock;
 use crate::fleet::members::relayed::is_loopback;
 use model::host::OtherHost;
 use report::{Event, Reporter};
 use ssh::Target;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 /// How long only the run's own call is under way. A host that answers by then sees no other connection.
 const USUAL_ANSWER_TIME: Duration = Duration::from_millis(300);
 /// The other routes are first tried up to this much later. Their waits end together with that of the first route.
-const HEAD_START_OF_FIRST_ROUTE: Duration = Duration::from_millis(400);
+const LEAD_OF_FIRST_ROUTE: Duration = Duration::from_millis(400);
 /// The least time for a handshake between two hosts. etcd needs shorter round trips than this.
 const LATE_RELAY_LIMIT: Duration = Duration::from_millis(500);
 /// How long a run waits before it says for which host.
@@ -33,7 +34,7 @@ pub(super) enum Route {
 /// How long a route has to be silent.
 #[derive(Clone, Copy)]
 pub(super) enum Limit {
-    /// Counted from the first attempt on this route, less the head start of the first route.
+    /// Counted from the first attempt on this route, less the lead of the first route.
     OfRoute(Duration),
     /// Counted from the first attempt on any route, so that a relay which joins later does not begin the whole wait again.
     OfMachine(Duration),
@@ -41,11 +42,14 @@ pub(super) enum Limit {
 
 #[derive(Debug)]
 pub(super) struct Machine {
-    name: String,
+    pub name: String,
     pub address: String,
     /// The SSH settings of the first host with this address.
     pub ssh: Option<Target>,
     has_answered: watch::Sender<bool>,
+    first_answer: OnceLock<Instant>,
+    /// When the last of the waits would end that a [`HeadStart`] has cut short.
+    skipped_deadline: Mutex<Option<Instant>>,
     /// Each route, with the time of its first attempt.
     routes: Mutex<Vec<(Route, Option<Instant>)>>,
     is_wait_reported: AtomicBool,
@@ -62,6 +66,8 @@ impl Machine {
             ssh,
             // Such an address leads to another machine on each route, so it never counts as silent.
             has_answered: watch::Sender::new(is_loopback(&host.address)),
+            first_answer: OnceLock::new(),
+            skipped_deadline: Mutex::default(),
             routes: Mutex::default(),
             is_wait_reported: AtomicBool::new(false),
             is_silence_expected: AtomicBool::new(false),
@@ -70,7 +76,31 @@ impl Machine {
     }
 
     pub fn note_answer(&self) {
+        self.first_answer.get_or_init(Instant::now);
         self.has_answered.send_replace(true);
+    }
+
+    /// Whether the machine has answered within a wait that was cut short.
+    pub fn has_answered_in_skipped_wait(&self) -> bool {
+        match (self.first_answer.get(), *lock(&self.skipped_deadline)) {
+            (Some(first_answer), Some(deadline)) => *first_answer < deadline,
+            _ => false,
+        }
+    }
+
+    /// Waits for the rest of the waits that were cut short, or for an answer.
+    pub async fn finish_skipped_waits(&self) {
+        let Some(deadline) = *lock(&self.skipped_deadline) else { return };
+        tokio::select! {
+            () = sleep_until(deadline) => {}
+            () = self.wait_for_answer() => {}
+        }
+    }
+
+    /// Makes the machine one that was never taken for gone.
+    pub fn forget_skipped_waits(&self) {
+        *lock(&self.skipped_deadline) = None;
+        self.is_given_up.store(false, Ordering::Relaxed);
     }
 
     pub fn note_login(&self) {
@@ -142,23 +172,34 @@ impl Machine {
         now
     }
 
-    /// Returns once the route has been silent for `limit`. Never returns if any route has had an answer by then.
-    pub async fn wait_for_silence(&self, route: Route, limit: Limit, reporter: &Reporter) {
+    /// Returns once the route has been silent for `limit`, or sooner if `head_start` allows it. Never returns if any route has had an
+    /// answer by then.
+    pub async fn wait_for_silence(&self, route: Route, limit: Limit, head_start: &HeadStart, reporter: &Reporter) {
         let first_attempt = self.note_attempt(route);
         let silent_since = self.first_attempt_on_any_route().unwrap_or(first_attempt);
         let deadline = match limit {
             Limit::OfRoute(limit) => {
-                (silent_since + limit).max(first_attempt + limit.saturating_sub(HEAD_START_OF_FIRST_ROUTE))
+                (silent_since + limit).max(first_attempt + limit.saturating_sub(LEAD_OF_FIRST_ROUTE))
             }
             Limit::OfMachine(limit) => (silent_since + limit).max(first_attempt + LATE_RELAY_LIMIT),
         };
         if Instant::now() < deadline {
-            sleep_until(deadline.min(silent_since + NOTICE_DELAY)).await;
-            self.report_wait_once(reporter);
-            sleep_until(deadline).await;
+            let full_wait = async {
+                sleep_until(deadline.min(silent_since + NOTICE_DELAY)).await;
+                self.report_wait_once(reporter);
+                sleep_until(deadline).await;
+            };
+            tokio::select! {
+                () = full_wait => {}
+                () = head_start.wait_until_run_may_go_ahead(silent_since) => self.report_wait_once(reporter),
+            }
         }
         if self.has_answered() {
             std::future::pending::<()>().await;
+        }
+        if Instant::now() < deadline {
+            let mut skipped_deadline = lock(&self.skipped_deadline);
+            *skipped_deadline = skipped_deadline.max(Some(deadline));
         }
         self.is_given_up.store(true, Ordering::Relaxed);
     }
@@ -184,10 +225,14 @@ mod tests {
 
     /// The milliseconds until the route counts as silent, or `None` if it never does.
     async fn wait(machine: &Machine, relay: Option<&str>) -> Option<u128> {
+        wait_with(machine, relay, &HeadStart::default()).await
+    }
+
+    async fn wait_with(machine: &Machine, relay: Option<&str>, head_start: &HeadStart) -> Option<u128> {
         let route = Route::ClientPort { relay: relay.map(str::to_owned), port: 2379 };
         let limit = if relay.is_some() { Limit::OfMachine(LIMIT) } else { Limit::OfRoute(LIMIT) };
         let (begun, reporter) = (Instant::now(), Reporter::new(Vec::new()));
-        timeout(LIMIT * 100, machine.wait_for_silence(route, limit, &reporter)).await.ok()?;
+        timeout(LIMIT * 100, machine.wait_for_silence(route, limit, head_start, &reporter)).await.ok()?;
         Some(begun.elapsed().as_millis())
     }
 
@@ -226,6 +271,32 @@ mod tests {
         assert!(machine.is_taken_for_gone());
         machine.note_answer();
         assert!(!machine.is_taken_for_gone() && !machine.has_come_back());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_head_start_moves_the_rest_of_the_wait_and_notices_an_answer_within_it() {
+        let head_start = HeadStart::default();
+        head_start.begin();
+        assert_eq!(wait_with(&machine("192.0.2.1"), None, &head_start).await, Some(3000), "no host has answered");
+        head_start.note_login();
+        for (answer_after, end_of_wait, is_in_time) in [(1000, 1700, true), (2400, 3000, false)] {
+            let machine = machine("192.0.2.1");
+            let begun = Instant::now();
+            assert_eq!(wait_with(&machine, None, &head_start).await, Some(700));
+            let answer = async {
+                sleep(Duration::from_millis(answer_after)).await;
+                machine.note_answer();
+            };
+            let finish = async {
+                machine.finish_skipped_waits().await;
+                begun.elapsed().as_millis()
+            };
+            assert_eq!(tokio::join!(finish, answer).0, end_of_wait);
+            assert_eq!(machine.has_answered_in_skipped_wait(), is_in_time);
+            assert!(machine.has_come_back());
+        }
+        head_start.end();
+        assert_eq!(wait_with(&machine("192.0.2.1"), None, &head_start).await, Some(3000));
     }
 
     #[tokio::test(start_paused = true)]

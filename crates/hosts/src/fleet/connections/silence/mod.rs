@@ -4,10 +4,12 @@
 //! answer. So a later call fails at once while the host stays silent, and is made as usual when the host is back.
 
 mod attempts;
+mod head_start;
 mod machine;
 pub(super) mod outage;
 
 use self::attempts::{Relays, try_routes_until_answer};
+use self::head_start::HeadStart;
 use self::machine::{Limit, Machine, Route};
 use etcd::api::CallError;
 use futures::future::BoxFuture;
@@ -34,6 +36,7 @@ pub struct Silence {
     /// The addresses of the hosts that the run cannot do without.
     needed_addresses: Arc<Mutex<BTreeSet<String>>>,
     relays: Relays,
+    head_start: HeadStart,
     /// Whether a restore has stopped the members, and not begun to open them.
     is_outage: Arc<AtomicBool>,
 }
@@ -54,6 +57,7 @@ pub struct SshWatch {
     machine: Arc<Machine>,
     target: Target,
     is_needed: bool,
+    head_start: HeadStart,
     reporter: Reporter,
 }
 
@@ -64,6 +68,7 @@ impl Silence {
             machines: Arc::default(),
             needed_addresses: Arc::default(),
             relays: Relays::default(),
+            head_start: HeadStart::default(),
             is_outage: Arc::default(),
         }
     }
@@ -79,7 +84,8 @@ impl Silence {
         let machine = self.find_or_add_machine(&OtherHost::of(host), || Some(host.ssh.clone()));
         machine.add_route(Route::Ssh(Box::new(host.ssh.clone())));
         let is_needed = self.is_needed(&host.address);
-        SshWatch { machine, target: host.ssh.clone(), is_needed, reporter: reporter.clone() }
+        let head_start = self.head_start.clone();
+        SshWatch { machine, target: host.ssh.clone(), is_needed, head_start, reporter: reporter.clone() }
     }
 
     /// Begins the wait for a host that is expected to be silent, so that it runs beside other work.
@@ -109,6 +115,7 @@ impl Silence {
     pub(super) fn note_session(&self, host: &Host, session: &Session) {
         self.find_or_add_machine(&OtherHost::of(host), || Some(host.ssh.clone())).note_login();
         self.relays.add(&host.name, session);
+        self.head_start.note_login();
     }
 
     /// Forgets the earlier answers of a host whose connection, or attempt to connect, has timed out.
@@ -137,8 +144,9 @@ impl Silence {
         let has_near_relay = call.relay.is_some_and(|relay| self.relays.is_near(&relay.name));
         let limit_of_silence =
             if has_near_relay && short_limit.is_some() { Limit::OfMachine(limit) } else { Limit::OfRoute(limit) };
+        let head_start = if short_limit.is_some() { self.head_start.clone() } else { HeadStart::default() };
         let silence = async {
-            machine.wait_for_silence(route, limit_of_silence, reporter).await;
+            machine.wait_for_silence(route, limit_of_silence, &head_start, reporter).await;
             // Without attempts in the background, only the call itself can show that the host is back.
             if call.relay.is_some_and(|relay| !self.relays.has(&relay.name)) {
                 std::future::pending::<()>().await;
@@ -176,13 +184,15 @@ impl Watch for SshWatch {
     fn wait_for_silence<'a>(&'a self, hop: &'a Hop) -> BoxFuture<'a, Duration> {
         let short_limit = choose_short_limit(Some(&self.target), self.is_needed || hop.is_timeout_configured);
         let mut limit = short_limit.map_or(hop.tcp_limit(), |short_limit| short_limit.min(hop.tcp_limit()));
+        let mut head_start = if short_limit.is_some() { self.head_start.clone() } else { HeadStart::default() };
         // A jump host looks a name up as part of the handshake, and its name server may be slow.
         if matches!(hop.proxy, Proxy::Jump(_)) && hop.host.parse::<IpAddr>().is_err() {
             limit = hop.connect_timeout;
+            head_start = HeadStart::default();
         }
         Box::pin(async move {
             let route = Route::Ssh(Box::new(self.target.clone()));
-            self.machine.wait_for_silence(route, Limit::OfRoute(limit), &self.reporter).await;
+            self.machine.wait_for_silence(route, Limit::OfRoute(limit), &head_start, &self.reporter).await;
             limit
         })
     }

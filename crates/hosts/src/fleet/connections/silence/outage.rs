@@ -1,5 +1,6 @@
 //! Notices a host that loses power while a restore has stopped the members. The keepalive would keep clients waiting for 20 s.
 
+use super::head_start::HeadStart;
 use super::machine::{Limit, Route};
 use super::{SILENCE_LIMIT, Silence};
 use futures::future::join_all;
@@ -23,13 +24,19 @@ pub(crate) struct OutageWatch {
     pub reporter: Reporter,
     pub host: Host,
     pub session: Session,
+    /// Those of the other hosts that can be reached.
     pub other_sessions: Vec<Session>,
+    /// The number of all hosts.
+    pub host_count: usize,
 }
 
 impl OutageWatch {
-    /// Watches in the background until [`Silence::end_outage`]. A host with time limits in the inventory keeps those.
+    /// Watches in the background until [`Silence::end_outage`]. A host with time limits of its own keeps those.
     pub fn start(self) {
-        if self.host.ssh.connect_timeout.is_some() || self.host.ssh.keepalive.is_some() {
+        if self.host.ssh.connect_timeout.is_some()
+            || self.host.ssh.keepalive.is_some()
+            || self.session.may_be_slow_to_answer()
+        {
             return;
         }
         self.silence.is_outage.store(true, Ordering::Relaxed);
@@ -38,14 +45,15 @@ impl OutageWatch {
 
     async fn end_session_if_host_dies(self) {
         while self.silence.is_outage.load(Ordering::Relaxed) && !self.session.is_closed() {
-            let mut answer = pin!(self.session.ping());
-            if timeout(PING_LIMIT, &mut answer).await.is_err() {
-                tokio::select! {
+            let mut ping = pin!(self.session.ping());
+            let is_late = timeout(PING_LIMIT, &mut ping).await.is_err();
+            if is_late {
+                let has_answered = tokio::select! {
                     biased;
-                    () = answer => {}
+                    has_answered = ping => has_answered,
                     () = self.wait_until_host_counts_as_dead() => return self.session.end_as_timed_out(),
-                }
-                if !self.session.is_closed() {
+                };
+                if has_answered {
                     self.silence.note_session(&self.host, &self.session);
                 }
             }
@@ -61,7 +69,7 @@ impl OutageWatch {
             let machine = self.silence.find_or_add_machine(&OtherHost::of(&self.host), || Some(self.host.ssh.clone()));
             machine.expect_silence();
             let route = Route::Ssh(Box::new(self.host.ssh.clone()));
-            machine.wait_for_silence(route, Limit::OfRoute(SILENCE_LIMIT), &self.reporter).await;
+            machine.wait_for_silence(route, Limit::OfRoute(SILENCE_LIMIT), &HeadStart::default(), &self.reporter).await;
             if self.does_quorum_answer().await && !machine.has_answered() {
                 return;
             }
@@ -72,10 +80,10 @@ impl OutageWatch {
     async fn does_quorum_answer(&self) -> bool {
         let answers = join_all(self.other_sessions.iter().map(does_answer)).await;
         let answering_hosts = answers.into_iter().filter(|has_answered| *has_answered).count();
-        answering_hosts >= quorum(self.other_sessions.len() + 1)
+        answering_hosts >= quorum(self.host_count)
     }
 }
 
 async fn does_answer(session: &Session) -> bool {
-    timeout(PING_LIMIT, session.ping()).await.is_ok() && !session.is_closed()
+    timeout(PING_LIMIT, session.ping()).await == Ok(true)
 }
