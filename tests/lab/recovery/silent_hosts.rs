@@ -159,6 +159,8 @@ fn run_with_hosts_that_answer_late(site: &Site, words: &str, hosts: &[&str]) -> 
     for host in hosts {
         site.lab.run(&["silence", host]);
     }
+    // Until the others have noticed the loss, the run would wait for their answers instead.
+    std::thread::sleep(Duration::from_secs(4));
     let mut run = site.start(words);
     run.read_until(&format!("waiting for {}", hosts[0]));
     for host in hosts {
