@@ -188,6 +188,13 @@ pub fn replace_and_recover_beside_hosts_that_answer_late() {
     refused.exits(4).says(&["`node02` answers after all"]);
     eventually("the old cluster serves", Duration::from_secs(30), || try_write(&members, 2, "probe") == cluster);
     assert_eq!(value(&members), "saved");
+
+    // The record of an earlier restore stays, since `--continue` and `--undo` work on it.
+    let read_record = || site.lab.read("node01", "cat /etc/etcd/restore/record");
+    let record = read_record();
+    run_with_hosts_that_answer_late(&site, &recover, &["node02", "node04"]).exits(4);
+    assert_eq!(read_record(), record);
+    eventually("the old cluster serves", Duration::from_secs(30), || try_write(&members, 2, "probe") == cluster);
     site.run("deploy").exits(0).is_healthy(3);
 }
 

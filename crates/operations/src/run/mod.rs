@@ -6,6 +6,7 @@ pub(crate) mod checked;
 pub(crate) mod consent;
 pub mod destruction;
 pub mod existing;
+mod head_start;
 pub(crate) mod outcome;
 pub(crate) mod passes;
 pub(crate) mod probe;

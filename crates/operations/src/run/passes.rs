@@ -6,6 +6,7 @@ mod play;
 
 use super::advice_check::AdviceCheck;
 use super::consent::Consent;
+use super::head_start::may_begin_during_wait;
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::side_steps::{has_added_revocations, list_steps_before, outdates_base_backup, take_side_steps};
 use super::site::{Site, User};
@@ -242,6 +243,12 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
         // The client of `--probe` would write before the engine refuses the playbook.
         if !outcome.dry && (pass.restriction.is_none() || matches!(self.request.intent, Intent::Maintain)) {
             let steps = list_steps_before(&pass, &hosts, !outcome.needs_base);
+            if !may_begin_during_wait(&pass, &steps, &hosts) {
+                self.site.world().end_head_start().await;
+            }
+            if self.site.world().has_passed_over_live_host() {
+                return Ok(false);
+            }
             outcome.needs_base |= outdates_base_backup(&pass, &hosts);
             take_side_steps(self.site, steps, self.settings.reporter).await;
             self.site.begin(&pass).await;

@@ -61,20 +61,28 @@ impl OutageWatch {
         }
     }
 
-    /// Returns once no route to the host has answered for the short wait, while a quorum of the hosts has. Without that quorum,
-    /// this machine's own link may be down, and no undo could bring the cluster back.
     async fn wait_until_host_counts_as_dead(&self) {
-        if self.does_quorum_answer().await {
-            self.silence.note_lost(&self.host);
-            let machine = self.silence.find_or_add_machine(&OtherHost::of(&self.host), || Some(self.host.ssh.clone()));
-            machine.expect_silence();
-            let route = Route::Ssh(Box::new(self.host.ssh.clone()));
-            machine.wait_for_silence(route, Limit::OfRoute(SILENCE_LIMIT), &HeadStart::default(), &self.reporter).await;
-            if self.does_quorum_answer().await && !machine.has_answered() {
+        while self.silence.is_outage.load(Ordering::Relaxed) {
+            if self.is_only_this_host_silent().await && self.silence.is_outage.load(Ordering::Relaxed) {
                 return;
             }
+            sleep(PING_INTERVAL).await;
         }
         std::future::pending().await
+    }
+
+    /// Whether no route to the host answers during the short wait, while a quorum of the hosts does. Without that quorum, this
+    /// machine's own link may be down, and no undo could bring the cluster back.
+    async fn is_only_this_host_silent(&self) -> bool {
+        if !self.does_quorum_answer().await {
+            return false;
+        }
+        self.silence.note_lost(&self.host);
+        let machine = self.silence.find_or_add_machine(&OtherHost::of(&self.host), || Some(self.host.ssh.clone()));
+        machine.expect_silence();
+        let route = Route::Ssh(Box::new(self.host.ssh.clone()));
+        machine.wait_for_silence(route, Limit::OfRoute(SILENCE_LIMIT), &HeadStart::default(), &self.reporter).await;
+        self.does_quorum_answer().await && !machine.has_answered()
     }
 
     async fn does_quorum_answer(&self) -> bool {
