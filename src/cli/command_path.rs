@@ -4,7 +4,7 @@ use clap::Command;
 use std::ffi::OsString;
 
 /// The number of words that a flag before a subcommand takes with its value. 0 if `word` is no such flag.
-pub(super) fn leading_flag_length(word: &str) -> usize {
+fn leading_flag_length(word: &str) -> usize {
     match (word, short_flags(word)) {
         ("--output" | "--inventory", _) | (_, Some("o" | "i")) => 2,
         ("--plain" | "--verbose" | "--quiet" | "--frozen-pki", _) | (_, Some("")) => 1,
@@ -15,7 +15,7 @@ pub(super) fn leading_flag_length(word: &str) -> usize {
 }
 
 /// The rest of a group of short flags after `-v` and `-q`, which take no value.
-pub(super) fn short_flags(word: &str) -> Option<&str> {
+fn short_flags(word: &str) -> Option<&str> {
     let flags = word.strip_prefix('-').filter(|flags| !flags.is_empty() && !flags.starts_with('-'))?;
     Some(flags.trim_start_matches(['v', 'q']))
 }

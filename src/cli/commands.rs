@@ -4,7 +4,6 @@ use crate::cli::command_path::CommandPath;
 use crate::cli::context::{Context, print_clap};
 use crate::cli::examples::with_examples;
 use crate::cli::flags::common::Global;
-use crate::cli::old_spellings::CommandLine;
 use crate::cli::overview::with_overview;
 use crate::cli::tips::with_tip;
 use crate::cli::{completions, limits};
@@ -114,19 +113,15 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         return completions::answer(parser(), &shell, args, &output);
     }
     let around = Surroundings::look();
-    let line = CommandLine::new(args);
-    if let Some(warning) = &line.warning {
-        output.warn(warning);
-    }
-    let mut root = line.with_version(parser());
-    let CommandPath { args, words, .. } = CommandPath::of(&root, &line.args);
-    let cli = match root.try_get_matches_from_mut(args).and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let mut root = parser();
+    let CommandPath { args: ordered_args, words, .. } = CommandPath::of(&root, &args);
+    let cli = match root.try_get_matches_from_mut(ordered_args).and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => {
             if error.use_stderr() {
-                super::attempt::record_usage_error(&words, &line.args);
+                super::attempt::record_usage_error(&words, &args);
             }
-            return print_clap(&with_tip(error, &CommandPath::of(&root, &line.args)), &around, &output);
+            return print_clap(&with_tip(error, &CommandPath::of(&root, &args)), &around, &output);
         }
     };
     let context = Context {
@@ -134,7 +129,6 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         output: output.clone(),
         around,
         parser,
-        old_name: line.old_name.is_some(),
         bar: etcd_ha::report::Bar::default(),
         progress_lines: etcd_ha::report::ProgressLines::default(),
         secrets: std::sync::Mutex::default(),

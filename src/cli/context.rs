@@ -25,8 +25,6 @@ pub(super) struct Context {
     pub progress_lines: ProgressLines,
     /// Builds the parser of the whole command line, which `help` and `man` describe.
     pub parser: fn() -> clap::Command,
-    /// Whether the user typed the old name of the subcommand. Its output then has the format that it had under that name.
-    pub old_name: bool,
     /// The secrets that were read, by the flag that names a descriptor. A command may run several playbooks.
     pub secrets: Mutex<BTreeMap<&'static str, Zeroizing<String>>>,
     /// Whether this command has compared this machine's clock with the hosts' clocks.

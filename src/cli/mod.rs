@@ -32,7 +32,6 @@ mod lock;
 mod logs;
 mod maintain;
 mod man;
-mod old_spellings;
 mod operation;
 mod overview;
 mod pki_folder;

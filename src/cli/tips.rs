@@ -48,6 +48,11 @@ const COMMANDS: &[(&str, &str)] = &[
     ("backups, snapshots, snapshot list, backup ls, backup snapshots", "use `etcd-ha backup list`"),
     ("certs list, certs ls", "use `etcd-ha certs show`"),
     ("connect kubernetes, connect k8s", "use `etcd-ha connect kubeadm`"),
+    ("ctl", "use `etcd-ha etcdctl`"),
+    ("env", "use `etcd-ha connect shell`"),
+    ("proxy", "use `etcd-ha connect tunnel`"),
+    ("ssh-config", "use `etcd-ha ssh show`"),
+    ("playbook deploy", "use `etcd-ha playbook show deploy`"),
 ];
 
 /// A guessed flag, the ID of the argument that the subcommand has instead, and the tip.
@@ -66,6 +71,9 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("--check", "dry_run", "use `--dry-run`"),
     ("--limit", "hosts", "give the hosts as arguments"),
     ("--host", "hosts", "give the hosts as arguments"),
+    ("--to", "release_list", "use `etcd-ha upgrade VERSION`"),
+    ("--hosts", "local", "`etcd-ha history` lists the hosts' runs without this flag"),
+    ("--client", "cn", "`etcd-ha certs issue` issues a client's certificate without this flag"),
     ("--version", "inventory", ETCD_VERSION_TIP),
     // Only `init` has this argument. That command writes an inventory, so it has no `-i`.
     ("--version", "production", ETCD_VERSION_TIP),

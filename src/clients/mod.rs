@@ -4,7 +4,6 @@ pub mod any;
 mod dashboard;
 mod files;
 pub mod kubeadm;
-pub mod old_prometheus;
 pub mod patroni;
 pub mod prometheus;
 

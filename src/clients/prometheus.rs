@@ -35,7 +35,7 @@ pub fn scrape_config(inventory: &Inventory, client: Option<&ClientName>) -> Stri
 }
 
 /// `files` are the paths of CA, certificate and key, as YAML.
-pub fn scrape_job(inventory: &Inventory, files: Option<[&str; 3]>) -> String {
+fn scrape_job(inventory: &Inventory, files: Option<[&str; 3]>) -> String {
     let cluster = &inventory.cluster;
     let tls = files.map_or_else(String::new, |[ca, certificate, key]| {
         format!("    tls_config:\n      ca_file: {ca}\n      cert_file: {certificate}\n      key_file: {key}\n")

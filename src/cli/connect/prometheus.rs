@@ -9,8 +9,8 @@ use crate::cli::flags::target::Target;
 use crate::cli::pki_folder::query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::clients::prometheus::{RULES, scrape_config, scrape_job};
-use etcd_ha::clients::{dashboard, old_prometheus};
+use etcd_ha::clients::prometheus::{RULES, scrape_config};
+use etcd_ha::clients::dashboard;
 use pki::ClientName;
 
 /// Print the configuration with which Prometheus scrapes the members.
@@ -42,10 +42,7 @@ pub(super) struct Prometheus {
 impl Prometheus {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if self.rules {
-            context.output.out(&match context.old_name {
-                true => old_prometheus::rules(&self.target.load()?),
-                false => RULES.to_owned(),
-            })?;
+            context.output.out(RULES)?;
             return Ok(ExitStatus::Done);
         }
         if self.dashboard {
@@ -56,12 +53,6 @@ impl Prometheus {
         // All hosts have the same setting for metrics.
         let tls =
             inventory.hosts.iter().all(|host| host.metrics.map_or(host.tls.serves_https(), |metrics| metrics.tls));
-        if context.old_name {
-            let (comment, files) = old_prometheus::comment_and_files(&inventory, tls);
-            let files = files.as_ref().map(|files| files.each_ref().map(String::as_str));
-            context.output.out(&(comment + &scrape_job(&inventory, files)))?;
-            return Ok(ExitStatus::Done);
-        }
         let connecting =
             Connecting::begin(&context, &inventory, query(&self.target), &self.name, "prometheus", self.change)?;
         if tls {

@@ -19,9 +19,6 @@ use std::path::PathBuf;
 /// The variables that etcdctl reads (`etcdctl --help`).
 const VARIABLES: [&str; 4] = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
 
-/// Only `etcd-ha env`, the old spelling, sets this too. etcdctl needed it before 3.4.
-const API: (&str, &str) = ("ETCDCTL_API", "3");
-
 /// Print the environment variables for an etcdctl on this machine.
 #[derive(Debug, Args)]
 #[command(after_help = "Use:
@@ -57,10 +54,9 @@ impl Shell {
         if !self.unset {
             return self.set(&context);
         }
-        let names: Vec<&str> = context.old_name.then_some(API.0).into_iter().chain(VARIABLES).collect();
         context.output.out(&match context.global.output {
-            OutputFormat::Json => format!("{}\n", json!({ "v": 1, "unset": names })),
-            _ => names.iter().map(|name| self.shell.unset(name)).collect(),
+            OutputFormat::Json => format!("{}\n", json!({ "v": 1, "unset": VARIABLES })),
+            _ => VARIABLES.iter().map(|name| self.shell.unset(name)).collect(),
         })?;
         Ok(ExitStatus::Done)
     }
@@ -77,8 +73,7 @@ impl Shell {
         let folder = cluster_folder(&state, &inventory.cluster).join("client");
         let files = client.map(|client| pki::write_client_files(&client, &folder)).transpose()?;
         let files = files.or(only_ca.map(|ca| ClientFiles { ca, certificate: PathBuf::new(), key: PathBuf::new() }));
-        let api = context.old_name.then(|| (API.0, API.1.to_owned()));
-        let values: Vec<_> = api.into_iter().chain(values(&inventory, files.as_ref())).collect();
+        let values = values(&inventory, files.as_ref());
         let text = match context.global.output {
             OutputFormat::Json => {
                 let values: Map<_, _> =

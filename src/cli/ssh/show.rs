@@ -29,7 +29,7 @@ impl Show {
             let text = if context.is_json() {
                 as_json(&host.name, &route)
             } else {
-                as_text(&host.name, &route, context.old_name)
+                as_text(&host.name, &route)
             };
             context.print(&text)?;
         }
@@ -37,8 +37,8 @@ impl Show {
     }
 }
 
-/// One table per jump host, then one for the host. `etcd-ha ssh-config`, the old spelling, has `values_first`.
-fn as_text(host: &str, route: &Route, values_first: bool) -> String {
+/// One table per jump host, then one for the host.
+fn as_text(host: &str, route: &Route) -> String {
     let mut text = String::new();
     let jumps = route.settings.len().saturating_sub(1);
     for (index, (name, settings)) in route.settings.iter().enumerate() {
@@ -49,13 +49,6 @@ fn as_text(host: &str, route: &Route, values_first: bool) -> String {
         let rows: Vec<Vec<String>> = settings
             .iter()
             .map(|setting| {
-                if values_first {
-                    return vec![
-                        format!("  {}", setting.keyword),
-                        setting.value.clone(),
-                        format!("# {}", setting.source),
-                    ];
-                }
                 // Values come last, since those of algorithms are long.
                 vec![format!("  {}", setting.keyword), setting.source.to_string(), setting.value.clone()]
             })
