@@ -52,7 +52,6 @@ const COMMANDS: &[(&str, &str)] = &[
     ("env", "use `etcd-ha connect shell`"),
     ("proxy", "use `etcd-ha connect tunnel`"),
     ("ssh-config", "use `etcd-ha ssh show`"),
-    ("playbook deploy", "use `etcd-ha playbook show deploy`"),
 ];
 
 /// A guessed flag, the ID of the argument that the subcommand has instead, and the tip.
@@ -97,6 +96,9 @@ pub(super) fn for_command(path: &CommandPath<'_>) -> Option<String> {
     }
     if let Some(tip) = find_command_tip(&typed) {
         return Some(tip.to_owned());
+    }
+    if path.words == "playbook" && etcd_ha::playbook::names().any(|name| name == word) {
+        return Some(format!("use `etcd-ha playbook show {word}`"));
     }
     let parents = path.command.get_subcommands().filter(|parent| parent.find_subcommand(word).is_some());
     let commands: Vec<String> = parents.map(|parent| format!("`etcd-ha {} {word}`", parent.get_name())).collect();

@@ -9,7 +9,6 @@ mod backups;
 mod history;
 mod inventories;
 mod pki_folder;
-mod playbooks;
 mod specs;
 
 use std::fs;

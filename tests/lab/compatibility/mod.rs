@@ -5,6 +5,5 @@ pub mod adoption;
 pub mod layout1;
 pub mod lost_password;
 pub mod old_commands;
-pub mod old_playbooks;
 pub mod released;
 pub mod takeover;

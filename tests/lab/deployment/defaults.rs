@@ -170,6 +170,19 @@ pub fn the_job_finds_wrong_data_in_a_large_database() {
     site.run("status").exits(0);
 }
 
+pub fn an_inventory_without_a_version_keeps_that_of_its_cluster() {
+    let site = Site::up(1).with_release();
+    site.run("deploy").exits(0);
+    site.write(&Inventory { settings: "heartbeat-interval: 110".to_owned(), ..site.inventory(1..=1) });
+    crate::adoption::edit(&site, &format!("  version: {}\n", site.version), "");
+    site.run("deploy").exits(0).is_healthy(1).never_says(&["take a snapshot of"]);
+    let members = Members::of(&site, 1);
+    assert_eq!(members.variable(1, "ETCD_HEARTBEAT_INTERVAL").as_deref(), Some("110"));
+    assert!(members.binary(1).contains(&site.version));
+    site.run("plan --detailed-exitcode").exits(0);
+    site.run("status").exits(0).never_says(&[&etcd::version::recommended().to_string()]);
+}
+
 pub fn a_restore_onto_empty_hosts_takes_the_version_of_the_backup() {
     let version = version_of("bookworm");
     let site = Site::up_with(1, &version);

@@ -2,7 +2,6 @@
 
 use super::embedded::embedded;
 use super::model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};
-use super::old_plays;
 use crate::files::read_document;
 use crate::tasks::{Entry, HostTaskKind, Mode, TaskKind};
 use common::words::quoted;
@@ -39,19 +38,6 @@ struct WrittenPlay {
     after: Field<Entries>,
 }
 
-impl WrittenPlay {
-    /// Whether it has a name or a parameter that only the first release had.
-    fn is_old(&self) -> bool {
-        let hooks = [&self.before, &self.after].into_iter().flat_map(|hook| &hook.at).flat_map(|hook| &hook.value);
-        self.tasks.value.iter().chain(hooks).flat_map(|entry| &entry.at).any(|entry| entry.value.is_old)
-    }
-
-    fn host_tasks(&self) -> Vec<&HostTaskKind> {
-        let tasks = self.tasks.value.iter().flat_map(|entry| &entry.at).map(|entry| &entry.value.task);
-        tasks.filter_map(|task| if let TaskKind::Host(task) = task { Some(task) } else { None }).collect()
-    }
-}
-
 impl Playbook {
     /// Loads a playbook file.
     ///
@@ -78,16 +64,14 @@ impl Playbook {
             if written.plays.value.is_empty() {
                 problems.push(Problem::new("there are no plays", written.plays.span));
             }
-            let plays: Vec<WrittenPlay> = written.plays.value.into_iter().filter_map(Field::value).collect();
-            let is_old = plays.iter().any(WrittenPlay::is_old);
-            let plays = plays.into_iter().map(|play| check(play, is_old, problems)).collect();
-            Self::new(&written.name, if is_old { old_plays::translate(plays) } else { plays })
+            let written_plays = written.plays.value.into_iter().filter_map(Field::value);
+            Self::new(&written.name, written_plays.map(|play| check(play, problems)).collect())
         })
     }
 }
 
 /// Checks a play. The result is only valid if there are no problems.
-fn check(play: WrittenPlay, is_old: bool, problems: &mut Vec<Problem>) -> Play {
+fn check(play: WrittenPlay, problems: &mut Vec<Problem>) -> Play {
     if play.tasks.value.is_empty() {
         problems.push(Problem::new(format!("play {} has no tasks", quoted(&play.name)), play.tasks.span.clone()));
     }
@@ -98,7 +82,6 @@ fn check(play: WrittenPlay, is_old: bool, problems: &mut Vec<Problem>) -> Play {
             problems.push(Problem::new(message, tasks.span.clone()));
         }
     }
-    let mode = if is_old { old_plays::mode(mode, &play.host_tasks()) } else { mode };
     let hosts = hosts(play.hosts, problems);
     if hosts.as_deref() == Some(&["controller".to_owned()]) {
         if let Some(mode) = play.mode.at {
@@ -155,7 +138,7 @@ fn tasks<T>(
     check: impl Fn(TaskKind) -> Result<T, String>,
 ) -> Vec<NamedTask<T>> {
     let mut tasks = Vec::new();
-    for At { value: Entry { title, task, .. }, span } in entries.into_iter().filter_map(|entry| entry.at) {
+    for At { value: Entry { title, task }, span } in entries.into_iter().filter_map(|entry| entry.at) {
         match check(task) {
             Ok(task) => tasks.push(NamedTask { title, task }),
             Err(message) => problems.push(Problem::new(message, span)),

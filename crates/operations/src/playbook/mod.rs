@@ -3,7 +3,6 @@
 mod embedded;
 mod load;
 mod model;
-mod old_plays;
 
 pub use ::model::yaml::DocumentError;
 pub use embedded::{embedded, names};

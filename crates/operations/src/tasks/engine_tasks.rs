@@ -1,6 +1,5 @@
 //! The tasks that the engine adds to each member's turn, and what commands tell tasks.
 
-use super::service::revive::Revive;
 use super::{HostTaskKind, install::confirm, service::move_leadership, service::start, service::wait_healthy};
 use model::desired::next_record::Occasion;
 
@@ -8,7 +7,7 @@ impl HostTaskKind {
     /// Tells a task that checks or stores the member's spec why it runs.
     pub(crate) fn set_occasion(&mut self, occasion: &Occasion) {
         match self {
-            Self::Activate(task) | Self::Revive(Revive::Activate(task)) => task.occasion = occasion.clone(),
+            Self::Activate(task) => task.occasion = occasion.clone(),
             Self::Preflight(task) => task.occasion = occasion.clone(),
             Self::ScheduleBackups(task) => task.occasion = occasion.clone(),
             _ => {}

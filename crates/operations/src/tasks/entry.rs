@@ -1,6 +1,6 @@
 //! An entry in a playbook's list of tasks.
 
-use super::{ControllerTaskKind, HostTaskKind, none, old_names};
+use super::{ControllerTaskKind, HostTaskKind, none};
 use serde::Deserialize;
 use std::marker::PhantomData;
 
@@ -27,12 +27,14 @@ impl<'de, A: serde::de::MapAccess<'de>> Parameters<'de> for Value<'_, A> {
     }
 }
 
-/// Reads a task, and whether it was written as only the first release has it.
-fn read<'de, P: Parameters<'de>>(name: &str, parameters: &mut P) -> Result<(TaskKind, bool), P::Error> {
-    old_names::read(name, parameters)
-        .or_else(|| Some(HostTaskKind::read(name, parameters)?.map(|task| (TaskKind::Host(task), false))))
-        .or_else(|| Some(ControllerTaskKind::read(name, parameters)?.map(|task| (TaskKind::Controller(task), false))))
-        .unwrap_or_else(|| Err(unknown(name)))
+fn read<'de, P: Parameters<'de>>(name: &str, parameters: &mut P) -> Result<TaskKind, P::Error> {
+    if let Some(task) = HostTaskKind::read(name, parameters) {
+        return task.map(TaskKind::Host);
+    }
+    match ControllerTaskKind::read(name, parameters) {
+        Some(task) => task.map(TaskKind::Controller),
+        None => Err(unknown(name)),
+    }
 }
 
 fn unknown<E: serde::de::Error>(name: &str) -> E {
@@ -56,8 +58,6 @@ pub struct Entry {
     pub title: Option<String>,
     /// The task.
     pub task: TaskKind,
-    /// Whether it has a name or a parameter that only the first release had.
-    pub is_old: bool,
 }
 
 impl<'de> Deserialize<'de> for Entry {
@@ -73,8 +73,8 @@ impl<'de> Deserialize<'de> for Entry {
             }
 
             fn visit_str<E: serde::de::Error>(self, name: &str) -> Result<Entry, E> {
-                let (task, is_old) = read(name, &mut Bare(PhantomData))?;
-                Ok(Entry { title: None, task, is_old })
+                let task = read(name, &mut Bare(PhantomData))?;
+                Ok(Entry { title: None, task })
             }
 
             fn visit_map<A: serde::de::MapAccess<'de>>(self, mut map: A) -> Result<Entry, A::Error> {
@@ -87,8 +87,8 @@ impl<'de> Deserialize<'de> for Entry {
                         name => return Err(A::Error::custom(format_args!("a second task `{name}` in one entry"))),
                     }
                 }
-                let (task, is_old) = task.ok_or_else(|| A::Error::custom("an entry without a task"))?;
-                Ok(Entry { title, task, is_old })
+                let task = task.ok_or_else(|| A::Error::custom("an entry without a task"))?;
+                Ok(Entry { title, task })
             }
         }
         deserializer.deserialize_any(Visitor)

@@ -15,7 +15,6 @@ mod entry;
 mod general;
 mod install;
 mod membership;
-mod old_names;
 mod restore;
 pub mod scripts;
 mod service;
@@ -153,8 +152,6 @@ tasks! {
         service::wait_healthy::WaitHealthy,
         /// Stop the rollback timer of a healthy member.
         install::confirm::Confirm,
-        /// Move leadership to another member if a restart is due.
-        service::hand_over_leadership::HandOverLeadership,
         /// Note that the clients' connections have to be closed.
         access::mark_connections::MarkConnections,
         /// Stop the units that systemd would stop with the member.
@@ -165,10 +162,6 @@ tasks! {
         membership::prepare_join::PrepareJoin,
         /// Restart a new member's pod from kubeadm's manifest.
         membership::return_manifest::ReturnManifest,
-        /// Do nothing.
-        install::record_cluster::RecordCluster,
-        /// Activate the staged files of a member that is down, or start it.
-        service::revive::Revive,
         /// Continue the member's process if it is suspended.
         service::resume::Resume,
         /// Write deleted, open data files back to the disk, and stop the member.

@@ -233,3 +233,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_a_stop_of_all_hosts_at_once_is_an_outage() {
+    for (play, is_outage) in [
+        ("tasks: [stop]", true),
+        ("mode: sequence, hosts: [b, a], tasks: [stop]", true),
+        ("hosts: [a], tasks: [stop]", false),
+        ("mode: rolling, tasks: [stop]", false),
+        ("tasks: [restart]", false),
+    ] {
+        let playbook = parsed(&format!("name: mine\nplays: [{{ name: x, {play} }}]"));
+        assert_eq!(playbook.stops_all(&["a", "b"]), is_outage, "{play}");
+    }
+}

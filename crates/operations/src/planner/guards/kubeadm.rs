@@ -121,7 +121,6 @@ fn classify_host_task(task: &HostTaskKind) -> Option<KubeadmsWork> {
         HostTaskKind::Activate(_)
         | HostTaskKind::ActivatePrevious(_)
         | HostTaskKind::MoveMember(_)
-        | HostTaskKind::Revive(_)
         | HostTaskKind::StopFound(_) => Some(KubeadmsWork::Manifests),
         _ if stages_installation(task) => Some(KubeadmsWork::Manifests),
         _ => None,

@@ -44,9 +44,6 @@ pub enum Occasion {
     Destroy,
     /// Only if a member of the old cluster answers.
     Restore,
-    /// As before a `destroy`, whatever follows.
-    #[serde(skip)]
-    Anything,
     /// Only if the default compaction is about to begin.
     #[serde(skip)]
     Compaction,
@@ -168,7 +165,7 @@ impl Snapshot {
         Ok(match self.before {
             None | Some(Occasion::Upgrade) => false,
             Some(Occasion::Compaction) => !begins_compaction(cluster),
-            Some(Occasion::Destroy | Occasion::Anything) => has_no_data(cluster) || last(cluster)?.is_some(),
+            Some(Occasion::Destroy) => has_no_data(cluster) || last(cluster)?.is_some(),
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
                 let answers = members.is_some_and(|(members, change)| {
@@ -236,7 +233,7 @@ impl Snapshot {
 
 impl ControllerTask for Snapshot {
     fn needs(&self) -> Needs {
-        let destroys = matches!(self.before, Some(Occasion::Destroy | Occasion::Anything));
+        let destroys = self.before == Some(Occasion::Destroy);
         Needs { snapshots: destroys, hashes: destroys, ..Needs::default() }
     }
 
@@ -251,7 +248,7 @@ impl ControllerTask for Snapshot {
         let Some(plan) = self.plan(cluster)? else { return Ok(Decision::Nothing) };
         let (host, path) = (&plan.from.probe.host, plan.folder.join(&plan.file));
         let before = match self.before {
-            None | Some(Occasion::Anything) => String::new(),
+            None => String::new(),
             Some(Occasion::Upgrade) => format!(" before {}", plan.change),
             Some(Occasion::Compaction) => " before compaction begins".to_owned(),
             Some(Occasion::Destroy) => " before anything is deleted".to_owned(),

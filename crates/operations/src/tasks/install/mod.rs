@@ -13,7 +13,6 @@ pub(super) mod firewall;
 pub(super) mod keep_found;
 mod labels;
 pub(super) mod prepare_host;
-pub(super) mod record_cluster;
 pub(super) mod remove_member_files;
 pub(super) mod rollback;
 pub(super) mod stage_config;
