@@ -67,8 +67,6 @@ impl Check {
         inventory.advice.iter().for_each(|advice| context.output.warn(advice));
         let disk = (!self.no_disk).then_some(DISK);
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
-        // Only JSON has the round trip times.
-        let latency = context.is_json();
         let report =
             self.query.ask_with_version(&context, inventory, Patience::needing_all_hosts(), async |all, stop| {
                 let hosts: Vec<&Host> = hosts.iter().collect();
@@ -81,7 +79,7 @@ impl Check {
                     for note in all.check_backup_targets().await {
                         output.warn(&note);
                     }
-                    all.check(&hosts, disk, latency, progress).await
+                    all.check(&hosts, disk, progress).await
                 };
                 unless_stopped(stop, checking).await
             })?;

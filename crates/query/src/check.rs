@@ -6,7 +6,7 @@ use common::text::count;
 use diagnosis::check::finding::{CheckResult, Report, Verdict};
 use diagnosis::check::host::HostCheck;
 use diagnosis::check::peer_certificates;
-use diagnosis::check::{disk, network, paths};
+use diagnosis::check::{network, timing};
 use diagnosis::fitness::{inabilities, objections};
 use diagnosis::probes::Port;
 use futures::future::join_all;
@@ -31,12 +31,10 @@ struct Answer {
 }
 
 /// Checks `hosts`. Measures their disks for up to `disk`, if given. `progress` gets a message before each slow step.
-/// With `latency`, it also measures the round trips between the hosts.
 pub async fn check(
     fleet: &Fleet,
     hosts: &[&Host],
     disk: Option<Duration>,
-    latency: bool,
     progress: impl Fn(&str),
 ) -> Report {
     let measures = disk.map(|limit| format!(", measuring disks for up to {} s", limit.as_secs()));
@@ -54,12 +52,10 @@ pub async fn check(
     let compared = all && cluster.as_ref().is_ok_and(|cluster| cluster.membership.is_some());
     let valid_from = valid_from(&fleet.inventory).await;
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));
-    let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], latency).await;
+    let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], true).await;
     let names = misresolved(fleet, &reached).await;
     let rejected = Box::pin(rejected_peers(fleet, &reached, |_| true)).await;
     let releases = releases(fleet, answers.iter().flatten().map(|answer| &*answer.facts), &progress).await;
-    let paths = paths::paths(&reached, &probes, &latencies);
-    let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
     let mut firewall = operations::tasks::Firewall::default();
     // If the cluster cannot be observed, the findings say why.
@@ -74,7 +70,7 @@ pub async fn check(
     let lacks_rules = cluster.iter().any(|cluster| !firewall.changes(cluster).is_empty());
     let opens_ports =
         fleet.inventory.firewall == Firewall::Manage && (lacks_rules || answers.iter().flatten().any(is_closed));
-    let mut report = Report { findings: Vec::new(), paths, timing };
+    let mut report = Report::default();
     for (host, answer) in hosts.iter().zip(answers) {
         let findings = match (answer, &cluster) {
             (Err(error), _) => vec![unreachable(&error)],
@@ -88,6 +84,7 @@ pub async fn check(
                 let is_managed = fleet.inventory.firewall == Firewall::Manage;
                 let plan = network::FirewallPlan { is_managed, opens_ports };
                 findings.extend(network::judge(host, &reached, &probes, plan));
+                findings.extend(timing::judge(host, &reached, &latencies));
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(rejected.iter().filter(|(own, _)| own.name == host.name).map(|(_, why)| why.finding()));
@@ -115,15 +112,6 @@ pub async fn check(
         report.findings.extend(findings.into_iter().map(|finding| CheckResult { host: host.name.clone(), ..finding }));
     }
     report
-}
-
-/// The host whose synced writes have the highest 99th percentile, and that in seconds.
-fn slowest_disk(hosts: &[&Host], answers: &[Result<Answer, TaskError>]) -> Option<(String, f64)> {
-    let disks = hosts.iter().zip(answers).filter_map(|(host, answer)| {
-        let times = answer.as_ref().ok()?.disk.as_ref()?.as_ref().ok()?;
-        Some((host.name.clone(), disk::percentiles(times)?.1))
-    });
-    disks.max_by(|a, b| a.1.total_cmp(&b.1))
 }
 
 async fn ask(fleet: &Fleet, host: &Host, disk: Option<Duration>) -> Result<Answer, TaskError> {

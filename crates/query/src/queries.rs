@@ -37,10 +37,9 @@ impl Hosts {
         &self,
         hosts: &[&Host],
         disk: Option<Duration>,
-        latency: bool,
         progress: impl Fn(&str),
     ) -> Report {
-        check(&self.fleet, hosts, disk, latency, progress).await
+        check(&self.fleet, hosts, disk, progress).await
     }
 
     /// A note for each backup target that has more backups than the inventory's `keep` allows.

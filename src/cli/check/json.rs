@@ -1,9 +1,9 @@
 //! The report of a check as JSON lines.
 
-use etcd_ha::diagnosis::check::{CheckResult, PeerPath, Report, Timing, Verdict};
+use etcd_ha::diagnosis::check::{CheckResult, Report, Verdict};
 use serde_json::{Map, Value, json};
 
-/// Renders one line per finding and per path between two hosts, the suggested timing, and a summary.
+/// Renders one line per finding, and a summary.
 pub(super) fn lines(report: &Report) -> String {
     let summary = json!({
         "v": 1,
@@ -13,36 +13,8 @@ pub(super) fn lines(report: &Report) -> String {
         "warnings": report.count(Verdict::Warning),
         "failed": report.count(Verdict::Failed),
     });
-    let lines = report.findings.iter().map(finding).chain(report.paths.iter().map(path));
-    lines
-        .chain(report.timing.iter().map(suggestion))
-        .chain([summary])
-        .map(|line| etcd_ha::report::json(&line))
-        .collect()
-}
-
-fn path(path: &PeerPath) -> Value {
-    let round_trip = path.round_trip.map(milliseconds);
-    json!({ "v": 1, "from": path.from, "to": path.to, "port": "peer", "reached": path.reached, "round_trip_ms": round_trip })
-}
-
-fn suggestion(timing: &Timing) -> Value {
-    json!({
-        "v": 1,
-        "suggestion": {
-            "heartbeat_interval_ms": timing.heartbeat_interval_ms,
-            "election_timeout_ms": timing.election_timeout_ms,
-            "round_trip_ms": timing.longest.round_trip.map(milliseconds),
-            "from": timing.longest.from,
-            "to": timing.longest.to,
-            "disk_p99_ms": timing.disk.as_ref().map(|(_, p99)| milliseconds(*p99)),
-            "disk": timing.disk.as_ref().map(|(host, _)| host),
-        },
-    })
-}
-
-fn milliseconds(seconds: f64) -> Value {
-    rounded(seconds * 1e3)
+    let lines = report.findings.iter().map(finding).chain([summary]);
+    lines.map(|line| etcd_ha::report::json(&line)).collect()
 }
 
 fn finding(finding: &CheckResult) -> Value {

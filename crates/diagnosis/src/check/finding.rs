@@ -1,6 +1,5 @@
 //! The results of a check.
 
-use super::paths::{PeerPath, Timing};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +36,7 @@ impl Source {
     pub const ETCD_HA: Self = Self { name: "etcd-ha", url: None };
     pub const HARDWARE: Self = Self::page("etcd hardware guide", "https://etcd.io/docs/latest/op-guide/hardware/");
     pub const FAQ: Self = Self::page("etcd FAQ", "https://etcd.io/docs/latest/faq/");
+    pub const TUNING: Self = Self::page("etcd tuning guide", "https://etcd.io/docs/latest/tuning/");
     pub const LIMITS: Self = Self::page("etcd system limits", "https://etcd.io/docs/latest/dev-guide/limit/");
     pub const PLATFORMS: Self =
         Self::page("etcd platforms", "https://etcd.io/docs/latest/op-guide/supported-platform/");
@@ -108,8 +108,6 @@ impl CheckResult {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Report {
     pub findings: Vec<CheckResult>,
-    pub paths: Vec<PeerPath>,
-    pub timing: Option<Timing>,
 }
 
 impl Report {

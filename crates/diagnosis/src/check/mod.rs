@@ -6,8 +6,7 @@ pub mod finding;
 pub mod host;
 mod log_space;
 pub mod network;
-pub mod paths;
 pub mod peer_certificates;
+pub mod timing;
 
 pub use finding::{CheckResult, Report, Source, Verdict};
-pub use paths::{PeerPath, Timing};
