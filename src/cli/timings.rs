@@ -6,19 +6,15 @@ use ssh::timing::{Trip, listen};
 
 /// Reports every round trip from now on, if the user asked for it.
 pub(super) fn report_round_trips(context: &Context, reporter: &Reporter) {
-    let pairs = context.global.detail() == Detail::RoundTrips;
-    if pairs || (context.is_json() && context.global.detail() == Detail::Tasks) {
+    let detail = context.global.detail();
+    if detail == Detail::RoundTrips || (context.is_json() && detail == Detail::Tasks) {
         let reporter = reporter.clone();
-        listen(move |trip| reporter.emit(event(trip, pairs)));
+        listen(move |trip| reporter.emit(event(trip)));
     }
 }
 
-fn event(trip: Trip, pairs: bool) -> Event {
+fn event(trip: Trip) -> Event {
     let Trip { host, what, took, parts, sent, got, failed } = trip;
-    let parts = parts.into_iter().map(|(what, took)| match pairs {
-        true => TripPart::Pair(what.to_owned(), took.as_secs_f64()),
-        false => TripPart::Object { what: what.to_owned(), seconds: took.as_secs_f64() },
-    });
-    let parts = parts.collect();
+    let parts = parts.into_iter().map(|(what, took)| TripPart { what: what.to_owned(), seconds: took.as_secs_f64() }).collect();
     Event::RoundTrip { host, what, seconds: took.as_secs_f64(), parts, sent, got, failed }
 }

@@ -1,5 +1,4 @@
-//! Encodes the events of one run as JSON objects, and adds what only programs read: totals per host, and the older names of
-//! events.
+//! Encodes the events of one run as JSON objects, and adds what only programs read: totals per host.
 
 use super::{Event, Outcome};
 use serde::Serialize;
@@ -37,18 +36,13 @@ impl Encoder {
     pub fn objects(&mut self, event: &Event) -> Vec<Value> {
         self.count(event);
         let mut object = json!(event);
-        let hop = |name: &str, pass: &usize, passes: &usize, version: &str| json!({ "event": name, "hop": pass, "hops": passes, "version": version });
-        match event {
-            Event::PassStarted { pass, passes, version } => vec![object, hop("hop_started", pass, passes, version)],
-            Event::PassPending { pass, passes, version } => vec![object, hop("hop_pending", pass, passes, version)],
-            Event::RunFinished { .. } => {
-                object["recap"] = json!(self.tasks);
-                let hosts: Vec<_> = self.round_trips.iter().filter(|host| host.round_trips > 0).collect();
-                let totals = (!hosts.is_empty()).then(|| json!({ "event": "round_trips", "hosts": hosts }));
-                totals.into_iter().chain([object]).collect()
-            }
-            _ => vec![object],
+        if !matches!(event, Event::RunFinished { .. }) {
+            return vec![object];
         }
+        object["recap"] = json!(self.tasks);
+        let hosts: Vec<_> = self.round_trips.iter().filter(|host| host.round_trips > 0).collect();
+        let totals = (!hosts.is_empty()).then(|| json!({ "event": "round_trips", "hosts": hosts }));
+        totals.into_iter().chain([object]).collect()
     }
 
     fn count(&mut self, event: &Event) {

@@ -188,16 +188,12 @@ impl Event {
     }
 }
 
-/// A part of a round trip, and its seconds. Programs read both forms: pairs from `-vv`, and objects from `-v`.
+/// A part of a round trip, and its seconds. Run logs may have it as a pair, which serde reads too.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum TripPart {
-    Pair(String, f64),
-    Object {
-        what: String,
-        #[serde(serialize_with = "to_the_millisecond")]
-        seconds: f64,
-    },
+pub struct TripPart {
+    pub what: String,
+    #[serde(serialize_with = "to_the_millisecond")]
+    pub seconds: f64,
 }
 
 /// How long a client had to wait for its writes.

@@ -137,7 +137,7 @@ fn as_text(inventory: &Inventory, addresses: &[SocketAddr]) -> String {
 fn as_json(inventory: &Inventory, addresses: &[SocketAddr], problems: &[Option<String>]) -> String {
     let line = |((host, address), problem): ((&Host, &SocketAddr), &Option<String>)| {
         json(&json!({
-            "v": 1, "member": host.name, "local": url(inventory, address), "address": address.ip(), "port": address.port(),
+            "v": 1, "member": host.name, "local": url(inventory, address),
             "remote": client_url(host), "reachable": problem.is_none(), "problem": problem,
         }))
     };

@@ -20,7 +20,7 @@ pub(super) fn replay(context: &Context, number: usize, log: &Log) -> Result<Stri
     let mut previous = None;
     log.read(|time, event| {
         let Ok(event) = serde_json::from_value::<Event>(event) else { return };
-        // A log has the start of a pass under two names.
+        // The logs of earlier releases have the start of a pass under two names.
         if !matches!(event, Event::PassStarted { .. }) || previous.as_ref() != Some(&event) {
             lines.extend(story.tell(time, &event, usize::MAX));
         }
