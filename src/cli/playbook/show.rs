@@ -18,7 +18,10 @@ impl Show {
     pub(crate) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let text = match self.name {
             None => names().map(|name| format!("{name}\n")).collect(),
-            Some(name) => embedded(&name).ok_or_else(|| unknown(&name))?.to_owned(),
+            Some(name) => match embedded(&name) {
+                Some(text) if names().any(|template| template == name) => text.to_owned(),
+                _ => return Err(unknown(&name).into()),
+            },
         };
         context.output.out(&text)?;
         Ok(ExitStatus::Done)

@@ -8,7 +8,7 @@ use crate::snapshot::{LocalFile, Opened, open_snapshot};
 use crate::workspace::{Notifier, Workspace, during};
 use common::boxed;
 use common::error::{ExitStatus, line};
-use etcd::snapshot::manifest::{DamageKind, ITS_MANIFEST, is_compressed};
+use etcd::snapshot::manifest::{DamageKind, is_compressed};
 use etcd::snapshot::{Reader, measure};
 use hosts::fleet::{TaskError, blocking};
 use model::inventory::Place;
@@ -155,7 +155,7 @@ async fn check_digest(notifier: Notifier<'_>, backup: &Stored, path: &Path) -> R
     if compute_sha256(notifier, path).await? == manifest.sha256 {
         return Ok(());
     }
-    let reason = format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}");
+    let reason = "it was changed: its SHA-256 is not the one in its manifest".to_owned();
     Err(VerifyError::Damaged { name: backup.to_string(), reason, kind: DamageKind::Mismatch })
 }
 

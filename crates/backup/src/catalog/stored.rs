@@ -3,7 +3,7 @@
 use super::name::{BackupKind, BackupName, is_of_rewound_backup};
 use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
-use etcd::snapshot::manifest::{ENCRYPTED, ITS_MANIFEST, Manifest, Proof};
+use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
 use hosts::fleet::TaskError;
 use model::cluster::DataCopy;
 use model::inventory::Place;
@@ -121,7 +121,7 @@ impl Stored {
         } else {
             "too long"
         };
-        Some(format!("it is {what}: it has {} bytes, and {ITS_MANIFEST} says {expected}", self.size))
+        Some(format!("it is {what}: it has {} bytes, and its manifest says {expected}", self.size))
     }
 }
 

@@ -5,7 +5,7 @@ use crate::live::source::reported_status;
 use crate::snapshot::Opened;
 use crate::workspace::Notifier;
 use etcd::api::{CallError, KeyHash, Status};
-use etcd::snapshot::manifest::{DIFFERS, DamageKind, Proof};
+use etcd::snapshot::manifest::{DamageKind, Proof};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use model::inventory::Host;
@@ -49,7 +49,7 @@ fn is_lone_objection_to_stored_backup(is_stored: bool, confirming: usize, differ
 
 /// Says that the data of the member `source` differs from that of the `differing` members. The text ends with their names.
 fn describe_disagreement(source: &str, revision: i64, differing: &[String]) -> String {
-    format!("at revision {revision}, the data of {source} {DIFFERS} {}", differing.join(" and "))
+    format!("at revision {revision}, the data of {source} differs from that of {}", differing.join(" and "))
 }
 
 /// What a member says about the data of a snapshot.

@@ -269,10 +269,10 @@ pub enum DamageKind {
     Other,
 }
 
-/// Earlier releases store no kind, and recognize [`DamageKind::Contradicted`] by these words in the reason.
-pub const DIFFERS: &str = "differs from that of";
-/// Earlier releases store no kind, and recognize [`DamageKind::Mismatch`] by these words in the reason.
-pub const ITS_MANIFEST: &str = "its manifest";
+/// In the manifests of earlier releases, these words in the reason stand for [`DamageKind::Contradicted`].
+const DIFFERS: &str = "differs from that of";
+/// In the manifests of earlier releases, these words in the reason stand for [`DamageKind::Mismatch`].
+const ITS_MANIFEST: &str = "its manifest";
 
 /// The result of the last verification.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

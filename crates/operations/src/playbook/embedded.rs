@@ -11,7 +11,7 @@ const TEMPLATES: &[(&str, &str)] = embed!("../../playbooks":
     "remove" "replace" "restart" "restore" "rollback" "start" "stop"
 );
 
-/// The variants and single steps that commands choose. Their names are released, too.
+/// The variants and single steps that commands choose.
 const STEPS: &[(&str, &str)] = embed!("steps":
     "certs-in-place" "certs-outage" "clean-up" "destroy-data" "reboot-all" "reboot-if-required" "remove-forget" "repair-alarm"
     "repair-cancel-join" "repair-certificates" "repair-files" "repair-firewall" "repair-remove" "repair-remove-wrong"
@@ -19,9 +19,9 @@ const STEPS: &[(&str, &str)] = embed!("steps":
     "deploy-job"
 );
 
-/// The names of the embedded playbooks, the templates first.
+/// The names of the playbooks that a user would copy.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    TEMPLATES.iter().chain(STEPS).map(|(name, _)| *name)
+    TEMPLATES.iter().map(|(name, _)| *name)
 }
 
 /// The text of any embedded playbook.

@@ -84,10 +84,9 @@ fn every_playbook_is_embedded_and_valid() {
         assert_eq!(parsed(&text).name, name);
         files.push(name);
     }
+    files.retain(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../playbooks/{name}.yaml")).exists());
     files.sort();
-    let mut embedded: Vec<&str> = names().collect();
-    embedded.sort_unstable();
-    assert_eq!(embedded, files);
+    assert_eq!(names().collect::<Vec<_>>(), files);
     assert_eq!(operations::playbook::embedded("nope"), None);
 }
 
