@@ -3,11 +3,9 @@
 use crate::cli::context::Context;
 use crate::cli::failure::IoFailure;
 use crate::cli::flags::change::ChangeFlags;
-use crate::cli::flags::provisioning::{ReleaseSource, choose_without_hosts};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::desired::upgrade::Candidates;
 use etcd_ha::files::{from_ansible, parse_inventory};
 use etcd_ha::inventory::starter::{ExtraKey, build_starter};
 use etcd_ha::inventory::{Inventory, NewHost};
@@ -56,7 +54,7 @@ impl Init {
             }
         }
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
-        let mut release = version::recommended();
+        let release = version::recommended();
         let mut keys = Vec::new();
         if let Some(imported) = &imported {
             let is_valid = |keys: &[ExtraKey]| {
@@ -67,11 +65,6 @@ impl Init {
                 context.output.warn(note);
             }
             keys = carried.keys;
-        }
-        let has_imported_version = keys.iter().any(|key| key.name == "version");
-        if !has_imported_version {
-            let defaults = ReleaseSource::from_env().applied_to(Inventory::without_cluster()?);
-            release = choose_without_hosts(&context, &defaults, &Candidates::new(release, &[]));
         }
         let text = build_starter(cluster, &hosts, &release, self.production, &keys);
         // Do not write an invalid inventory, and say so where the file is named.

@@ -20,7 +20,7 @@ const LARGEST_OBJECT: u64 = 3 << 19;
 
 /// What in the inventory does not suit Kubernetes.
 #[must_use]
-pub fn warnings(inventory: &Inventory, recommend_release: impl Fn() -> Version) -> Vec<String> {
+pub fn warnings(inventory: &Inventory) -> Vec<String> {
     let (file, version) = (inventory.shell_path(), &inventory.version);
     let settings = || inventory.hosts.iter().map(|host| &host.settings);
     let in_settings = format!("the inventory's `etcd.settings`, and run `etcd-ha deploy -i {file}`");
@@ -32,7 +32,7 @@ pub fn warnings(inventory: &Inventory, recommend_release: impl Fn() -> Version) 
         (*version < OLDEST).then(|| {
             format!(
                 "{upgrade}, and the inventory has {version}: run `etcd-ha upgrade -i {file} {}`",
-                recommend_release()
+                etcd::version::recommended()
             )
         }),
         settings().any(|own| !own.keys().any(|option| option.ends_with(PROGRESS))).then(|| {
@@ -104,7 +104,7 @@ mod tests {
             let text = format!(
                 "cluster: prod\netcd: {{ version: {version}, settings: {{ {settings} }} }}\nhosts: [{{ name: a, address: 192.0.2.1 }}]"
             );
-            let said = warnings(&model::cluster::testing::inventory(&text), etcd::version::recommended);
+            let said = warnings(&model::cluster::testing::inventory(&text));
             assert!(said.len() == usize::from(!want.is_empty()) && said.concat().contains(want), "{text}: {said:?}");
         }
     }

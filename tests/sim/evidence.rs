@@ -60,7 +60,6 @@ impl operations::Site for Sim<'_> {
                 | Need::Auth
                 | Need::UnsavedOldData
                 | Need::OwnWrites(_)
-                | Need::Release(_)
                 | Need::V2KeysOn(..)
         ) {
             self.call(20).await;
@@ -113,7 +112,6 @@ impl operations::Site for Sim<'_> {
                 let found = compare_data(&mut self.site.borrow_mut(), &suspect, evidence.effort);
                 evidence.own_writes.push((*suspect, found));
             }
-            Need::Release(candidates) => evidence.assume_preferred_release(candidates),
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::Firewalls => evidence.firewalls = Some(Default::default()),

@@ -5,7 +5,6 @@
 #
 # For each minor version:
 #   newest       the newest known release; later ones are supported, too
-#   chosen_before  each `newest` of an earlier etcd-ha, the latest first. Mirrors may have only these, so never delete one.
 #   end_of_life  there are no fixes after this month
 #   first        earlier releases are refused, because of `why_first`
 #   before_next  `least` is required before the next minor version. An upgrade from a release before `advised` makes a stopover first.
@@ -27,7 +26,6 @@ series:
       3.4.22: a crash during defragmentation can corrupt data
 
   - newest: 3.5.36
-    chosen_before: [3.5.33]
     first: 3.5.3
     why_first: 3.5.0 to 3.5.2 can corrupt data when a member is killed under load
     # 3.5.26 writes the members into the store from which 3.6 reads them, and 3.5.32 can verify that.
@@ -46,7 +44,6 @@ series:
       3.5.36: a leader that removed itself can serve stale reads, and `--force-new-cluster` can ruin a member
 
   - newest: 3.6.17
-    chosen_before: [3.6.14]
     before_next: { least: 3.6.11, advised: 3.6.11 }
     defects:
       3.6.5: defragmenting a member that receives a snapshot can corrupt its data
@@ -57,7 +54,6 @@ series:
       3.6.17: the option `--force-new-cluster` can ruin a member
 
   - newest: 3.7.4
-    chosen_before: [3.7.1]
     defects:
       3.7.1: users can watch keys without permission, and TLS handshakes without end can block a member
       3.7.3: replication is slower, and hashing can race with a received snapshot

@@ -32,8 +32,6 @@ const OLD_AFTER: i32 = 6;
 #[serde(deny_unknown_fields)]
 pub struct Series {
     pub newest: Version,
-    #[serde(default)]
-    pub chosen_before: Vec<Version>,
     pub end_of_life: Option<String>,
     first: Option<Version>,
     #[serde(default)]

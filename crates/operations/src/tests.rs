@@ -6,7 +6,6 @@ mod copies;
 mod own_writes;
 mod record_gaps;
 mod refusals;
-mod releases;
 mod repairs;
 mod restores;
 mod safeguards;
@@ -90,7 +89,6 @@ fn decide_with(
             Need::CaKey => evidence.ca_key = Some(Ok(())),
             Need::Auth => evidence.auth = Some(None),
             Need::PutBack { .. } => evidence.put_back = Some(None),
-            Need::Release(candidates) => evidence.assume_preferred_release(candidates),
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::Logs => evidence.logs = Some(scene.wals.clone()),
             Need::Revision => evidence.revision = Some(40),

@@ -39,7 +39,7 @@ use member::Member;
 pub use member::{FILE_OPTIONS, Source};
 use model::cluster::found_version::prevailing_version;
 use model::cluster::health::ClusterHealth;
-use model::desired::upgrade::{Candidates, Runs};
+use model::desired::upgrade::Runs;
 use model::inventory::{DocumentError, Inventory, Tls};
 use operations::files::parse_inventory;
 use report::one_line;
@@ -110,16 +110,6 @@ fn version_for(runs: &Version, is_read_only: bool) -> Result<Version, TaskError>
     }
 }
 
-/// The release to write if the members have none that etcd-ha can keep: `preferred`, unless the user's source lacks it.
-async fn available_release(fleet: &Fleet, preferred: Version) -> Result<Version, TaskError> {
-    let candidates = Candidates::new(preferred, &[]);
-    let chosen = fleet.controller.choose_release(&candidates, [].into()).await?;
-    if let Some(warning) = candidates.warning(&chosen) {
-        fleet.warn("controller", warning);
-    }
-    Ok(chosen)
-}
-
 impl Search {
     /// The inventory that leads to a host.
     ///
@@ -175,16 +165,11 @@ impl Hosts {
         let mut credentials = credentials(census.answer.as_ref(), &found).await?;
         let key_on_host = take_ca_key(search, &found, &mut credentials).await?;
         let runs = cluster_version(&found, &list).await?;
-        let is_installed = list.source == ListSource::Answer
-            || found.iter().any(|(member, _)| member.process.started.version.as_ref() == Some(&runs));
         let members: Vec<Member> = found.into_iter().map(|(member, _)| member.running(&runs)).collect();
         require_same_tls(&members)?;
         let read = || members.iter().filter(|member| member.source.is_read());
         let read_only = read().find_map(|member| Some(format!("`{}` {}", member.name(), member.why_read_only()?)));
-        let mut version = version_for(&runs, read_only.is_some())?;
-        if version != runs || !is_installed {
-            version = available_release(&self.fleet, version).await?;
-        }
+        let version = version_for(&runs, read_only.is_some())?;
         let cluster_id = list
             .cluster
             .or_else(|| read().find_map(|member| Some(member.process.identity?.cluster)))

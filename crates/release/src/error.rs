@@ -7,6 +7,8 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+const CHOOSE_OTHER_VERSION: &str =
+    "if the source lacks this version, name another one with `etcd.version`, or with `--via` for an intermediate version";
 /// The advice for a download that fails after one server has redirected it to another.
 const ALLOW_BOTH_HOSTS: &str = "a firewall or proxy has to allow both hosts";
 
@@ -166,12 +168,14 @@ impl Explain for ReleaseError {
                 "give the proxy's user and password in HTTPS_PROXY, as `http://user:password@proxy:3128`"
             }
             Self::Status { url, .. } if url.ends_with("/SHA256SUMS") => {
-                "check that the version exists there; an archive without SHA256SUMS beside it needs its digest as \
-                 `release.sha256` in the inventory"
+                return Some(format!(
+                    "{CHOOSE_OTHER_VERSION}; an archive without SHA256SUMS beside it needs its digest as `release.sha256` in the inventory"
+                ));
             }
             Self::Status { .. } | Self::NotFound { .. } | Self::BadUrl(_) => {
-                "check that the version exists, and what `release` in the inventory or `--release` says; \
-                 `{version}` and `{arch}` are filled in"
+                return Some(format!(
+                    "check `release` in the inventory or `--release`, where `{{version}}` and `{{arch}}` are filled in; {CHOOSE_OTHER_VERSION}"
+                ));
             }
             Self::BadDigest { .. } => "a SHA-256 digest consists of 64 hexadecimal digits",
             Self::Rejected { fault, .. } => return fault.hint(),

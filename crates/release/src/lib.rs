@@ -4,7 +4,6 @@
 //! an official release. Hosts receive it unchanged. The cache also stores the result of the check, so a later run
 //! neither uses the network nor reads the archive again.
 
-mod available;
 mod cache;
 mod check;
 mod digest;
@@ -19,7 +18,6 @@ mod published;
 mod remote;
 mod source;
 
-pub use available::is_available;
 pub use cache::default_cache_dir;
 pub use common::release::{Arch, Archive, Binary, OFFICIAL, Source};
 pub use error::{DigestOrigin, Fault, ReleaseError};

@@ -61,24 +61,6 @@ pub(crate) fn cached(cache: &Cache, job: &Job<'_>, url: &Url, configured: Option
     cache.checked(job, &configured.or_else(|| cache.known_digest(&source_key(job, url), &[]))?)
 }
 
-/// Checks that the server offers the archive and a digest for it, without downloading the archive.
-pub(crate) fn probe(
-    cache: &Cache,
-    job: &Job<'_>,
-    network: &Network,
-    url: &Url,
-    configured: Option<String>,
-) -> Result<(), ReleaseError> {
-    if cached(cache, job, url, configured.clone()).is_some() {
-        return Ok(());
-    }
-    if configured.is_none() {
-        published_digest(job, network, url)?;
-    }
-    // Signed URLs and some proxies refuse HEAD. Dropping the response closes the connection.
-    http::get(network, url, 0).map(drop).map_err(|failure| failure.error)
-}
-
 fn source_key(job: &Job<'_>, url: &Url) -> String {
     format!("{url}\n{}", job.file_name())
 }

@@ -1,7 +1,6 @@
 //! What `adopt` has found, for people and for programs.
 
 use crate::cli::context::Context;
-use crate::cli::flags::provisioning::recommend_release;
 use etcd::version;
 use etcd_ha::adopt::{Adoption, Described, ListSource, Source};
 use etcd_ha::desired::config::{advertised_url, peer_url};
@@ -97,7 +96,7 @@ pub(super) fn next_steps(context: &Context, adoption: &Adoption, is_broken: bool
     text += &format!("next:\n  etcd-ha backup -i {file}\n");
     if adoption.read_only.is_none() && !is_broken && !version::is_unknown(&inventory.version) {
         text += &if version::is_old(&inventory.version) {
-            format!("  etcd-ha upgrade {} -i {file} --allow-outage\n", recommend_release(context, inventory))
+            format!("  etcd-ha upgrade {} -i {file} --allow-outage\n", version::recommended())
         } else {
             let outage = if inventory.hosts.len() == 2 { " --allow-outage" } else { "" };
             format!("  etcd-ha deploy -i {file} --take-over{outage}\n")

@@ -5,7 +5,6 @@ use crate::cli::connect::{declared, role};
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::change::ChangeFlags;
-use crate::cli::flags::provisioning::recommend_release;
 use crate::cli::query::Query;
 use crate::cli::terminal::confirm::declined;
 use crate::cli::user_name::check_user;
@@ -73,7 +72,7 @@ impl Kubeadm {
         if self.control_plane_endpoint.is_none() {
             context.output.warn("for more than one control-plane node, add `--control-plane-endpoint HOST:PORT`");
         }
-        for warning in warnings(&inventory, || recommend_release(&context, &inventory)) {
+        for warning in warnings(&inventory) {
             context.output.warn(&warning);
         }
         Ok(connecting.finish())

@@ -1,17 +1,12 @@
 //! Flags of operations that copy releases, configuration and certificates to hosts.
 
-use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use clap::Args;
 use etcd::options::size;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::desired::upgrade::Candidates;
-use etcd_ha::fleet::choose_release;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::{cluster_folder, state_folder};
-use semver::Version;
 use ssh::Bandwidth;
-use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Provisioning {
@@ -54,25 +49,6 @@ impl ReleaseSource {
         }
         inventory
     }
-}
-
-/// Chooses a release from the inventory's source, for commands that do not know the hosts' architectures. Warns of a fallback.
-pub(in crate::cli) fn choose_without_hosts(
-    context: &Context,
-    inventory: &Inventory,
-    candidates: &Candidates,
-) -> Version {
-    let Some(cache) = release::default_cache_dir() else { return candidates.preferred.clone() };
-    let chosen = choose_release(inventory, candidates, &BTreeSet::new(), &cache);
-    if let Some(warning) = candidates.warning(&chosen) {
-        context.output.warn(&warning);
-    }
-    chosen
-}
-
-/// The release that advice names for an upgrade. A named version has no fallback, so the inventory's source has to have it.
-pub(in crate::cli) fn recommend_release(context: &Context, inventory: &Inventory) -> Version {
-    choose_without_hosts(context, inventory, &Candidates::new(etcd::version::recommended(), &[]))
 }
 
 /// Flags about the snapshot that precedes a risky change.

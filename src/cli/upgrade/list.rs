@@ -1,13 +1,13 @@
 //! `etcd-ha upgrade` without a version.
 
 use crate::cli::context::Context;
-use crate::cli::flags::provisioning::{ReleaseSource, choose_without_hosts};
+use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::{Patience, Query};
 use common::error::{Error, ExitStatus};
 use common::words::ValueProblem;
 use etcd::version;
 use etcd_ha::cluster::member_version;
-use etcd_ha::desired::upgrade::{Choice, OnePass, Runs, Target, stopover_candidates, targets};
+use etcd_ha::desired::upgrade::{Choice, OnePass, Runs, Target, targets};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{json, table_within};
 use release::{Network, OFFICIAL_LIST, published};
@@ -29,7 +29,7 @@ pub(super) fn run(
     let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
     let one_pass = release::key_fixing_version(&inventory.release).map(OnePass::FixedRelease);
     let health =
-        query.ask(context, inventory.clone(), Patience::default(), async |hosts, _| hosts.members().await)??;
+        query.ask(context, inventory, Patience::default(), async |hosts, _| hosts.members().await)??;
     let hosts = health.members.iter().map(|member| &member.probe.host);
     let members: Vec<Runs> = hosts.filter_map(|host| member_version(host, Some(&health), None)).collect();
     let Some(lowest) = members.iter().map(|member| &member.version).min() else {
@@ -48,14 +48,7 @@ pub(super) fn run(
         Some(Ok(new)) => new,
         None => Vec::new(),
     };
-    let mut choice = Choice { one_pass, ..Choice::default() };
-    // The way to the last minor version has the stopovers of all other ways.
-    if let Some(last) = version::all_series().last() {
-        for candidates in stopover_candidates(&members, &last.newest, &choice) {
-            choice.via.push(choose_without_hosts(context, &inventory, &candidates));
-        }
-    }
-    let targets = targets(&members, &new, &choice);
+    let targets = targets(&members, &new, &Choice { one_pass, ..Choice::default() });
     if context.is_json() {
         context.output.out(&targets.iter().map(as_json).collect::<String>())?;
         return Ok(ExitStatus::Done);

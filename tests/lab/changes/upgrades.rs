@@ -4,7 +4,7 @@ use crate::fixture::{release_url, releases};
 use crate::members::{HEALTH, Members, node};
 use crate::program::REPOSITORY;
 use crate::site::{HostState, Inventory, Site, shell};
-use crate::versions::{at_hand, chosen_of, late_3_5, newest_of, version_of};
+use crate::versions::{at_hand, late_3_5, newest_of, version_of};
 use crate::waiting::eventually;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
@@ -292,7 +292,7 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
     inventory.settings = "feature-gates: InitialCorruptCheck=true\nmax-learners: 2".to_owned();
     site.write(&inventory);
     let before = state(&site);
-    let chosen = chosen_of(5);
+    let chosen = &etcd::version::series(&semver::Version::new(3, 5, 0)).unwrap().newest;
     site.run("deploy --one-pass").exits(4).says(&[
         &format!("the upgrade from etcd {old} to {wanted} takes more than one pass, with {chosen} in between"),
         &format!("deploy {chosen} first, or leave `--one-pass` out"),

@@ -4,7 +4,6 @@ use crate::adoption::edit;
 use crate::fixture::{release_url, releases};
 use crate::members::Members;
 use crate::site::{Inventory, Site, assert_same_files, shell};
-use crate::versions::chosen_of;
 use sha2::{Digest as _, Sha256};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -95,8 +94,8 @@ pub fn a_release_is_downloaded_over_http_and_a_wrong_one_is_refused() {
     inventory.release = format!("{{ url: \"{url}\" }}");
     site.write(&inventory);
     let ran = site.run(&format!("upgrade --release-list http://{address}/list")).exits(0);
-    let way = format!("\n3.7.9    {}, {}  ", chosen_of(5), chosen_of(6));
-    for words in ["lab runs etcd 3.5.16, which has known defects:", "\n3.5.36   -  ", &way] {
+    let way = "\n3.7.9    3.5.36, 3.6.17  ";
+    for words in ["lab runs etcd 3.5.16, which has known defects:", "\n3.5.36   -  ", way] {
         assert!(ran.stdout.contains(words), "{}", ran.stdout);
     }
 
@@ -107,7 +106,7 @@ pub fn a_release_is_downloaded_over_http_and_a_wrong_one_is_refused() {
     site.run(&format!("deploy --release {folder}")).exits(0).says(&["lab is up to date"]);
 }
 
-/// Makes a mirror with the releases that 0d8ec60 chose, and returns its URL. Plans run no program, so the programs are empty.
+/// Makes a mirror that lacks the newest releases, and returns its URL. Plans run no program, so the programs are empty.
 fn old_mirror(site: &Site) -> String {
     let script = "set -e; for version in 3.5.33 3.6.14 3.7.1; do for arch in amd64 arm64; do
         top=etcd-v$version-linux-$arch; mkdir -p $top old/v$version; touch $top/etcd $top/etcdctl $top/etcdutl; chmod +x $top/*
@@ -116,24 +115,20 @@ fn old_mirror(site: &Site) -> String {
     release_url(&site.path("old"))
 }
 
-pub fn plans_use_the_releases_of_an_old_mirror() {
+pub fn a_mirror_without_the_newest_release_is_refused_until_another_is_named() {
     let site = Site::up_with(1, "3.4.23");
     let mirror = old_mirror(&site);
     let run = |words: &str| site.run(&format!("{words} --release {mirror}"));
-    let fallback = "lacks etcd 3.5.36; using 3.5.33 instead";
 
-    let init =
-        site.command("init --cluster new --host 192.0.2.1 -i -").env("ETCD_HA_RELEASE", &mirror).output().unwrap();
-    assert!(String::from_utf8_lossy(&init.stdout).contains("version: 3.6.14"), "{init:?}");
     edit(&site, "  version: 3.4.23\n", "");
-    run("plan").exits(0).says(&["lacks etcd 3.6.17; using 3.6.14 instead", "unpack etcd 3.6.14"]);
-    site.write(&Inventory { version: "3.5.36".to_owned(), ..site.inventory(1..=1) });
-    run("plan").exits(2).never_says(&["3.5.33"]);
+    run("deploy").exits(2).says(&["3.6.17", "`etcd.version`"]).never_says(&["3.6.14"]);
+    site.write(&Inventory { version: "3.6.14".to_owned(), ..site.inventory(1..=1) });
+    run("plan").exits(0).says(&["unpack etcd 3.6.14"]);
 
     site.write(&site.inventory(1..=1));
     site.run("deploy").exits(0);
-    run("upgrade").exits(0).says(&["3.5.33, 3.6.14"]);
-    run("upgrade 3.7.1 --dry-run").exits(0).says(&[fallback, "lacks etcd 3.6.17; using 3.6.14 instead"]);
-    run("upgrade 3.7.1 --dry-run --one-pass").exits(4).says(&["deploy 3.5.33 first"]);
-    run("upgrade 3.7.1 --dry-run --via 3.5.36").exits(2).never_says(&[fallback]);
+    let pid = site.pid(1);
+    run("upgrade 3.7.1").exits(2).says(&["3.5.36", "`--via"]);
+    run("upgrade 3.7.1 --dry-run --via 3.5.33 --via 3.6.14").exits(0);
+    assert_eq!(site.pid(1), pid);
 }

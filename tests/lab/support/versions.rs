@@ -54,10 +54,3 @@ pub fn upgrade_path() -> Vec<String> {
         .chain(later.iter().map(Version::to_string))
         .collect()
 }
-
-/// The release of a minor version that etcd-ha has to choose if its source is the lab's mirror.
-pub fn chosen_of(minor: u64) -> Version {
-    let series = etcd::version::series(&Version::new(3, minor, 0)).unwrap();
-    let mut known = std::iter::once(&series.newest).chain(&series.chosen_before);
-    known.find(|version| at_hand().contains(version)).unwrap_or(&series.newest).clone()
-}

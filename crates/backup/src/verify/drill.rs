@@ -11,6 +11,7 @@ use common::boxed;
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
+use etcd::snapshot::Manifest;
 use hosts::fleet::{Controller, Fleet, TaskError, admin_access};
 use model::inventory::Inventory;
 use pki::{Member, Pki, Settings};
@@ -64,11 +65,10 @@ async fn restore_and_compare(
     let arch = require_local_arch("run the drill on Linux")?;
     // etcd cannot read data that a newer minor version has written.
     check_version(&backup.name, backup.keys.version.as_ref(), &inventory.version)?;
-    // If the inventory names no version, any release that can read the data will do.
-    let archive = if inventory.is_unversioned() {
-        controller.archive_for_data_of(&inventory.version, arch).await?
-    } else {
-        controller.archive(arch).await?
+    // The source may have no other release than the one that has written the backup.
+    let archive = match backup.manifest.as_ref().and_then(Manifest::release) {
+        Some(release) if inventory.is_version_implied() => controller.archive_for_data_of(&release, arch).await?,
+        _ => controller.archive(arch).await?,
     };
     workspace.notifier.step(format!("restoring it into a private etcd {}", archive.version));
     let expected_hash = backup.hash_keys(workspace.notifier).await?;

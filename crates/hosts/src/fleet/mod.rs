@@ -34,7 +34,6 @@ pub use connections::boot::{reboot_controller_if_requested, wait_for_boot};
 pub use controller::Controller;
 pub use controller::backup_job::load_backup_job;
 pub use controller::certified_names::{NameClaim, certificate_names};
-pub use controller::chosen_release::choose_release;
 pub use controller::passwords::read_client_password;
 pub use controller::pki_inputs::{PkiInputs, PkiMemory, Purpose};
 pub use controller::secrets::{NeededSecrets, join_missing_secrets, list_missing_credentials_of_targets};

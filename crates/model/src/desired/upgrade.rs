@@ -4,10 +4,8 @@
 //! (<https://etcd.io/docs/v3.5/upgrades/upgrading-etcd/>). The cluster version rises once all members run the new one,
 //! and etcd does not start below it. From 3.6 on the cluster can agree on a downgrade first ([`super::downgrade`]).
 
-mod candidates;
 mod targets;
 
-pub use candidates::{Candidates, stopover_candidates};
 use common::words::ValueProblem;
 use etcd::version::{BeforeNext, series};
 use semver::Version;

@@ -58,7 +58,6 @@ pub(super) fn answer_need(
         Need::Firewalls => answers.firewalls = Some(Default::default()),
         Need::Users => answers.users = Some(None),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
-        Need::Release(candidates) => answers.assume_preferred_release(candidates),
         Need::OwnWrites(suspect) => {
             if is_advised_for_own_writes(request) {
                 return Err(Gap::TooCostly);

@@ -20,9 +20,8 @@ use hosts::fleet::TaskError;
 use model::cluster::health::UnknownHost;
 use model::cluster::{Cluster, HostNode, MemberState};
 use model::desired::stopovers::stopovers;
-use model::desired::upgrade::{Candidates, Choice, stopover_candidates};
+use model::desired::upgrade::Choice;
 use model::inventory::Inventory;
-use semver::Version;
 use std::sync::Arc;
 
 /// What the user has chosen for a deploy.
@@ -74,7 +73,7 @@ fn plan_deploy_between_removals(
     if takes_over && let Some(last_removal) = passes.last_mut() {
         last_removal.decides_again = true;
     }
-    passes.extend(plan_transitions(request, cluster, evidence, options.playbook)?);
+    passes.extend(plan_transitions(request, cluster, evidence, options)?);
     passes.extend(plan_upgrade_path(request, cluster, evidence, options)?);
     if takes_over {
         check_and_mark_takeover_outage(request, cluster, &mut passes)?;
@@ -123,20 +122,13 @@ fn plan_upgrade_path(
     evidence: &Evidence,
     options: &DeployOptions<'_>,
 ) -> Result<Vec<Pass>, Halt> {
-    let desired_version = &request.inventory.version;
-    let member_versions = cluster.versions();
-
-    // The user may have named the release of a stopover. For each other stopover, one of several candidates is chosen.
-    let release_candidates = stopover_candidates(&member_versions, desired_version, options.upgrade);
-    let chosen_releases = choose_stopover_releases(options.upgrade, &release_candidates, evidence)?;
-    let inventory_per_version = stopovers(&request.inventory, &request.limit, &chosen_releases, &member_versions)
+    let inventory_per_version = stopovers(&request.inventory, &request.limit, options.upgrade, &cluster.versions())
         .map_err(TaskError::refused)?;
 
     let mut passes = Vec::new();
     for (inventory, warnings) in inventory_per_version {
         let mut pass = plan_pass_to_version(request, &inventory, &evidence.done, options)?;
         pass.warnings = warnings;
-        pass.warnings.extend(describe_fallback_release(&release_candidates, &inventory.version));
         note_assumed_new_hosts(cluster, &mut pass);
         if options.prune && pass.step == Step::Deploy {
             note_unknown_surplus_members(cluster, &mut pass);
@@ -196,25 +188,4 @@ fn plan_pass_to_version(
     // What follows, a later version or the removal of surplus members, is planned again from the result of this pass.
     pass.decides_again = options.prune || is_stopover;
     Ok(pass)
-}
-
-/// Completes the user's choice of intermediate versions (stopovers) for an upgrade. Each stopover for which the user has named no
-/// release gets one of its candidates.
-fn choose_stopover_releases(
-    user_choice: &Choice,
-    unnamed_stopovers: &[Candidates],
-    evidence: &Evidence,
-) -> Result<Choice, Halt> {
-    let mut choice = user_choice.clone();
-    for candidates in unnamed_stopovers {
-        let available_release = evidence.ask_for_available_release(candidates)?;
-        choice.via.push(available_release);
-    }
-    Ok(choice)
-}
-
-/// Returns a warning if `version` stands in for a preferred release that the user's source lacks.
-fn describe_fallback_release(stopovers: &[Candidates], version: &Version) -> Option<String> {
-    let candidates = stopovers.iter().find(|candidates| candidates.fallbacks.contains(version))?;
-    candidates.warning(version)
 }

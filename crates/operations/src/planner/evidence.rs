@@ -20,11 +20,9 @@ use hosts::fleet::{TaskError, V2Keys};
 use model::cluster::Needs;
 use model::cluster::offer::ClientConnection;
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
-use model::desired::upgrade::Candidates;
 use model::host::{HostFacts, OtherHost};
 use model::inventory::Host;
 use pki::Connected;
-use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -77,8 +75,6 @@ pub struct Evidence {
     pub put_back: Option<Option<Arc<PutBack>>>,
     /// The result of each search for keys in etcd's v2 store, by the host and the folder of [`Need::V2KeysOn`].
     pub v2_keys_by_host: BTreeMap<(String, Option<String>), V2Search>,
-    /// The release to take, by its candidates.
-    pub releases: BTreeMap<Candidates, Version>,
     /// The clients that `connect` has given endpoints.
     pub clients: Option<Vec<Connected>>,
     /// Those of them whose password is in this machine's PKI folder.
@@ -270,18 +266,6 @@ impl Evidence {
     /// Answers [`Need::V2KeysOn`] without a search.
     pub fn assume_no_v2_keys(&mut self, hosts: Vec<Host>, old_folder: Option<&String>) {
         self.v2_keys_by_host.extend(hosts.into_iter().map(|host| ((host.name, old_folder.cloned()), Ok(None))));
-    }
-
-    pub(crate) fn ask_for_available_release(&self, candidates: &Candidates) -> Result<Version, Halt> {
-        if candidates.fallbacks.is_empty() {
-            return Ok(candidates.preferred.clone());
-        }
-        or_ask(self.releases.get(candidates).cloned(), || Need::Release(candidates.clone()))
-    }
-
-    /// Answers [`Need::Release`] without asking the source.
-    pub fn assume_preferred_release(&mut self, candidates: Candidates) {
-        self.releases.insert(candidates.clone(), candidates.preferred);
     }
 
     pub(crate) fn ask_for_recorded_clients(&self) -> Result<&[Connected], Halt> {

@@ -121,7 +121,7 @@ fn check_adopted_hosts_in_member_change(
 ) -> Result<(), Halt> {
     let sets_up_new_member = passes.iter().any(|pass| pass.playbook.stages_config());
     if sets_up_new_member {
-        require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
+        require_rolling_changes_possible(&request.inventory, cluster)?;
     }
     let mut joining_or_leaving_hosts = Vec::new();
     for pass in passes {

@@ -102,7 +102,7 @@ fn plan_takeover(
     remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
     require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), remarks)?;
-    require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
+    require_rolling_changes_possible(&request.inventory, cluster)?;
     warn_of_versions_in_takeover(&request.inventory.version, cluster, remarks);
     let playbook = Playbook::built_in("deploy")?.without_backup_job();
     require_takeover_outage_allowed(request.take_over, cluster)?;

@@ -2,7 +2,6 @@
 
 use super::*;
 use model::cluster::scene::pki;
-use model::desired::upgrade::Candidates;
 use model::inventory::{SafeguardGoal, Safeguards};
 
 const STATES: [State; 3] = [Leads, Follows, Follows];
@@ -51,11 +50,6 @@ fn evidence_with_key(ca_key: Result<(), String>, done: &[Step]) -> Evidence {
         done: done.to_vec(),
         clients: Some(Vec::new()),
         connections: Some(Default::default()),
-        releases: [(
-            Candidates { preferred: "3.5.16".parse().unwrap(), fallbacks: Vec::new() },
-            "3.5.16".parse().unwrap(),
-        )]
-        .into(),
         ..Evidence::default()
     }
 }

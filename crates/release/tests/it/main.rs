@@ -3,7 +3,6 @@
 // clippy.toml allows these only in test functions, not in their helpers.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-mod available;
 pub mod fake;
 mod local;
 mod remote;

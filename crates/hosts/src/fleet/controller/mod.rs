@@ -3,13 +3,11 @@
 pub mod backup_job;
 mod certificates;
 pub mod certified_names;
-pub mod chosen_release;
 pub mod passwords;
 pub mod pki_inputs;
 pub mod secrets;
 
 use self::certified_names::NameClaims;
-use self::chosen_release::choose_release;
 use self::pki_inputs::PkiMemory;
 use crate::fleet::error::{TaskError, blocking};
 use crate::fleet::options::FleetOptions;
@@ -18,12 +16,11 @@ use common::boxed;
 use etcd::api::Login;
 use etcd::snapshot::NewSnapshot;
 use model::desired::BackupJob;
-use model::desired::upgrade::Candidates;
 use model::inventory::{Host, Inventory};
 use pki::{Holding, Pki};
 use release::{self, Arch, Archive};
 use report::{Event, Reporter};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, OnceCell};
@@ -164,40 +161,15 @@ impl Controller {
         Ok(archive)
     }
 
-    /// The candidate to use on hosts with these architectures. See [`choose_release`].
-    pub async fn choose_release(
-        &self,
-        candidates: &Candidates,
-        architectures: BTreeSet<Arch>,
-    ) -> Result<semver::Version, TaskError> {
-        let inventory = self.inventory.clone();
-        let cache = self.options.cache.clone();
-        let candidates = candidates.clone();
-        blocking(move || choose_release(&inventory, &candidates, &architectures, &cache)).await
-    }
-
     /// A release for a private etcd that reads data of this version. If the source lacks that version, the release is the
-    /// inventory's of the same minor version, or else one that an earlier etcd-ha chose.
+    /// inventory's of the same minor version.
     pub async fn archive_for_data_of(&self, version: &semver::Version, arch: Arch) -> Result<Archive, TaskError> {
         let desired = &self.inventory.version;
-        let error = match self.obtain(Arc::new(self.inventory.at(version.clone())), arch).await {
-            Ok(archive) => return Ok(archive),
-            Err(error) => error,
-        };
-        let is_same_minor = desired.minor == version.minor;
-        if is_same_minor && desired != version && !self.inventory.is_unversioned() {
+        let same_release = self.obtain(Arc::new(self.inventory.at(version.clone())), arch).await;
+        if same_release.is_err() && desired.minor == version.minor && desired != version {
             return self.archive(arch).await;
         }
-        let preferred = if is_same_minor { desired } else { version };
-        let candidates = Candidates::new(preferred.clone(), &[]);
-        let chosen = self.choose_release(&candidates, [arch].into()).await?;
-        if chosen == *version {
-            return Err(error);
-        }
-        if let Some(message) = candidates.warning(&chosen) {
-            self.reporter.emit(Event::Warning { host: None, message });
-        }
-        self.obtain(Arc::new(self.inventory.at(chosen)), arch).await
+        same_release
     }
 
     async fn obtain(&self, inventory: Arc<Inventory>, arch: Arch) -> Result<Archive, TaskError> {

@@ -1,12 +1,11 @@
 //! Gives an inventory without `etcd.version` the version that its cluster runs.
 
-use crate::fleet::{Controller, FactsCache, Fleet, Note, TaskError, read_past_runs};
+use crate::fleet::{Fleet, Note, TaskError, read_past_runs};
 use common::error::{ExitStatus, line};
 use etcd::version;
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, Needs, Scope};
 use model::desired::kept_version::{Evidence, kept_version};
-use model::desired::upgrade::Candidates;
 use model::inventory::DocumentError;
 use report::Event;
 use semver::Version;
@@ -14,12 +13,6 @@ use std::sync::Arc;
 
 /// The commands whose records have the members' version. In earlier releases, other commands recorded the default version.
 const INSTALLING_COMMANDS: [&str; 5] = ["deploy", "upgrade", "restore", "recover", "replace"];
-
-/// The etcd version for an inventory that names none.
-struct ImpliedVersion {
-    version: Version,
-    warnings: Vec<String>,
-}
 
 impl Fleet {
     /// If the inventory names no etcd version, observes the hosts, and returns a fleet whose inventory has the version that the
@@ -33,11 +26,10 @@ impl Fleet {
         }
         let cluster = observe_or_use_cache(self).await?;
         let evidence = collect_version_evidence(self, &cluster, self.scope.restore.as_ref()).await;
-        let ImpliedVersion { version, warnings } =
-            choose_version(&self.controller, &self.facts_cache, &cluster, &evidence).await?;
+        let (version, warning) = choose_version(&cluster, &evidence);
         require_supported_or_newer(&version)?;
         let inventory = self.inventory.keeping(&version).map_err(|error| explain_invalid_settings(&version, &error))?;
-        for message in warnings {
+        if let Some(message) = warning {
             self.reporter.emit(Event::Warning { host: None, message });
         }
         if inventory == *self.inventory {
@@ -67,34 +59,16 @@ fn require_supported_or_newer(version: &Version) -> Result<(), TaskError> {
     Ok(())
 }
 
-/// Chooses the etcd version for an inventory that names none. An existing cluster keeps the version that `evidence` shows.
-async fn choose_version(
-    controller: &Controller,
-    facts_cache: &FactsCache,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-) -> Result<ImpliedVersion, TaskError> {
+/// Chooses the etcd version for an inventory that names none, with a warning if that is a guess. An existing cluster keeps the
+/// version that `evidence` shows.
+fn choose_version(cluster: &Cluster<'_>, evidence: &Evidence) -> (Version, Option<String>) {
     // A lack of evidence means a new cluster only if a host could be observed.
     let is_any_host_observed = cluster.observed().next().is_some();
     let is_new_cluster = evidence.is_empty() && is_any_host_observed;
     if is_new_cluster {
-        return choose_version_for_new_cluster(controller, facts_cache).await;
+        return (version::recommended(), None);
     }
-    let default_version = version::recommended();
-    let (version, warning) = kept_version(evidence, &default_version);
-    Ok(ImpliedVersion { version, warnings: Vec::from_iter(warning) })
-}
-
-/// Chooses the recommended etcd version or, with a warning, a fallback if the source of releases lacks the recommended one.
-async fn choose_version_for_new_cluster(
-    controller: &Controller,
-    facts_cache: &FactsCache,
-) -> Result<ImpliedVersion, TaskError> {
-    let candidates = Candidates::new(version::recommended(), &[]);
-    let architectures = facts_cache.observe_architectures().await;
-    let version = controller.choose_release(&candidates, architectures).await?;
-    let warnings = Vec::from_iter(candidates.warning(&version));
-    Ok(ImpliedVersion { version, warnings })
+    kept_version(evidence, &version::recommended())
 }
 
 /// Collects all signs of the etcd version that the cluster runs. Reads the hosts' logs of past runs only as a last resort.

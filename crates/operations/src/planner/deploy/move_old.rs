@@ -15,7 +15,6 @@ use hosts::fleet::{TaskError, V2Keys, survivors};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::transfer::Download;
 use model::cluster::{Cluster, member_version};
-use model::desired::upgrade::Candidates;
 use model::inventory::{Host, Inventory};
 use semver::Version;
 use std::sync::Arc;
@@ -74,7 +73,7 @@ fn require_migration_possible(
     let inventory = &request.inventory;
     let allows_full_outage = request.take_over == TakeOver::WithOutage && request.limit.is_empty();
     if !allows_full_outage || version::is_old(&inventory.version) {
-        return Err(advise_migration(inventory, evidence, old_version.clone())?.into());
+        return Err(advise_migration(inventory, old_version.clone()).into());
     }
     require_all_old_members(inventory, cluster)?;
     refuse_loss_of_wanted_v2_keys(inventory, evidence)
@@ -84,11 +83,9 @@ fn require_migration_possible(
 pub(crate) fn require_rolling_changes_possible(
     inventory: &Inventory,
     cluster: &Cluster<'_>,
-    evidence: &Evidence,
 ) -> Result<(), Halt> {
     let Some(old_version) = find_version_too_old_to_roll(cluster) else { return Ok(()) };
-    let obstacle = advise_migration(inventory, evidence, old_version)?;
-    Err(obstacle.into())
+    Err(advise_migration(inventory, old_version).into())
 }
 
 /// Returns the version of an adopted member that runs etcd before 3.3, if there is one. Such a version lacks the calls that a
@@ -106,13 +103,9 @@ fn find_version_too_old_to_roll(cluster: &Cluster<'_>) -> Option<Version> {
 
 /// Builds the refusal that tells the user to migrate from `old_version` with an outage. It names the inventory's version as the
 /// target, or the recommended release if the inventory's is too old to install.
-fn advise_migration(inventory: &Inventory, evidence: &Evidence, old_version: Version) -> Result<Obstacle, Halt> {
-    let target = if version::is_old(&inventory.version) {
-        evidence.ask_for_available_release(&Candidates::new(version::recommended(), &[]))?
-    } else {
-        inventory.version.clone()
-    };
-    Ok(Obstacle::TooOldToRoll { old: old_version, target, file: inventory.shell_path() })
+fn advise_migration(inventory: &Inventory, old_version: Version) -> Obstacle {
+    let target = if version::is_old(&inventory.version) { version::recommended() } else { inventory.version.clone() };
+    Obstacle::TooOldToRoll { old: old_version, target, file: inventory.shell_path() }
 }
 
 /// Returns the restore with which an earlier run began to migrate an adopted cluster, if it is unfinished and the request allows

@@ -2,10 +2,10 @@
 //!
 //! Each is decided by what the members run, so an interrupted run goes on where it was.
 
+use super::DeployOptions;
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::pass::{Pass, Step};
 use crate::planner::take_over::any_member_awaits_takeover;
-use crate::playbook::Playbook;
 use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
@@ -13,7 +13,6 @@ use hosts::fleet::TaskError;
 use model::cluster::Cluster;
 use model::desired::served::{present_options, served};
 use model::desired::stopovers::at_version;
-use model::desired::upgrade::Candidates;
 use model::host::HostFacts;
 use model::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use semver::Version;
@@ -61,13 +60,12 @@ pub(super) fn plan_transitions(
     request: &Request,
     cluster: &Cluster<'_>,
     evidence: &Evidence,
-    playbook: &Playbook,
+    options: &DeployOptions<'_>,
 ) -> Result<Vec<Pass>, Halt> {
     let desired = &request.inventory;
     let members = list_member_protocols(desired, cluster);
     members.iter().try_for_each(require_compatible_protocols)?;
-    let release_candidates = list_releases_for_transitions(desired, cluster);
-    let version = evidence.ask_for_available_release(&release_candidates)?;
+    let version = choose_version_before_upgrade(&desired.version, &options.upgrade.via, cluster);
     require_reliable_mixed_port(desired, &members, &version)?;
 
     let mut passes = Vec::new();
@@ -82,10 +80,9 @@ pub(super) fn plan_transitions(
         if evidence.done.contains(&transition.step()) {
             return Err(transition.refuse_as_incomplete());
         }
-        let mut pass = Pass::new(transition.step(), playbook.clone(), &inventory).with_host_limit(&request.limit);
+        let mut pass = Pass::new(transition.step(), options.playbook.clone(), &inventory).with_host_limit(&request.limit);
         pass.decides_again = true;
         pass.warnings = warnings;
-        pass.warnings.extend(release_candidates.warning(&version));
         passes.push(pass);
     }
     Ok(passes)
@@ -178,23 +175,9 @@ fn find_missing_mixed_port_fix(version: &Version) -> Option<Version> {
     if *version < first_fixed { Some(first_fixed) } else { None }
 }
 
-/// Returns the etcd releases that may be installed during transitions: the steps that prepare members for a deploy, such as a
-/// takeover. These steps come before any upgrade, so the preferred release is normally the one that the members run.
-/// The fallbacks are earlier patch releases, in case the download source lacks the preferred one.
-fn list_releases_for_transitions(desired: &Inventory, cluster: &Cluster<'_>) -> Candidates {
-    let preferred = choose_version_before_upgrade(&desired.version, cluster);
-    if preferred == desired.version {
-        // The inventory asks for exactly this version, so no other may replace it.
-        return Candidates { preferred, fallbacks: Vec::new() };
-    }
-    // `Candidates::new` chooses the fallbacks so that no member goes back to an earlier patch release.
-    let member_versions: Vec<_> = desired.hosts.iter().filter_map(|host| cluster.program_version(host)).collect();
-    Candidates::new(preferred, &member_versions)
-}
-
 /// Returns the version that the members run or, if etcd-ha does not install that, the nearest one that it does. The result is
 /// never later than `desired`.
-fn choose_version_before_upgrade(desired: &Version, cluster: &Cluster<'_>) -> Version {
+fn choose_version_before_upgrade(desired: &Version, via: &[Version], cluster: &Cluster<'_>) -> Version {
     let adopted_version = cluster.found_version();
     let newest_member_version = cluster.versions().into_iter().map(|member| member.version).max();
     // A new cluster has no members yet.
@@ -202,17 +185,21 @@ fn choose_version_before_upgrade(desired: &Version, cluster: &Cluster<'_>) -> Ve
     if version::supported(&running).is_ok() {
         return running.min(desired.clone());
     }
-    choose_substitute_version(&running, desired)
+    choose_substitute_version(&running, desired, via)
 }
 
 /// Chooses a substitute for the `running` version, which etcd-ha cannot install: the newest patch of the same minor version, or
-/// else the oldest supported version. Returns `desired` instead if the substitute is no step on the way to it.
-fn choose_substitute_version(running: &Version, desired: &Version) -> Version {
+/// else the oldest supported version. `via` may name another patch release. Returns `desired` instead if the substitute is no step on
+/// the way to it.
+fn choose_substitute_version(running: &Version, desired: &Version, via: &[Version]) -> Version {
     let substitute = match version::series(running) {
         Some(minor_series) => minor_series.newest.clone(),
         None => version::oldest(),
     };
-    if substitute.minor < desired.minor { substitute } else { desired.clone() }
+    if substitute.minor >= desired.minor {
+        return desired.clone();
+    }
+    via.iter().find(|named| named.minor == substitute.minor).cloned().unwrap_or(substitute)
 }
 
 /// Returns the preparations that the members need before a deploy, in their order: the takeover of adopted members, and peer

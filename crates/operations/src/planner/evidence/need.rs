@@ -4,7 +4,6 @@ use super::Origin;
 use backup::Wanted;
 use model::cluster::Needs;
 use model::cluster::own_writes::Suspect;
-use model::desired::upgrade::Candidates;
 use model::host::OtherHost;
 use model::inventory::Host;
 
@@ -33,8 +32,6 @@ pub enum Need {
     },
     /// On these hosts: in their members' data, or in the data that the restore with this folder has put aside.
     V2KeysOn(Vec<Host>, Option<String>),
-    /// Which of these releases to take from the user's source.
-    Release(Candidates),
     Clients,
     /// Of the inventory's hosts, and of these.
     Connections(Vec<Host>),

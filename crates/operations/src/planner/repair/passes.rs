@@ -190,7 +190,7 @@ fn check_adopted_hosts_in_fix(
     if !changes_files {
         return Ok(());
     }
-    require_rolling_changes_possible(&request.inventory, cluster, evidence)?;
+    require_rolling_changes_possible(&request.inventory, cluster)?;
     let mut hosts_to_take_over = find_adopted_hosts(cluster);
     hosts_to_take_over.retain(|(host, _)| host_names.contains(&host.name));
     check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)

@@ -152,7 +152,7 @@ fn prepare_restore_of_backup(
     check_backup_may_be_restored(cluster, evidence, wanted, snapshot, remarks)?;
 
     let inventory = choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
-    let inventory = &adopt_version_of_backup(inventory, cluster, evidence, snapshot)?;
+    let inventory = &adopt_version_of_backup(inventory, cluster, snapshot)?;
     let restricts_users = !request.keeps_backup_users;
     let new_restore =
         NewRestore { snapshot, inventory, is_recovery: false, restricts_users, gone_hosts, nonce: request.nonce };

@@ -1,20 +1,19 @@
 //! The version of restored members, if the inventory names none and no member has data.
 
-use crate::planner::evidence::{Evidence, Halt, Snapshot};
+use crate::planner::evidence::{Halt, Snapshot};
 use common::error::ExitStatus;
 use etcd::version;
 use hosts::fleet::TaskError;
 use model::cluster::Cluster;
-use model::desired::upgrade::Candidates;
 use model::inventory::Inventory;
 use semver::Version;
 use std::sync::Arc;
 
-/// Gives the inventory a release of the backup's minor version, so that a restore is neither refused nor an upgrade.
+/// Gives the inventory the release that has written the backup, so that a restore is neither refused nor an upgrade, and needs no other
+/// release than the cluster had. If that release is unknown or refused, the newest one of its minor version takes its place.
 pub(super) fn adopt_version_of_backup(
     inventory: Arc<Inventory>,
     cluster: &Cluster<'_>,
-    evidence: &Evidence,
     snapshot: &Snapshot,
 ) -> Result<Arc<Inventory>, Halt> {
     let Some(written_by) = &snapshot.version else { return Ok(inventory) };
@@ -28,15 +27,12 @@ pub(super) fn adopt_version_of_backup(
     if has_release && inventory.version.minor >= written_by.minor {
         return Ok(inventory);
     }
-    let mut candidates = Candidates::new(series.newest.clone(), &[]);
-    if let Some(release) = &snapshot.release
-        && release.minor == written_by.minor
-        && version::supported(release).is_ok()
-    {
-        // A mirror may have only the release that the cluster ran.
-        candidates.fallbacks.push(release.clone());
+    match &snapshot.release {
+        Some(release) if release.minor == written_by.minor && version::supported(release).is_ok() => {
+            with_implied_version(inventory, release)
+        }
+        _ => with_implied_version(inventory, &series.newest),
     }
-    with_implied_version(inventory, &evidence.ask_for_available_release(&candidates)?)
 }
 
 /// Returns the inventory with this version, unless it names one.

@@ -157,12 +157,6 @@ impl Remote<'_> {
                 });
                 evidence.v2_keys_by_host.extend(join_all(searches).await);
             }
-            Need::Release(candidates) => {
-                let choice =
-                    fleet.controller.choose_release(&candidates, fleet.facts_cache.observe_architectures().await);
-                let chosen = self.unless_stopped(choice).await?;
-                evidence.releases.insert(candidates, chosen);
-            }
             Need::Clients => {
                 let clients = hosts::fleet::list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await?;
                 let has_password =
