@@ -3,8 +3,8 @@
 #![no_main]
 
 use etcd::identity::read_wal_head;
-use etcd_ha::fleet::Note;
-use etcd_ha::host::{CloseUp, Resources, LockHolder, HostFacts};
+use hosts::fleet::Note;
+use model::host::{CloseUp, Resources, LockHolder, HostFacts};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|answer: &[u8]| {

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use etcd_ha::files::parse_inventory;
+use operations::files::parse_inventory;
 use common::error::Error;
 use libfuzzer_sys::fuzz_target;
 use std::path::Path;

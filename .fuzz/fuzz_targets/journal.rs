@@ -3,8 +3,8 @@
 #![no_main]
 
 use etcd::journal::{exit_reason, last_run, most_specific, subject, summary};
-use etcd_ha::host::Entry;
-use etcd_ha::report::{one_line, visible, wrap};
+use model::host::Entry;
+use report::{one_line, visible, wrap};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

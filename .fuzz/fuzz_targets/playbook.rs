@@ -3,7 +3,7 @@
 #![no_main]
 
 use common::error::Error;
-use etcd_ha::playbook::Playbook;
+use operations::playbook::Playbook;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {

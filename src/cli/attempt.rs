@@ -2,7 +2,7 @@
 
 use crate::cli::flags::target::Target;
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::attempts::{Attempt, Subject};
+use operations::attempts::{Attempt, Subject};
 use std::ffi::OsString;
 use std::path::PathBuf;
 

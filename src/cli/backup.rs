@@ -19,9 +19,9 @@ use crate::cli::flags::common::select_hosts;
 use crate::cli::query::Query;
 use clap::{Args, Subcommand};
 use common::error::{Error, ExitStatus, line};
-use etcd_ha::backup::take::{NewBackup, SourceOptions};
-use etcd_ha::backup::verify::ManifestUpdates;
-use etcd_ha::inventory::Place;
+use backup::take::{NewBackup, SourceOptions};
+use backup::verify::ManifestUpdates;
+use model::inventory::Place;
 
 const AUTH_IS_OFF: &str = "this backup has authentication off. `etcd-ha restore` gives `root` the password in `auth.password`, \
     and turns it on again. The restore loses all later writes, so stop the cluster before this backup";

@@ -4,10 +4,10 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::backup::Notice;
-use etcd_ha::inventory::{Inventory, Place};
-use etcd_ha::query::BackupCommands;
-use etcd_ha::report::visible;
+use backup::Notice;
+use model::inventory::{Inventory, Place};
+use query::BackupCommands;
+use report::visible;
 use std::path::PathBuf;
 use std::time::Instant;
 use storage::SecretSource;
@@ -73,12 +73,12 @@ pub(super) fn with_backups<T>(
 /// Fails if the secret at `key` is missing, and the credentials of a target, too. The subcommand would name only one of them.
 pub(super) fn require_secret_or_targets(inventory: &Inventory, key: &str, source: &SecretSource) -> Result<(), Error> {
     let Err(error) = storage::read_secret_of_key(key, source) else { return Ok(()) };
-    let mut missing = etcd_ha::fleet::list_missing_credentials_of_targets(inventory);
+    let mut missing = hosts::fleet::list_missing_credentials_of_targets(inventory);
     if missing.is_empty() {
         return Ok(());
     }
     missing.insert(0, error.into());
-    etcd_ha::fleet::join_missing_secrets(missing).map_or(Ok(()), |error| Err(error.into()))
+    hosts::fleet::join_missing_secrets(missing).map_or(Ok(()), |error| Err(error.into()))
 }
 
 /// Like [`with_backups`], for a subcommand that may delete backups.

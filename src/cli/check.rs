@@ -12,9 +12,9 @@ use crate::cli::terminal::interrupt::unless_stopped;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::diagnosis::check::Verdict;
-use etcd_ha::inventory::Host;
-use etcd_ha::report::Detail;
+use diagnosis::check::Verdict;
+use model::inventory::Host;
+use report::Detail;
 use std::time::Duration;
 
 /// The duration of the disk measurement.

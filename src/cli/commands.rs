@@ -9,7 +9,7 @@ use crate::cli::tips::with_tip;
 use crate::cli::{completions, limits};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use common::error::{Error, ExitStatus};
-use etcd_ha::report::{Output, Surroundings};
+use report::{Output, Surroundings};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -129,8 +129,8 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         output: output.clone(),
         around,
         parser,
-        bar: etcd_ha::report::Bar::default(),
-        progress_lines: etcd_ha::report::ProgressLines::default(),
+        bar: report::Bar::default(),
+        progress_lines: report::ProgressLines::default(),
         secrets: std::sync::Mutex::default(),
         is_clock_checked: false.into(),
     };
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn printed_commands_are_valid() {
-        use etcd_ha::diagnosis::command::{Command, Source};
+        use diagnosis::command::{Command, Source};
         let (host, hosts) = (|| "node01".to_owned(), || vec!["node02".to_owned(), "node03".to_owned()]);
         let sources = [
             Source::Latest,

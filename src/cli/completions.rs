@@ -11,8 +11,8 @@ use clap::{Arg, Args, Command, ValueEnum};
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use clap_complete::env::Shells;
 use common::error::{Error, ExitStatus};
-use etcd_ha::playbook;
-use etcd_ha::report::Output;
+use operations::playbook;
+use report::Output;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 

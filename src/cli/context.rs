@@ -2,8 +2,8 @@
 
 use crate::cli::flags::common::{Global, OutputFormat};
 use common::error::ExitStatus;
-use etcd_ha::inventory::Confirm;
-use etcd_ha::report::{
+use model::inventory::Confirm;
+use report::{
     Activity, Bar, Detail, Event, JsonLines, Output, ProgressLines, ReportError, Reporter, RunLog, Sink, Story, Style,
     Surroundings, describe_wait, run_log_path, state_folder,
 };

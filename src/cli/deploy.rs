@@ -10,8 +10,8 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions, playbook};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{Intent, TakeOver};
+use model::inventory::Inventory;
+use operations::{Intent, TakeOver};
 use std::path::PathBuf;
 
 /// Create the cluster, or apply changes to it (`--dry-run` to preview).

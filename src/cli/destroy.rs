@@ -9,10 +9,10 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use crate::cli::terminal::confirm::{name_question, require_name};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::Intent;
-use etcd_ha::report::{cluster_folder, state_folder};
+use model::cluster::SnapshotPlace;
+use model::inventory::Inventory;
+use operations::Intent;
+use report::{cluster_folder, state_folder};
 use std::collections::BTreeSet;
 
 /// Stop the cluster permanently, and delete from its hosts what etcd-ha installed.

@@ -8,8 +8,8 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions, playbook};
 use crate::cli::terminal::confirm::require_terminal;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::playbook::Tasks;
-use etcd_ha::report::chart;
+use operations::playbook::Tasks;
+use report::chart;
 use std::path::PathBuf;
 
 /// Kill the leader for 5 seconds while a client writes, and show what the client noticed.

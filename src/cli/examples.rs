@@ -1,7 +1,7 @@
 //! The two examples with which the help of each subcommand starts.
 
 use clap::Command;
-use etcd_ha::report::Style;
+use report::Style;
 
 /// Two lines for each subcommand, before those of its own subcommands.
 const EXAMPLES: &str = include_str!("examples.txt");

@@ -1,7 +1,7 @@
 //! Errors that several subcommands share.
 
 use common::error::{Error, ExitStatus, Explain};
-use etcd_ha::fleet::TaskError;
+use hosts::fleet::TaskError;
 use std::io;
 use std::path::Path;
 

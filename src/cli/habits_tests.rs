@@ -3,7 +3,7 @@
 use super::command_path::CommandPath;
 use super::commands::{WITHOUT_JSON, parser};
 use clap::{ArgMatches, Command};
-use etcd_ha::report::width;
+use report::width;
 use std::ffi::OsString;
 use std::path::PathBuf;
 

@@ -7,9 +7,9 @@ use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::signature::known;
-use etcd_ha::cluster::health::{ClusterHealth, MemberHealth, Verdict};
-use etcd_ha::diagnosis::observation::Quorum;
-use etcd_ha::report::{Detail, Event, Output, ReportError, Reporter, Sink, without_host};
+use model::cluster::health::{ClusterHealth, MemberHealth, Verdict};
+use diagnosis::observation::Quorum;
+use report::{Detail, Event, Output, ReportError, Reporter, Sink, without_host};
 use serde_json::json;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -129,5 +129,5 @@ fn as_json(health: &ClusterHealth) -> String {
         "refused_credentials": health.refusal_lines(),
         "problems": health.problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
     });
-    members.chain([cluster]).map(|line| etcd_ha::report::json(&line)).collect()
+    members.chain([cluster]).map(|line| report::json(&line)).collect()
 }

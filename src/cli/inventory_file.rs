@@ -2,7 +2,7 @@
 
 use crate::cli::failure::IoFailure;
 use common::error::{Error, ExitStatus};
-use etcd_ha::fleet::TaskError;
+use hosts::fleet::TaskError;
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use crate::cli::failure::usage;
 use common::error::Error;
-use etcd_ha::report::count;
+use report::count;
 use rlimit::Resource;
 
 /// Disables core files of this process, because its memory holds keys and passwords. Child processes may enable theirs.

@@ -7,10 +7,10 @@ use crate::cli::terminal::confirm::{confirm, require_terminal};
 use crate::cli::terminal::times;
 use clap::{Args, Subcommand};
 use common::error::{self, Error, ExitStatus};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::host::LockHolder;
-use etcd_ha::query::{Hosts, PerHost};
-use etcd_ha::report::{one_line, table_within};
+use hosts::fleet::TaskError;
+use model::host::LockHolder;
+use query::{Hosts, PerHost};
+use report::{one_line, table_within};
 use serde_json::json;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -181,7 +181,7 @@ async fn release(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_ha::host::RunName;
+    use model::host::RunName;
     use time::macros::datetime;
 
     fn answers() -> Answers {

@@ -11,10 +11,10 @@ use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use common::error::{self, Error, ExitStatus, Explain as _};
 use etcd::log::Level;
-use etcd_ha::diagnosis::logs::LogFormatter;
-use etcd_ha::host::{Begin, Part};
-use etcd_ha::query::Position;
-use etcd_ha::report::Output;
+use diagnosis::logs::LogFormatter;
+use hosts::host::{Begin, Part};
+use query::Position;
+use report::Output;
 use printer::Printer;
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::Intent;
+use operations::Intent;
 
 /// Free space in the database: compact, defragment, and disarm the alarm NOSPACE.
 #[derive(Debug, Args)]

@@ -2,7 +2,7 @@
 
 use crate::cli::topics::two_columns;
 use clap::Command;
-use etcd_ha::report::{Style, pad};
+use report::{Style, pad};
 use std::fmt::Write as _;
 
 /// The group that a row begins, a subcommand, and its use.

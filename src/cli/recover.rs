@@ -5,7 +5,7 @@ use crate::cli::flags::common::select_hosts;
 use crate::cli::restoring::Restoring;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::Data;
+use operations::Data;
 
 /// Rebuild a cluster that has lost its quorum permanently, from the survivor with the newest data.
 ///

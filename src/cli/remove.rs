@@ -7,7 +7,7 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::{Intent, NamedHost};
+use operations::{Intent, NamedHost};
 
 /// Remove a member from the cluster, and its host from the inventory.
 #[derive(Debug, Args)]

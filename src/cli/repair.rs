@@ -9,7 +9,7 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::Intent;
+use operations::Intent;
 use std::time::Duration;
 
 /// How long a host may leave a TCP connect unanswered, as for `explain`. A dead host delays the repair of the others that long.

@@ -9,8 +9,8 @@ use crate::cli::operation::run_options::RunOptions;
 use crate::cli::ssh::new_host::accept_key;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::{Host, Inventory, with_address, with_host};
-use etcd_ha::operations::{Intent, NamedHost};
+use model::inventory::{Host, Inventory, with_address, with_host};
+use operations::{Intent, NamedHost};
 
 /// Replace a member whose disk or host is gone, or move it to another host.
 #[derive(Debug, Args)]

@@ -5,7 +5,7 @@ use crate::cli::context::Context;
 use crate::cli::restoring::Restoring;
 use clap::{ArgGroup, Args};
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::Data;
+use operations::Data;
 
 /// Replace the cluster's data with a backup, or undo that.
 ///

@@ -10,10 +10,10 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions, RunSummary};
 use crate::cli::terminal::confirm::require_name;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::cluster::restore::{Action, Restore};
-use etcd_ha::diagnosis::undo::advise_put_back;
-use etcd_ha::inventory::{Host, Inventory};
-use etcd_ha::operations::{Data, Finished, Intent};
+use model::cluster::restore::{Action, Restore};
+use diagnosis::undo::advise_put_back;
+use model::inventory::{Host, Inventory};
+use operations::{Data, Finished, Intent};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("limit", |limit| limit.hide(true)))]

@@ -8,7 +8,7 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::operations::Intent;
+use operations::Intent;
 
 /// Undo the last deploy, one member at a time.
 #[derive(Debug, Args)]

@@ -3,7 +3,7 @@
 use crate::cli::context::Context;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::json_schema;
+use model::inventory::json_schema;
 
 /// Print the JSON Schema of inventories, for editors.
 #[derive(Debug, Args)]

@@ -7,11 +7,11 @@ use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::text::one_line;
-use etcd_ha::cluster::health::Verdict;
-use etcd_ha::diagnosis::ClusterStatus;
-use etcd_ha::diagnosis::cause::Cause;
-use etcd_ha::diagnosis::status::{data, table};
-use etcd_ha::report::yaml;
+use model::cluster::health::Verdict;
+use diagnosis::ClusterStatus;
+use diagnosis::cause::Cause;
+use diagnosis::status::{data, table};
+use report::yaml;
 use std::time::Duration;
 
 /// Show members, versions and problems.
@@ -100,7 +100,7 @@ impl Status {
 fn shown(status: &ClusterStatus, format: OutputFormat, context: &Context) -> String {
     let style = context.stdout_style();
     match format {
-        OutputFormat::Json => etcd_ha::report::json(&data::of(status)),
+        OutputFormat::Json => report::json(&data::of(status)),
         OutputFormat::Yaml => yaml(&data::of(status)),
         OutputFormat::Text | OutputFormat::Wide => {
             let columns = context.stdout_columns().unwrap_or(usize::MAX);

@@ -10,8 +10,8 @@ use crate::cli::terminal::confirm::confirm_stop;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use diagnosis::refusal::ChangeObstacle;
-use etcd_ha::fleet::TaskError;
-use etcd_ha::operations::Intent;
+use hosts::fleet::TaskError;
+use operations::Intent;
 
 /// Stop the whole cluster, or one member that the others can spare.
 #[derive(Debug, Args)]

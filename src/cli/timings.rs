@@ -1,7 +1,7 @@
 //! `-vv`, and `-v` with `-o json`: reports every round trip.
 
 use crate::cli::context::Context;
-use etcd_ha::report::{Detail, Event, Reporter, TripPart};
+use report::{Detail, Event, Reporter, TripPart};
 use ssh::timing::{Trip, listen};
 
 /// Reports every round trip from now on, if the user asked for it.

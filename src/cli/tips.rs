@@ -4,7 +4,7 @@ use crate::cli::command_path::CommandPath;
 use clap::Arg;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use common::words::nearest;
-use etcd_ha::inventory::advise_inventory_flag;
+use model::inventory::advise_inventory_flag;
 
 /// Guesses, separated by commas, and the tip for them.
 const COMMANDS: &[(&str, &str)] = &[
@@ -97,7 +97,7 @@ pub(super) fn for_command(path: &CommandPath<'_>) -> Option<String> {
     if let Some(tip) = find_command_tip(&typed) {
         return Some(tip.to_owned());
     }
-    if path.words == "playbook" && etcd_ha::playbook::names().any(|name| name == word) {
+    if path.words == "playbook" && operations::playbook::names().any(|name| name == word) {
         return Some(format!("use `etcd-ha playbook show {word}`"));
     }
     let parents = path.command.get_subcommands().filter(|parent| parent.find_subcommand(word).is_some());

@@ -3,9 +3,9 @@
 use crate::cli::commands::parser;
 use crate::cli::overview::all_commands;
 use common::error::ExitStatus;
-use etcd_ha::inventory::build_usual_schema;
-use etcd_ha::report::{pad, width, wrap};
-use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind, VARIABLES};
+use model::inventory::build_usual_schema;
+use report::{pad, width, wrap};
+use operations::tasks::{ControllerTaskKind, HostTaskKind, VARIABLES};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

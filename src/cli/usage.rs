@@ -7,7 +7,7 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::report::json;
+use report::json;
 
 /// Show what fills the database, and what to do about it.
 ///

@@ -2,7 +2,7 @@
 
 use crate::cli::failure::usage;
 use common::error::Error;
-use etcd_ha::inventory::Inventory;
+use model::inventory::Inventory;
 
 /// Fails if a host has the user's name.
 pub(super) fn check_user(inventory: &Inventory, user: &str) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! The names of a run and of its user.
 
-use etcd_ha::report::{cut, one_line};
+use report::{cut, one_line};
 use time::OffsetDateTime;
 use time::macros::format_description;
 

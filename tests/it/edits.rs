@@ -26,7 +26,7 @@ fn add_keys(schema: &Value, node: &Value, path: &str, keys: &mut BTreeSet<String
 
 #[test]
 fn every_key_has_one_treatment_and_an_edit_or_a_reason() {
-    let schema = etcd_ha::inventory::build_usual_schema();
+    let schema = model::inventory::build_usual_schema();
     let mut keys = BTreeSet::new();
     add_keys(&schema, &schema, "", &mut keys);
     let rows = rows();

@@ -2,11 +2,11 @@
 
 use crate::cli::context::Context;
 use etcd::version;
-use etcd_ha::adopt::{Adoption, Described, ListSource, Source};
-use etcd_ha::desired::config::{advertised_url, peer_url};
-use etcd_ha::diagnosis::explain::Explanation;
-use etcd_ha::inventory::Host;
-use etcd_ha::report::{Style, count, json, one_line, table_within};
+use query::adopt::{Adoption, Described, ListSource, Source};
+use model::desired::config::{advertised_url, peer_url};
+use diagnosis::explain::Explanation;
+use model::inventory::Host;
+use report::{Style, count, json, one_line, table_within};
 use serde_json::json;
 
 fn cluster_id(adoption: &Adoption) -> String {

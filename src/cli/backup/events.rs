@@ -2,8 +2,8 @@
 
 use super::escapes::escape;
 use crate::cli::terminal::times::rfc3339;
-use etcd_ha::backup::rewind::{Actor, Deletion};
-use etcd_ha::report::count;
+use backup::rewind::{Actor, Deletion};
+use report::count;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 

@@ -1,8 +1,8 @@
 //! Shows which keys `put-back --overwrite` would change. A prefix may also have keys that were written for a good reason.
 
 use super::escapes::escape;
-use etcd_ha::backup::AddedKeys;
-use etcd_ha::report::{count, table};
+use backup::AddedKeys;
+use report::{count, table};
 use std::collections::BTreeMap;
 
 /// The most keys in a list, and the most rows in the table of folders.

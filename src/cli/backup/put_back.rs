@@ -9,9 +9,9 @@ use crate::cli::query::Query;
 use crate::cli::terminal::confirm::require_terminal;
 use clap::{ArgGroup, Args};
 use common::error::{Error, ExitStatus};
-use etcd_ha::backup::Values;
-use etcd_ha::backup::Wanted;
-use etcd_ha::report::count;
+use backup::Values;
+use backup::Wanted;
+use report::count;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("which").required(true).multiple(true).args(["prefix", "namespace"])))]

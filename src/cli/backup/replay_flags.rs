@@ -4,8 +4,8 @@ use crate::cli::backups::{Identity, place};
 use crate::cli::flags::provisioning::ReleaseSource;
 use clap::Args;
 use etcd::identity::ClusterId;
-use etcd_ha::backup::rewind::Search;
-use etcd_ha::inventory::{Inventory, Place};
+use backup::rewind::Search;
+use model::inventory::{Inventory, Place};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ReplayFlags {

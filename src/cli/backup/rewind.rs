@@ -8,9 +8,9 @@ use crate::cli::query::Query;
 use crate::cli::terminal::times;
 use clap::{ArgGroup, Args};
 use common::error::{Error, ExitStatus, line};
-use etcd_ha::backup::Notice;
-use etcd_ha::backup::rewind::{Moment, Search};
-use etcd_ha::inventory::Place;
+use backup::Notice;
+use backup::rewind::{Moment, Search};
+use model::inventory::Place;
 use serde_json::json;
 
 #[derive(Debug, Args)]

@@ -9,13 +9,13 @@ use crate::cli::terminal::confirm::{agrees_to, declined};
 use clap::Args;
 use common::error::{Error, ExitStatus, line};
 use etcd::snapshot::history::Break;
-use etcd_ha::backup::member_folders::Unreachable;
-use etcd_ha::backup::retention::{PlaceUsage, summarize_places};
-use etcd_ha::backup::verify::{ManifestUpdates, Verification};
-use etcd_ha::backup::{Listing, Proof, Stored};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::inventory::Place;
-use etcd_ha::report::{count, human_bytes, json, table_within, visible, whole_seconds};
+use backup::member_folders::Unreachable;
+use backup::retention::{PlaceUsage, summarize_places};
+use backup::verify::{ManifestUpdates, Verification};
+use backup::{Listing, Proof, Stored};
+use hosts::fleet::TaskError;
+use model::inventory::Place;
+use report::{count, human_bytes, json, table_within, visible, whole_seconds};
 use serde_json::json;
 use std::path::PathBuf;
 use time::OffsetDateTime;
@@ -205,7 +205,7 @@ impl Verify {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.applied_to(self.query.target.load_for([Some(&*self.file)])?);
         let inventory = self.source.applied_to(inventory);
-        if self.file == etcd_ha::backup::LATEST
+        if self.file == backup::LATEST
             && let Some(key) = &inventory.backup.identity
         {
             crate::cli::backups::require_secret_or_targets(&inventory, "backup.encrypt.identity", key)?;

@@ -10,11 +10,11 @@ use crate::cli::context::Context;
 use crate::cli::query::Query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::backup::Selection;
-use etcd_ha::backup::rewind::Overwrite;
-use etcd_ha::backup::rewind::{Actor, Column, Deletion, KeyWrite, Timeline};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::report::{Symbols, count, json, one_line};
+use backup::Selection;
+use backup::rewind::Overwrite;
+use backup::rewind::{Actor, Column, Deletion, KeyWrite, Timeline};
+use hosts::fleet::TaskError;
+use report::{Symbols, count, json, one_line};
 use serde_json::{Value, json};
 
 /// The text has so many of the largest deletions, and so many of the newest deletions and overwrites.

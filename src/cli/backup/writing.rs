@@ -10,13 +10,13 @@ use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::confirm::confirm;
 use common::error::{Error, ExitStatus};
 use data_encoding::BASE64;
-use etcd_ha::backup::Values;
-use etcd_ha::backup::{Fate, Plan, Wanted};
-use etcd_ha::cluster::gate::gate;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{Intent, NotStarted, Outcome, Pass, Remark, Request, Settings, User, next_pass};
-use etcd_ha::query::Hosts;
-use etcd_ha::report::{Detail, Event, Output, ReportError, Reporter, Sink, count, json, visible};
+use backup::Values;
+use backup::{Fate, Plan, Wanted};
+use model::cluster::gate::gate;
+use model::inventory::Inventory;
+use operations::{Intent, NotStarted, Outcome, Pass, Remark, Request, Settings, User, next_pass};
+use query::Hosts;
+use report::{Detail, Event, Output, ReportError, Reporter, Sink, count, json, visible};
 use serde_json::json;
 use std::cell::{LazyCell, OnceCell};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ const FATES: [(Fate, &str, &str); 9] = [
 
 /// The keys that were planned, and what became of them.
 pub(crate) struct Written {
-    pub planned: Arc<etcd_ha::backup::PutBack>,
+    pub planned: Arc<backup::PutBack>,
     /// `None` if the run had nothing to write, or was a dry run.
     pub keys: Option<usize>,
 }
@@ -99,7 +99,7 @@ impl Writer<'_> {
             inventory: Arc::new(hosts.inventory().clone()),
             limit: Vec::new(),
             intent: Intent::PutBack(wanted),
-            take_over: etcd_ha::operations::TakeOver::No,
+            take_over: operations::TakeOver::No,
             cuts_off_clients: false,
             may_disable_auth: false,
             new_cluster: false,
@@ -150,7 +150,7 @@ struct Reviewer<'a> {
     wanted: Wanted,
     asks: bool,
     stop: watch::Receiver<bool>,
-    shown: OnceCell<Result<Arc<etcd_ha::backup::PutBack>, Error>>,
+    shown: OnceCell<Result<Arc<backup::PutBack>, Error>>,
 }
 
 pub(crate) fn to_write(plan: &Plan) -> usize {
@@ -229,7 +229,7 @@ impl Reviewer<'_> {
     }
 }
 
-fn name_unwritten_keys(context: &Context, planned: &etcd_ha::backup::PutBack) -> Result<(), Error> {
+fn name_unwritten_keys(context: &Context, planned: &backup::PutBack) -> Result<(), Error> {
     let Some(unwritten) = planned.unwritten() else { return Ok(()) };
     let output = &context.output;
     for key in &unwritten.overtaken {
@@ -268,7 +268,7 @@ fn describe_locks(plan: &Plan) -> String {
 }
 
 /// Prints the counts or, as JSON, each key's fate.
-fn show(context: &Context, planned: &etcd_ha::backup::PutBack, wanted: &Wanted) -> Result<(), Error> {
+fn show(context: &Context, planned: &backup::PutBack, wanted: &Wanted) -> Result<(), Error> {
     let plan = &planned.plan;
     let column = |fate: Fate| FATES.iter().position(|(other, ..)| *other == fate).unwrap_or_default();
     if context.is_json() {

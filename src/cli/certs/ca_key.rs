@@ -8,7 +8,7 @@ use crate::cli::flags::target::Target;
 use crate::cli::pki_folder::{changed, require_unfrozen};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::Inventory;
+use model::inventory::Inventory;
 use pki::{CaKey, Passphrase};
 use serde_json::json;
 use std::path::Path;

@@ -8,8 +8,8 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{CertificateAction, Intent};
+use model::inventory::Inventory;
+use operations::{CertificateAction, Intent};
 
 #[derive(Debug, Args)]
 #[command(

@@ -9,7 +9,7 @@ use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
 use common::files::create_ignored_folder;
-use etcd_ha::inventory::Inventory;
+use model::inventory::Inventory;
 use pki::{ClientCertificate, ClientName, PkiError};
 use serde_json::json;
 use std::io;

@@ -6,7 +6,7 @@ use crate::cli::terminal::confirm::require_terminal;
 use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
-use etcd_ha::inventory::Confirm;
+use model::inventory::Confirm;
 use zeroize::Zeroizing;
 
 const FLAGS: Flags = Flags {

@@ -4,8 +4,8 @@ use super::change::Change;
 use crate::cli::context::Context;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::CertificateAction;
+use model::inventory::Inventory;
+use operations::CertificateAction;
 use pki::Kind;
 use time::OffsetDateTime;
 

@@ -5,10 +5,10 @@ use crate::cli::context::Context;
 use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::diagnosis::refusal::{CertificateObstacle, Refusal};
-use etcd_ha::files::is_client_of_etcd_ha;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::CertificateAction;
+use diagnosis::refusal::{CertificateObstacle, Refusal};
+use operations::files::is_client_of_etcd_ha;
+use model::inventory::Inventory;
+use operations::CertificateAction;
 use pki::{ClientName, PkiError, Rotation, Stage};
 
 #[derive(Debug, Args)]

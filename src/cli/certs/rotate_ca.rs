@@ -5,8 +5,8 @@ use crate::cli::context::Context;
 use crate::cli::terminal::confirm::{ask_first, is_yes};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::{Confirm, Inventory};
-use etcd_ha::operations::CertificateAction;
+use model::inventory::{Confirm, Inventory};
+use operations::CertificateAction;
 use pki::{ClientName, Stage};
 
 #[derive(Debug, Args)]

@@ -5,7 +5,7 @@ use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::report::{Style, table, width};
+use report::{Style, table, width};
 use pki::{self, CertificateInfo, Details, Kind};
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -46,7 +46,7 @@ impl Show {
 }
 
 fn as_json(certificates: &[CertificateInfo]) -> String {
-    certificates.iter().map(etcd_ha::report::json).collect()
+    certificates.iter().map(report::json).collect()
 }
 
 /// How to format the table.

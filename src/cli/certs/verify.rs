@@ -6,8 +6,8 @@ use crate::cli::flags::duration::up_to;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::diagnosis::certificates::{PortProblem, PortReport, next_steps};
-use etcd_ha::report::{Style, count, cut, one_line, table_within, wrap};
+use diagnosis::certificates::{PortProblem, PortReport, next_steps};
+use report::{Style, count, cut, one_line, table_within, wrap};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -171,7 +171,7 @@ fn as_json(ports: &[Port<'_>]) -> String {
     });
     let good = ports.iter().filter(|port| port.verdict.is_good()).count();
     let all = json!({ "v": 1, "ports": ports.len(), "good": good });
-    lines.chain([all]).map(|line| etcd_ha::report::json(&line)).collect()
+    lines.chain([all]).map(|line| report::json(&line)).collect()
 }
 
 #[cfg(test)]
@@ -179,8 +179,8 @@ mod tests {
     use super::*;
     use etcd::api::Admission;
     use etcd::api::CallError;
-    use etcd_ha::diagnosis::certificates::Served;
-    use etcd_ha::report::width;
+    use diagnosis::certificates::Served;
+    use report::width;
     use pki::{Details, Inspection, Role, ServedFlaw};
     use time::OffsetDateTime;
     use time::macros::datetime;

@@ -1,6 +1,6 @@
 //! The report of a check as JSON lines.
 
-use etcd_ha::diagnosis::check::{CheckResult, Report, Verdict};
+use diagnosis::check::{CheckResult, Report, Verdict};
 use serde_json::{Map, Value, json};
 
 /// Renders one line per finding, and a summary.
@@ -14,7 +14,7 @@ pub(super) fn lines(report: &Report) -> String {
         "failed": report.count(Verdict::Failed),
     });
     let lines = report.findings.iter().map(finding).chain([summary]);
-    lines.map(|line| etcd_ha::report::json(&line)).collect()
+    lines.map(|line| report::json(&line)).collect()
 }
 
 fn finding(finding: &CheckResult) -> Value {

@@ -1,6 +1,6 @@
 use crate::cli::check::{json, text};
-use etcd_ha::diagnosis::check::{CheckResult, Report, Source, Verdict};
-use etcd_ha::report::Style;
+use diagnosis::check::{CheckResult, Report, Source, Verdict};
+use report::Style;
 
 fn finding(host: &str, subject: &'static str, verdict: Verdict, measured: &str, threshold: &str) -> CheckResult {
     CheckResult {

@@ -1,7 +1,7 @@
 //! The report of a check as text.
 
-use etcd_ha::diagnosis::check::{CheckResult, Report, Verdict};
-use etcd_ha::report::{Style, count, host_names, one_line, pad, width, without_host, wrap};
+use diagnosis::check::{CheckResult, Report, Verdict};
+use report::{Style, count, host_names, one_line, pad, width, without_host, wrap};
 
 /// The width of the longest verdict.
 const VERDICT: usize = 7;

@@ -6,7 +6,7 @@ use clap::Args;
 use common::error::Error;
 use diagnosis::refusal::{AuthEdit, ConnectionObstacle};
 use etcd_ha::clients::users::is_auth_enabled;
-use etcd_ha::fleet::TaskError;
+use hosts::fleet::TaskError;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct AllKeys {

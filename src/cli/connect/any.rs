@@ -16,7 +16,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::any::configuration;
 use etcd_ha::clients::users::{Login, Rights, User};
-use etcd_ha::files::ca_without_client_certificate;
+use operations::files::ca_without_client_certificate;
 use pki::ClientName;
 
 /// Give any other client a certificate, and a user who may use the keys below a prefix.

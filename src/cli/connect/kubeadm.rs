@@ -13,7 +13,7 @@ use common::error::{Error, ExitStatus};
 use etcd::api::MemberUrl;
 use etcd_ha::clients::kubeadm::{configuration, warnings};
 use etcd_ha::clients::users::{Rights, User};
-use etcd_ha::inventory::ClientKind;
+use model::inventory::ClientKind;
 use pki::ClientName;
 
 /// Print the configuration with which kubeadm uses the cluster for Kubernetes.

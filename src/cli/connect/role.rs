@@ -9,9 +9,9 @@ use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use etcd::rights::RoleChange;
 use etcd_ha::clients::users::{self, Preview, Rights, User, without_user};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::operations::require_known_version;
-use etcd_ha::query::Hosts;
+use hosts::fleet::TaskError;
+use operations::require_known_version;
+use query::Hosts;
 use std::ops::ControlFlow;
 use tokio::sync::watch;
 
@@ -128,7 +128,7 @@ fn print_next_steps(connecting: &Connecting<'_>, users: &[String]) {
             names.join(", ")
         ));
     }
-    if !etcd_ha::users::can_log_in(inventory) {
+    if !model::users::can_log_in(inventory) {
         context.output.err(
             "next: etcd-ha needs a password of its own, since the members ask for no certificate; add `auth: { user: root, password: \
              { file: FILE } }` to the inventory, and run the same command again\n",

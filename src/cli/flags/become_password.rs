@@ -4,7 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
-use etcd_ha::host::Password;
+use hosts::host::Password;
 use std::sync::Arc;
 
 const FLAGS: Flags = Flags {

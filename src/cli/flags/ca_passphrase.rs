@@ -5,7 +5,7 @@ use crate::cli::terminal::ask::{self, Asker};
 use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
-use etcd_ha::report::Reporter;
+use report::Reporter;
 use futures::future::BoxFuture;
 use pki::{Passphrase, PassphraseProvider, PassphraseRequest, PkiError};
 use ssh::{Prompt as _, Question};

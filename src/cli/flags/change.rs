@@ -3,8 +3,8 @@
 use crate::cli::context::Context;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::{Confirm, Inventory};
-use etcd_ha::report::{json, one_line};
+use model::inventory::{Confirm, Inventory};
+use report::{json, one_line};
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct ChangeFlags {

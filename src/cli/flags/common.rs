@@ -3,8 +3,8 @@
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args, ValueEnum};
 use etcd::version;
-use etcd_ha::inventory::{Host, Inventory, NoSuchHost, advise_inventory_flag};
-use etcd_ha::report::Detail;
+use model::inventory::{Host, Inventory, NoSuchHost, advise_inventory_flag};
+use report::Detail;
 use semver::Version;
 use std::net::IpAddr;
 

@@ -5,7 +5,7 @@ use crate::cli::terminal::ask::Asker;
 use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
-use etcd_ha::report::Reporter;
+use report::Reporter;
 use ssh::{Credentials, Prompt, Secret};
 use std::sync::Arc;
 

@@ -3,9 +3,9 @@
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use clap::Args;
 use etcd::options::size;
-use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::report::{cluster_folder, state_folder};
+use model::cluster::SnapshotPlace;
+use model::inventory::Inventory;
+use report::{cluster_folder, state_folder};
 use ssh::Bandwidth;
 
 #[derive(Debug, Clone, Args)]

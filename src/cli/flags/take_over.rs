@@ -2,7 +2,7 @@
 
 use crate::cli::operation::run_options::RunOptions;
 use clap::Args;
-use etcd_ha::operations::TakeOver;
+use operations::TakeOver;
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct TakeOverFlag {

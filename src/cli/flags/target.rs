@@ -4,9 +4,9 @@ use crate::cli::flags::provisioning::ReleaseSource;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use common::words::quoted;
-use etcd_ha::backup::LATEST;
-use etcd_ha::files::load_inventory;
-use etcd_ha::inventory::Inventory;
+use backup::LATEST;
+use operations::files::load_inventory;
+use model::inventory::Inventory;
 use std::path::{Path, PathBuf};
 
 const USUAL_FOLDER: &str = "inventories";

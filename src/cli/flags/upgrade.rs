@@ -4,9 +4,9 @@ use crate::cli::flags::common::release_version;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::words::ValueProblem;
-use etcd_ha::desired::upgrade::{Choice, OnePass, check_stopovers};
-use etcd_ha::fleet::TaskError;
-use etcd_ha::inventory::Inventory;
+use model::desired::upgrade::{Choice, OnePass, check_stopovers};
+use hosts::fleet::TaskError;
+use model::inventory::Inventory;
 use semver::Version;
 
 #[derive(Debug, Clone, Args)]

@@ -3,7 +3,7 @@
 use crate::cli::failure::IoFailure;
 use crate::cli::terminal::times;
 use common::error::{Error, StoredFormat};
-use etcd_ha::report::{cut, human_seconds, one_line};
+use report::{cut, human_seconds, one_line};
 use rustix::process::{Pid, test_kill_process};
 use serde_json::{Value, json};
 use std::fs::{self, File};

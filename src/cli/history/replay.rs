@@ -4,7 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::history::local::Log;
 use crate::cli::terminal::times;
 use common::error::Error;
-use etcd_ha::report::{Event, Story, count, json};
+use report::{Event, Story, count, json};
 
 /// The lines that the run printed, or its events as JSON.
 pub(super) fn replay(context: &Context, number: usize, log: &Log) -> Result<String, Error> {

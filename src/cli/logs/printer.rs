@@ -3,9 +3,9 @@
 use crate::cli::terminal::passthrough::write;
 use common::error::Error;
 use etcd::log::Level;
-use etcd_ha::diagnosis::logs::{LogEntry, LogFormatter};
-use etcd_ha::query::LogPrinter;
-use etcd_ha::report::Output;
+use diagnosis::logs::{LogEntry, LogFormatter};
+use query::LogPrinter;
+use report::Output;
 use ssh::Said;
 
 /// The number of bytes that are collected before they are written.

@@ -6,10 +6,10 @@ use crate::cli::operation::run_options::Confirmation;
 use crate::cli::operation::{plan_events, plan_text};
 use crate::cli::terminal::confirm::{CONTINUE, answer, is_yes, name_question};
 use crate::cli::terminal::redirected::show_plan;
-use etcd_ha::cluster::Change;
-use etcd_ha::inventory::Confirm;
-use etcd_ha::operations::{Finished, NotStarted, Outcome, Step};
-use etcd_ha::report::{fold, visible};
+use model::cluster::Change;
+use model::inventory::Confirm;
+use operations::{Finished, NotStarted, Outcome, Step};
+use report::{fold, visible};
 
 impl Confirmation {
     /// What remains of a subcommand's questions with this inventory and this user.

@@ -2,11 +2,11 @@
 
 use crate::cli::operation::run_options::RunOptions;
 use common::error::line;
-use etcd_ha::diagnosis::command::command_line;
-use etcd_ha::engine::Run;
-use etcd_ha::fleet::TaskError;
-use etcd_ha::operations::{Data, FailedRestore, Intent, Request, RestoreEnd};
-use etcd_ha::report::one_line;
+use diagnosis::command::command_line;
+use operations::engine::Run;
+use hosts::fleet::TaskError;
+use operations::{Data, FailedRestore, Intent, Request, RestoreEnd};
+use report::one_line;
 
 /// Returns the result in one line. It begins with what clients notice, and ends with the first cause.
 pub(super) fn describe_result(cluster: &str, failed_restore: &FailedRestore, run: &Run) -> String {

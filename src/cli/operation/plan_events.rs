@@ -1,11 +1,11 @@
 //! The plan as events, for JSON lines and the run log.
 
-use etcd_ha::cluster::Change;
-use etcd_ha::cluster::offer::{ClientEffect, Effect};
-use etcd_ha::engine::Plan;
-use etcd_ha::inventory::{Host, Inventory};
-use etcd_ha::operations::Outcome;
-use etcd_ha::report::{Event, Style, diff};
+use model::cluster::Change;
+use model::cluster::offer::{ClientEffect, Effect};
+use operations::engine::Plan;
+use model::inventory::{Host, Inventory};
+use operations::Outcome;
+use report::{Event, Style, diff};
 use semver::Version;
 
 pub(super) const ONLY_MEMBER_OUTAGE: &str = "reads and writes fail while the only member restarts";

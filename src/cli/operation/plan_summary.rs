@@ -1,10 +1,10 @@
 //! Repeats what is at stake below a plan whose beginning has scrolled away when its question appears.
 
-use etcd_ha::cluster::Change;
-use etcd_ha::cluster::health::quorum;
-use etcd_ha::engine::Pending;
-use etcd_ha::operations::Planned;
-use etcd_ha::report::{count, fold, one_line};
+use model::cluster::Change;
+use model::cluster::health::quorum;
+use operations::engine::Pending;
+use operations::Planned;
+use report::{count, fold, one_line};
 
 /// The part of a small terminal that the user sees above a question.
 const SCREEN_COLUMNS: usize = 80;
@@ -148,7 +148,7 @@ fn name_disruption(step: &Pending) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_ha::tasks::Summary;
+    use operations::tasks::Summary;
 
     #[test]
     fn the_summary_has_each_disruption_once_and_stays_on_the_screen() {

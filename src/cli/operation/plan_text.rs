@@ -3,14 +3,14 @@
 use crate::cli::operation::plan_events::{ONLY_MEMBER_OUTAGE, find_only_member_to_restart};
 use crate::cli::operation::plan_summary::describe_voters;
 use common::units::boolean;
-use etcd_ha::adopt::FILE_OPTIONS;
-use etcd_ha::cluster::offer::ClientEffect;
-use etcd_ha::desired::config::{OptionChange, option_changes};
-use etcd_ha::engine::Plan;
-use etcd_ha::inventory::{Inventory, KeyChange};
-use etcd_ha::operations::{Outcome, Planned};
-use etcd_ha::report::{Style, diff, host_names, pad, visible, width};
-use etcd_ha::tasks::TextDiff;
+use query::adopt::FILE_OPTIONS;
+use model::cluster::offer::ClientEffect;
+use model::desired::config::{OptionChange, option_changes};
+use operations::engine::Plan;
+use model::inventory::{Inventory, KeyChange};
+use operations::{Outcome, Planned};
+use report::{Style, diff, host_names, pad, visible, width};
+use operations::tasks::TextDiff;
 use semver::Version;
 use std::fmt::Write as _;
 
@@ -156,10 +156,10 @@ fn diffs(plan: &Plan, style: Style) -> String {
 mod tests {
     use super::*;
     use crate::cli::operation::plan_events::{describe_outage, passes, pending};
-    use etcd_ha::cluster::Change;
-    use etcd_ha::engine::{Pending, Rolling};
-    use etcd_ha::report::{Event, json_line};
-    use etcd_ha::tasks::Summary;
+    use model::cluster::Change;
+    use operations::engine::{Pending, Rolling};
+    use report::{Event, json_line};
+    use operations::tasks::Summary;
 
     fn inventory() -> Inventory {
         let text = "cluster: prod\nhosts:\n  - { name: node01, address: 10.19.0.55 }\n  \

@@ -1,8 +1,8 @@
 //! What a restore has not achieved, although its members serve. The run then exits with 3.
 
-use etcd_ha::cluster::restore::{Action, Restore};
-use etcd_ha::host::Logins;
-use etcd_ha::operations::{Finished, Outcome};
+use model::cluster::restore::{Action, Restore};
+use hosts::host::Logins;
+use operations::{Finished, Outcome};
 
 /// Returns the clients whose requests hang after this run.
 pub(super) fn find_hanging_logins<'a>(outcome: &'a Outcome, finished: &Finished) -> Option<&'a Logins> {

@@ -2,13 +2,13 @@
 
 use crate::cli::operation::run_options::RunOptions;
 use common::error::{ExitStatus, line};
-use etcd_ha::cluster::health::quorum;
-use etcd_ha::cluster::problem::Problem;
-use etcd_ha::desired::config::endpoints;
-use etcd_ha::engine::{Run, Turns};
-use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::Intent;
-use etcd_ha::report::count;
+use model::cluster::health::quorum;
+use model::cluster::problem::Problem;
+use model::desired::config::endpoints;
+use operations::engine::{Run, Turns};
+use model::inventory::Inventory;
+use operations::Intent;
+use report::count;
 
 /// The result of a run. `health` has the numbers of healthy members and of all members. `problem` keeps the cluster from being
 /// healthy.
@@ -119,8 +119,8 @@ pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::cli::operation::run_options::playbook;
-    use etcd_ha::engine::{Failure, RaisedBy};
-    use etcd_ha::fleet::TaskError;
+    use operations::engine::{Failure, RaisedBy};
+    use hosts::fleet::TaskError;
 
     fn names(text: &str) -> Vec<String> {
         text.split_whitespace().map(str::to_owned).collect()

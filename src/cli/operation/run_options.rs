@@ -3,9 +3,9 @@
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
 use common::error::Error;
-use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::operations::{Finished, Intent, Outcome, TakeOver};
-use etcd_ha::playbook::Playbook;
+use model::cluster::SnapshotPlace;
+use operations::{Finished, Intent, Outcome, TakeOver};
+use operations::playbook::Playbook;
 use semver::Version;
 use std::path::Path;
 

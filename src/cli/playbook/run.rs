@@ -8,7 +8,7 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::RunOptions;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::playbook::Playbook;
+use operations::playbook::Playbook;
 use std::path::PathBuf;
 
 /// Run a playbook.

@@ -4,8 +4,8 @@ use crate::cli::context::Context;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::words::nearest;
-use etcd_ha::fleet::TaskError;
-use etcd_ha::playbook::{embedded, names};
+use hosts::fleet::TaskError;
+use operations::playbook::{embedded, names};
 
 /// Print a built-in playbook, as a template for your own.
 #[derive(Debug, Args)]

@@ -6,9 +6,9 @@ use crate::cli::flags::login::credentials;
 use crate::cli::terminal::interrupt;
 use common::error::Error;
 use common::words::quoted;
-use etcd_ha::inventory::{Host, Inventory, scalar, with_host};
-use etcd_ha::query::HostKeys;
-use etcd_ha::report::Reporter;
+use model::inventory::{Host, Inventory, scalar, with_host};
+use query::HostKeys;
+use report::Reporter;
 use ssh::HostKeyStatus;
 use std::path::Path;
 

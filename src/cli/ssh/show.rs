@@ -6,8 +6,8 @@ use crate::cli::flags::target::Target;
 use crate::cli::terminal::interrupt;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::query::route;
-use etcd_ha::report::table;
+use query::route;
+use report::table;
 use serde_json::json;
 use ssh::Route;
 

@@ -4,7 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::failure::{Aborted, IoFailure};
 use crate::cli::terminal::redirected::show_prompt;
 use common::error::Error;
-use etcd_ha::report::{Hold, Output, Reporter};
+use report::{Hold, Output, Reporter};
 use futures::future::BoxFuture;
 use rustix::termios::{LocalModes, OptionalActions, QueueSelector, Termios, tcflush, tcgetattr, tcsetattr};
 use ssh::{Prompt, Question};

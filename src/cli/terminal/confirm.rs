@@ -7,9 +7,9 @@ use crate::cli::terminal::interrupt::unless_stopped;
 use crate::cli::terminal::redirected::{show_plan, show_question};
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
-use etcd_ha::engine::{Ask, Between};
-use etcd_ha::inventory::{Confirm, Inventory};
-use etcd_ha::report::{Output, Reporter};
+use operations::engine::{Ask, Between};
+use model::inventory::{Confirm, Inventory};
+use report::{Output, Reporter};
 use std::io::IsTerminal as _;
 use tokio::sync::watch;
 
@@ -138,7 +138,7 @@ fn read_line() -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_ha::cluster::gate::Margin;
+    use model::cluster::gate::Margin;
 
     #[test]
     fn recognizes_yes() {

@@ -6,8 +6,8 @@
 
 use crate::cli::failure::Aborted;
 use crate::cli::terminal::ask::Asker;
-pub(crate) use etcd_ha::engine::unless_stopped;
-use etcd_ha::report::{Event, Reporter};
+pub(crate) use operations::engine::unless_stopped;
+use report::{Event, Reporter};
 use std::process::{Command, Stdio};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;

@@ -3,8 +3,8 @@
 use crate::cli::context::Context;
 use bytes::Bytes;
 use common::error::Error;
-use etcd_ha::fleet::TaskError;
-use etcd_ha::report::{Output, Taming};
+use hosts::fleet::TaskError;
+use report::{Output, Taming};
 use ssh::Said;
 use tokio::task::spawn_blocking;
 

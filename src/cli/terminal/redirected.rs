@@ -1,7 +1,7 @@
 //! Keeps plans and questions on the screen if stderr is redirected.
 
 use crate::cli::terminal::ask;
-use etcd_ha::report::Output;
+use report::Output;
 use rustix::fs::{FileType, fstat};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;

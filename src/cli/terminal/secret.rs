@@ -4,7 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::terminal::ask;
 use crate::cli::terminal::confirm::require_terminal;
 use common::error::{Error, ExitStatus, Explain};
-use etcd_ha::inventory::Confirm;
+use model::inventory::Confirm;
 use std::fs::File;
 use std::process::{Command, Stdio};
 use std::sync::PoisonError;

@@ -2,8 +2,8 @@
 
 use crate::cli::backup::events::time;
 use clap::ValueEnum;
-use etcd_ha::backup::undelete::{Category, Found, Pick};
-use etcd_ha::report::one_line;
+use backup::undelete::{Category, Found, Pick};
+use report::one_line;
 
 /// A [`Category`] on the command line.
 #[derive(Debug, Clone, Copy, ValueEnum)]

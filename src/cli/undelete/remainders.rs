@@ -3,8 +3,8 @@
 use super::SHOWN;
 use super::commands::{Commands, category_name};
 use crate::cli::backup::events::{event, event_json};
-use etcd_ha::backup::undelete::{Category, Found, Pick, Remainder};
-use etcd_ha::report::count;
+use backup::undelete::{Category, Found, Pick, Remainder};
+use report::count;
 use serde_json::{Value, json};
 
 /// At least one deletion, all of one category, the newest first.

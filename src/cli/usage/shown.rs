@@ -2,9 +2,9 @@
 
 use crate::cli::backup::escapes::escape;
 use etcd::snapshot::{Amount, Prefix};
-use etcd_ha::diagnosis::usage::{Advice, Space};
-use etcd_ha::kubernetes::Group;
-use etcd_ha::report::{Style, Symbols, cut, human_bytes, one_line, table, wrap};
+use diagnosis::usage::{Advice, Space};
+use model::kubernetes::Group;
+use report::{Style, Symbols, cut, human_bytes, one_line, table, wrap};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 

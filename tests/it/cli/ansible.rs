@@ -1,7 +1,7 @@
 //! `init --from-ansible`
 
 use super::Desk;
-use etcd_ha::files::load_inventory;
+use operations::files::load_inventory;
 
 const INI: &str = "\u{feff}# The lab\r
 bastion ansible_host=192.0.2.9\r
@@ -42,7 +42,7 @@ const YAML: &str = "all:
 
 /// Each host as `NAME ADDRESS USER@SSH_ADDRESS:PORT JUMP`.
 fn hosts(desk: &Desk, file: &str) -> Vec<String> {
-    let describe = |host: &etcd_ha::inventory::Host| {
+    let describe = |host: &model::inventory::Host| {
         let (ssh, jumps) = (&host.ssh, host.ssh.jump.iter().flatten().map(ToString::to_string).collect::<String>());
         let (user, address) = (ssh.user.clone().unwrap_or_default(), ssh.ssh_address.clone().unwrap_or_default());
         format!("{} {} {user}@{address}:{} {jumps}", host.name, host.address, ssh.port.unwrap_or(22))

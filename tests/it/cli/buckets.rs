@@ -4,8 +4,8 @@ use super::{Desk, UNREACHABLE};
 use crate::servers::http::{Answer, Request, Server};
 use common::testing::installed;
 use common::testing::{SHELLS, run_in, shells};
-use etcd_ha::files::load_inventory;
-use etcd_ha::inventory::Place;
+use operations::files::load_inventory;
+use model::inventory::Place;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
@@ -223,7 +223,7 @@ fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), Str
     let mut inventory = load_inventory(&desk.path("prod.yaml")).unwrap();
     // Only a job with a schedule of the user's copies to targets.
     inventory.backup.is_default_job = false;
-    let files = etcd_ha::fleet::load_backup_job(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
+    let files = hosts::fleet::load_backup_job(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
     files.iter().for_each(|(name, text)| desk.write(name, text));
     let functions = files["run.sh"].split_once("\ncase ${1:-} in").unwrap().0;
     let on_host = functions.lines().find(|line| line.starts_with("JOB=")).unwrap();

@@ -42,7 +42,7 @@ fn topics_match_the_parsers() {
     let desk = Desk::new();
     let told_of = |topic: &str| desk.run(&format!("help {topic}")).stdout;
     let playbook = told_of("playbook");
-    for task in etcd_ha::tasks::TaskKind::names() {
+    for task in operations::tasks::TaskKind::names() {
         assert!(playbook.lines().any(|line| line.starts_with(&format!("  {task} "))), "{task}: {playbook}");
     }
     // The error message lists the keys that the parser accepts.

@@ -1,9 +1,9 @@
 //! `init`, `schema`, `playbook`, `certs show`, `status`, `health` and `explain`.
 
 use super::{Desk, json, said};
-use etcd_ha::files::load_inventory;
-use etcd_ha::inventory::json_schema;
-use etcd_ha::playbook::embedded;
+use operations::files::load_inventory;
+use model::inventory::json_schema;
+use operations::playbook::embedded;
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -98,7 +98,7 @@ fn schema() {
 
 #[test]
 fn playbooks() {
-    let names: String = etcd_ha::playbook::names().map(|name| format!("{name}\n")).collect();
+    let names: String = operations::playbook::names().map(|name| format!("{name}\n")).collect();
     assert_eq!(Desk::new().run("playbook show"), said(0, &names, ""));
     assert_eq!(Desk::new().run("playbook show deploy"), said(0, embedded("deploy").unwrap(), ""));
 }

@@ -8,7 +8,7 @@
 mod fields;
 mod output;
 
-use etcd_ha::files::load_inventory;
+use operations::files::load_inventory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;

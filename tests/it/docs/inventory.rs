@@ -81,7 +81,7 @@ pub fn link_to_key(key: &str) -> String {
 
 /// Returns the inventory's reference as Markdown: a section per key, then the table of what a change of each key does.
 pub fn render_page() -> String {
-    let schema = etcd_ha::inventory::build_usual_schema();
+    let schema = model::inventory::build_usual_schema();
     let mut page =
         Page { schema: schema.clone(), first_key_by_reference: BTreeMap::new(), markdown: INTRODUCTION.to_owned() };
     page.add_keys(&schema, "");

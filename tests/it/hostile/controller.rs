@@ -3,7 +3,7 @@
 
 use crate::program::isolated;
 use common::testing::is_timed;
-use etcd_ha::files::load_inventory;
+use operations::files::load_inventory;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
@@ -63,7 +63,7 @@ impl Controller {
         controller.write("pass", "#!/bin/sh\necho 'correct horse'\n");
         fs::set_permissions(controller.path("pass"), fs::Permissions::from_mode(0o700)).unwrap();
         let inventory = load_inventory(&controller.path("prod.yaml")).unwrap();
-        let member = |host: &etcd_ha::inventory::Host| Member {
+        let member = |host: &model::inventory::Host| Member {
             name: host.name.clone(),
             names: vec![host.address.clone(), host.name.clone()],
         };

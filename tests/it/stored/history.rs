@@ -1,8 +1,8 @@
 //! Run logs, the logs on the hosts, and the records of restores.
 
 use super::{Home, NEWER, RELEASES, STATE, files, fixture};
-use etcd_ha::fleet::Note;
-use etcd_ha::host::{HostFacts, Stage};
+use hosts::fleet::Note;
+use model::host::{HostFacts, Stage};
 use serde_json::Value;
 use std::fs;
 

@@ -2,7 +2,7 @@
 
 use super::{Home, NEWER, RELEASES};
 use common::testing::installed;
-use etcd_ha::files::load_inventory;
+use operations::files::load_inventory;
 use pki::{Passphrase, Pki};
 use std::fs;
 use std::process::Command;
@@ -46,7 +46,7 @@ fn nothing_is_issued_again() {
         let mut inventory = load_inventory(&home.path("lab.yaml")).unwrap();
         let host = &mut inventory.hosts[0];
         (host.name, host.address) = (format!("node0{n}"), format!("10.19.9.{}", 54 + n));
-        let members = [etcd_ha::fleet::certificate_names(host)];
+        let members = [hosts::fleet::certificate_names(host)];
         let changes = |settings: &pki::Settings, passphrase: Option<&Passphrase>| {
             Pki::load_or_issue(settings, "lab", &members, passphrase, now).unwrap().changes().to_vec()
         };

@@ -1,7 +1,7 @@
 //! The record of specs on a host. `specs-1.json` is from a lab host after its second deploy.
 
 use super::fixture;
-use etcd_ha::host::SpecRecord;
+use model::host::SpecRecord;
 use serde_json::Value;
 
 #[test]

@@ -1,7 +1,7 @@
 //! What `etcd-ha ssh trust` shows of the machines.
 
 use common::error::{self, Explain as _};
-use etcd_ha::report::table_within;
+use report::table_within;
 use serde_json::json;
 use ssh::{ErrorKind, HostKeyFacts, HostKeyStatus, PresentedKey, SshError};
 
@@ -87,7 +87,7 @@ impl Seen {
             "cause": self.outcome.as_ref().err().map(|error| error::line(error)),
             "hint": self.outcome.as_ref().err().and_then(|error| error.hint()),
         });
-        etcd_ha::report::json(&line)
+        report::json(&line)
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Home;
 use common::error::ExitStatus;
 use common::testing::installed;
-use etcd_ha::report::{Event, JsonLines, Outcome, Sink as _};
+use report::{Event, JsonLines, Outcome, Sink as _};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
