@@ -55,6 +55,12 @@ pub fn text(path: &Path, limit: u64) -> io::Result<String> {
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.utf8_error()))
 }
 
+/// The text without the byte order mark with which editors on Windows begin a file.
+#[must_use]
+pub fn without_byte_order_mark(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
+}
+
 impl Reader {
     /// The current size in bytes; 0 for a pipe.
     ///

@@ -1,5 +1,6 @@
 //! The hosts that are reached without a proxy, matched as curl does.
 
+use ipnet::IpNet;
 use std::net::IpAddr;
 
 /// The list in the environment.
@@ -14,7 +15,7 @@ pub fn covers(list: &str, host: &str) -> bool {
     let host = host.trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
     list.split([',', ' ', '\t']).any(|entry| match host.parse() {
         _ if entry == "*" => true,
-        Ok(address) => is_in_range(address, entry).unwrap_or(false),
+        Ok(address) => is_in_range(address, entry),
         Err(_) => {
             let domain = entry.trim_start_matches("*.").trim_matches('.').to_ascii_lowercase();
             !domain.is_empty() && host.strip_suffix(&domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
@@ -22,15 +23,9 @@ pub fn covers(list: &str, host: &str) -> bool {
     })
 }
 
-fn is_in_range(address: IpAddr, range: &str) -> Option<bool> {
-    let (first, length) = range.split_once('/').map_or((range, None), |(first, length)| (first, Some(length)));
-    let (difference, bits) = match (address, first.trim_matches(['[', ']']).parse().ok()?) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => (u128::from(one.to_bits() ^ other.to_bits()) << 96, 32),
-        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits(), 128),
-        _ => return None,
-    };
-    let length = length.map_or(Some(bits), |length| length.parse().ok().filter(|length| *length <= bits))?;
-    Some(difference.leading_zeros() >= length)
+fn is_in_range(address: IpAddr, range: &str) -> bool {
+    let range = range.replace(['[', ']'], "");
+    range.parse() == Ok(address) || range.parse::<IpNet>().is_ok_and(|network| network.contains(&address))
 }
 
 #[cfg(test)]

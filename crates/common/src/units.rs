@@ -18,7 +18,13 @@ const TIMES: [(u64, &[&str]); 7] = [
 /// The sum of numbers with units, such as `1h30m` or `1.5 days`. `None` if the text is anything else, or the sum is zero.
 #[must_use]
 pub fn duration(text: &str) -> Option<Duration> {
-    let mut rest = text.trim_matches(' ');
+    duration_or_zero(text).filter(|sum| !sum.is_zero())
+}
+
+/// Like [`duration`], but also accepts `0s`.
+#[must_use]
+pub fn duration_or_zero(text: &str) -> Option<Duration> {
+    let mut rest = Some(text.trim_matches(' ')).filter(|text| !text.is_empty())?;
     let mut total: u64 = 0;
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|c: char| c.is_ascii_alphabetic())?);
@@ -29,7 +35,7 @@ pub fn duration(text: &str) -> Option<Duration> {
         total = total.checked_add(multiple(number.trim_end_matches(' '), *length)?)?;
         rest = after.trim_start_matches(' ');
     }
-    (total > 0).then(|| Duration::from_millis(total))
+    Some(Duration::from_millis(total))
 }
 
 /// A length of time in its largest whole unit up to hours, as Go reads it.

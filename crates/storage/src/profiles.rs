@@ -1,5 +1,6 @@
 //! The profiles in AWS's files `credentials` and `config`, and in other files with `NAME=value` lines.
 
+use common::files::without_byte_order_mark;
 use crate::secret::read_secret;
 use common::storage::SecretSource;
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 /// The profiles that have values, with their names. The lines before the first name are a profile with an empty one.
 pub(crate) fn parse(text: &str) -> Vec<(String, Profile)> {
     let mut profiles = vec![(String::new(), Profile::new())];
-    for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
+    for line in without_byte_order_mark(text).lines().map(str::trim) {
         if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             profiles.push((name.trim().trim_start_matches("profile ").trim().to_owned(), Profile::new()));
         } else if let Some((name, value)) = line.trim_start_matches("export ").split_once('=')

@@ -1,5 +1,6 @@
 //! The cluster that a subcommand works on.
 
+use common::files::without_byte_order_mark;
 use crate::cli::flags::provisioning::ReleaseSource;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
@@ -111,7 +112,7 @@ fn inventories(folder: &Path) -> Vec<String> {
 fn is_inventory(text: &str) -> bool {
     ["cluster:", "hosts:"]
         .iter()
-        .all(|key| text.lines().any(|line| line.trim_start_matches('\u{feff}').to_ascii_lowercase().starts_with(key)))
+        .all(|key| without_byte_order_mark(&text).lines().any(|line| line.to_ascii_lowercase().starts_with(key)))
 }
 
 #[cfg(test)]

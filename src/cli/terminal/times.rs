@@ -65,26 +65,12 @@ pub(crate) fn typed(text: &str) -> Result<Typed, String> {
     if text.parse::<u16>().is_ok() {
         return Err(format!("the number needs a unit, as in `{text}m` or `{text}h`"));
     }
-    let aged = duration(text.trim_end_matches(" ago")).and_then(|age| now.checked_sub(age));
+    let age = common::units::duration_or_zero(text.trim_end_matches(" ago"));
+    let aged = age.and_then(|age| now.checked_sub(age.try_into().ok()?));
     let typed = aged.map(|time| Typed { time, lacks_zone: false }).or_else(|| absolute(text, now));
     typed.filter(|typed| typed.time >= OffsetDateTime::UNIX_EPOCH).ok_or_else(|| {
         "expected an age such as `30m`, `1h` or `2d`, or a time such as `2026-11-26T10:14:30Z`".to_owned()
     })
-}
-
-fn duration(text: &str) -> Option<Duration> {
-    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let (unit, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
-    let seconds = match unit.trim() {
-        "s" | "sec" | "second" | "seconds" => 1,
-        "m" | "min" | "minute" | "minutes" => 60,
-        "h" | "hour" | "hours" => 3600,
-        "d" | "day" | "days" => 86_400,
-        "w" | "week" | "weeks" => 604_800,
-        _ => return None,
-    };
-    let first = Duration::seconds(i64::from(number.parse::<u32>().ok()?) * seconds);
-    if rest.is_empty() { Some(first) } else { first.checked_add(duration(rest)?) }
 }
 
 /// The text without its zone, and that zone.
@@ -204,7 +190,7 @@ mod tests {
 
     #[test]
     fn parses_ages_and_times() {
-        for (text, seconds) in [("0s", 0), ("90s", 90), ("30m", 1800), ("1h", 3600), ("2d", 172_800), ("1w", 604_800)] {
+        for (text, seconds) in [("0s", 0), ("90s", 90), ("30m", 1800), ("1.5h", 5400), ("2d", 172_800), ("1w", 604_800)] {
             let age = OffsetDateTime::now_utc() - parse(text).unwrap();
             // The clock may be set meanwhile.
             assert!((seconds - 5..seconds + 10).contains(&age.whole_seconds()), "{text}: {age}");

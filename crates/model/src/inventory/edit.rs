@@ -1,5 +1,6 @@
 //! Edits single values in an inventory's text. Comments and layout stay the same.
 
+use common::files::without_byte_order_mark;
 use crate::yaml::{At, Entry, Node, parse};
 use common::release::Arch;
 use etcd::identity::ClusterId;
@@ -23,7 +24,7 @@ pub fn with_cluster_id(text: &str, cluster_id: ClusterId) -> Option<String> {
 /// values too.
 #[must_use]
 pub fn with_digests(text: &str, version: &Version, digests: &BTreeMap<Arch, String>) -> Option<String> {
-    let root = parse(text.strip_prefix('\u{feff}').unwrap_or(text)).ok()?;
+    let root = parse(without_byte_order_mark(text)).ok()?;
     let version = version.to_string();
     // Digests by architecture apply to every version.
     let by_arch = Arch::ALL.iter().any(|arch| at(&root.value, &["release", "sha256", arch.as_str()]).is_some());
@@ -42,10 +43,7 @@ pub fn with_digests(text: &str, version: &Version, digests: &BTreeMap<Arch, Stri
 
 /// Sets the value at a path of keys.
 fn with_value(text: &str, keys: &[&str], value: &str) -> Option<String> {
-    let (mark, text) = match text.strip_prefix('\u{feff}') {
-        Some(rest) => ("\u{feff}", rest),
-        None => ("", text),
-    };
+    let (mark, text) = text.split_at(text.len() - without_byte_order_mark(text).len());
     let root = parse(text).ok()?;
     let (span, replacement) = edit(text, &root, keys, value)?;
     let mut new = text.to_owned();

@@ -1,5 +1,6 @@
 //! Files: how they are loaded, and how their problems are shown.
 
+use common::files::without_byte_order_mark;
 use super::problem::{MAX_SHOWN, Problem};
 use super::tree::{At, Node};
 use super::{invisible, reader, tree};
@@ -80,7 +81,7 @@ impl Format {
         text: &str,
         convert: impl FnOnce(W, Range<usize>, &mut Vec<Problem>) -> T,
     ) -> Result<T, DocumentError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let text = without_byte_order_mark(text);
         let mut problems = Vec::new();
         let written = match tree::parse(text) {
             Ok(root) if root.value == Node::Null => {

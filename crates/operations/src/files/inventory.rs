@@ -1,5 +1,6 @@
 //! Reads inventories on this machine.
 
+use common::files::without_byte_order_mark;
 use crate::files::ansible::mistaken;
 use crate::files::read_document;
 use model::inventory::Inventory;
@@ -28,7 +29,7 @@ pub fn read_inventory_text(path: &Path) -> Result<String, DocumentError> {
 pub fn parse_inventory(path: &Path, text: &str) -> Result<Inventory, DocumentError> {
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
     Inventory::parse(path, text, home.as_ref().map(Path::new)).map_err(|error| {
-        match mistaken(path, text.trim_start_matches('\u{feff}')) {
+        match mistaken(path, without_byte_order_mark(&text)) {
             Some(finding) => FORMAT.unusable(path, finding),
             None => error,
         }

@@ -1,5 +1,6 @@
 //! Reads the passwords of the inventory's own user, and of declared clients.
 
+use common::files::without_byte_order_mark;
 use crate::fleet::TaskError;
 use crate::fleet::error::blocking;
 use crate::fleet::users::Passwords;
@@ -60,11 +61,10 @@ fn read_own_password(source: &SecretSource) -> PasswordOrProblem {
 /// # Errors
 /// The source cannot be read, or etcd would not accept the password.
 pub fn read_client_password(client: &DeclaredClient) -> Result<Option<Zeroizing<String>>, TaskError> {
-    const BYTE_ORDER_MARK: char = '\u{feff}';
     const MAX_BYTES_OF_BCRYPT: usize = 72;
     let Some(source) = &client.password else { return Ok(None) };
     let text = storage::read_secret_of_key(&format!("clients.{}.password", client.name), source)?;
-    let password = text.trim_start_matches(BYTE_ORDER_MARK).lines().next().unwrap_or_default();
+    let password = without_byte_order_mark(&text).lines().next().unwrap_or_default();
     if password.is_empty() || password.len() > MAX_BYTES_OF_BCRYPT {
         let problem =
             format!("`clients.{}.password` is empty, or longer than {MAX_BYTES_OF_BCRYPT} bytes", client.name);

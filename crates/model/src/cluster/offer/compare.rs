@@ -198,7 +198,7 @@ impl Loss<'_> {
             Feature::Network(_) => {
                 // The firewall admits the members' hosts in any case.
                 let is_of_member = self.members.iter().any(|other| other.after.addresses.contains(&connection.client));
-                !connection.is_local() && !is_of_member && !self.member.after.admits(connection.client, u32::MAX)
+                !connection.is_local() && !is_of_member && !self.member.after.admits(connection.client.into())
             }
             _ => self.member.before.listeners.iter().any(|own| own.accepts(connection.socket) && !own.is_for_metrics),
         }

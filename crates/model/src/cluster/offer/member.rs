@@ -10,6 +10,7 @@ use etcd::api::{MemberUrl, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{Options, is_removed};
 use pki::Profile;
+use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use time::OffsetDateTime;
@@ -48,12 +49,6 @@ fn issuer(certificate: &str) -> Option<String> {
 fn planned_names(host: &Host, former: &BTreeSet<String>) -> Profile {
     let names = host.names().into_iter().chain(former.iter().cloned()).collect();
     Profile::planned(&pki::Member { name: host.name.clone(), names }, pki::KeyAlgorithm::default())
-}
-
-/// The address and the length of the prefix in `ADDRESS/LENGTH`.
-fn network(text: &str) -> Option<(IpAddr, u32)> {
-    let (address, length) = text.split_once('/')?;
-    Some((address.parse().ok()?, length.parse().ok()?))
 }
 
 impl Offer {
@@ -184,17 +179,10 @@ impl Offer {
         url.parse().ok().filter(|url| self.serves(url))
     }
 
-    /// Whether the firewall admits all addresses that share a prefix of this length with `address`.
-    pub(super) fn admits(&self, address: IpAddr, length: u32) -> bool {
-        let contains = |(first, own_length): (IpAddr, u32)| {
-            let shared_bits = match (first, address) {
-                (IpAddr::V4(first), IpAddr::V4(address)) => (first.to_bits() ^ address.to_bits()).leading_zeros(),
-                (IpAddr::V6(first), IpAddr::V6(address)) => (first.to_bits() ^ address.to_bits()).leading_zeros(),
-                _ => return false,
-            };
-            own_length <= shared_bits.min(length)
-        };
-        self.networks.is_empty() || self.networks.iter().filter_map(|text| network(text)).any(contains)
+    /// Whether the firewall admits all addresses of `clients`.
+    pub(super) fn admits(&self, clients: IpNet) -> bool {
+        let contains_clients = |text: &String| text.parse::<IpNet>().is_ok_and(|network| network.contains(&clients));
+        self.networks.is_empty() || self.networks.iter().any(contains_clients)
     }
 
     /// What clients can use here, but not with the offer `after`.
@@ -241,7 +229,7 @@ impl Offer {
         if self.networks.is_empty() && !after.networks.is_empty() {
             return vec![None];
         }
-        let is_lost = |text: &&String| network(text).is_some_and(|(first, length)| !after.admits(first, length));
+        let is_lost = |text: &&String| text.parse().is_ok_and(|network| !after.admits(network));
         self.networks.iter().filter(is_lost).cloned().map(Some).collect()
     }
 

@@ -4,6 +4,7 @@ use super::checker::Checker;
 use crate::inventory::{ClientNetworks, Firewall};
 use crate::yaml::{At, Problem, Texts};
 use common::words::{ValueProblem, quoted};
+use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -11,25 +12,19 @@ const HELP: &str = "write a list of networks and addresses, such as `[10.0.0.0/2
 
 /// An address or a network as `ADDRESS/LENGTH`, in the spelling that the firewalls print.
 fn network(text: &str) -> Result<String, ValueProblem> {
-    let invalid = || ValueProblem::new(format!("{} is not a network", quoted(text))).help(HELP);
-    let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
-    let address: IpAddr = address.parse().map_err(|_| invalid())?;
-    let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
-    let length = length.map_or(Ok(bits), str::parse).map_err(|_| invalid())?;
-    let host_bits = bits.checked_sub(length).ok_or_else(invalid)?;
-    if length == 0 || (host_bits == 0 && address.is_unspecified()) {
+    let Ok(network) = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse::<IpNet>()) else {
+        return Err(ValueProblem::new(format!("{} is not a network", quoted(text))).help(HELP));
+    };
+    let address = network.addr();
+    if network.prefix_len() == 0 || (address.is_unspecified() && network == IpNet::from(address)) {
         let finding = ValueProblem::new(format!("{} names no particular network", quoted(text)));
         return Err(finding.help("`client_networks: all` admits everyone"));
     }
-    let first = match address {
-        IpAddr::V4(address) => IpAddr::V4((address.to_bits() >> host_bits << host_bits).into()),
-        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> host_bits << host_bits).into()),
-    };
-    if first != address {
+    if network.network() != address {
         let finding = ValueProblem::new(format!("{} is an address within a network", quoted(text)));
-        return Err(finding.help(format!("write `{first}/{length}` for the network, or `{address}` for one client")));
+        return Err(finding.help(format!("write `{}` for the network, or `{address}` for one client", network.trunc())));
     }
-    Ok(format!("{first}/{length}"))
+    Ok(network.to_string())
 }
 
 impl Checker<'_> {

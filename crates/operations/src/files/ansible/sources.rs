@@ -1,5 +1,6 @@
 //! Finds and reads the files that have the hosts of an Ansible inventory.
 
+use common::files::without_byte_order_mark;
 use super::groups::Groups;
 use super::{FORMAT, ini, parse};
 use crate::files::read_document;
@@ -40,7 +41,7 @@ pub fn read_sources(path: &Path, notes: &mut Vec<String>) -> Result<Vec<Source>,
 }
 
 fn read_source(path: &Path) -> Result<Source, DocumentError> {
-    let text = read_document(FORMAT, path)?.trim_start_matches('\u{feff}').to_owned();
+    let text = without_byte_order_mark(&read_document(FORMAT, path)?).to_owned();
     let groups = parse(path, &text).map_err(|problem| describe_problem(path, &text, problem))?;
     Ok(Source { path: path.to_owned(), text, groups })
 }
@@ -61,7 +62,7 @@ fn may_have_hosts(path: &Path) -> bool {
 /// Whether a file in a folder is meant as an inventory. A file with only a password would parse as a host.
 fn is_plain_inventory(path: &Path) -> bool {
     let Ok(text) = read_document(FORMAT, path) else { return false };
-    let text = text.trim_start_matches('\u{feff}');
+    let text = without_byte_order_mark(&text);
     if text.starts_with("#!") || text.starts_with("$ANSIBLE_VAULT") {
         return false;
     }

@@ -1,5 +1,6 @@
 //! Ansible's YAML format, and its files of variables.
 
+use common::files::without_byte_order_mark;
 use super::groups::{ALL, Groups, Variables};
 use super::sources::{MAX_DEPTH, has_extension, list_files};
 use common::words::quoted;
@@ -155,7 +156,7 @@ fn may_have_variables(path: &Path) -> bool {
 fn read_variables(file: &Path, notes: &mut Vec<String>) -> Variables {
     let reason = match common::files::text(file, MAX_SIZE) {
         Ok(text) => {
-            let text = text.trim_start_matches('\u{feff}');
+            let text = without_byte_order_mark(&text);
             if !text.starts_with("$ANSIBLE_VAULT")
                 && let Ok(root) = yaml::parse(text)
             {
