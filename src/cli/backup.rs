@@ -17,10 +17,10 @@ use crate::cli::context::Context;
 use crate::cli::flags::change::{ChangeFlags, would};
 use crate::cli::flags::common::select_hosts;
 use crate::cli::query::Query;
-use clap::{Args, Subcommand};
-use common::error::{Error, ExitStatus, line};
 use backup::take::{NewBackup, SourceOptions};
 use backup::verify::ManifestUpdates;
+use clap::{Args, Subcommand};
+use common::error::{Error, ExitStatus, line};
 use model::inventory::Place;
 
 const AUTH_IS_OFF: &str = "this backup has authentication off. `etcd-ha restore` gives `root` the password in `auth.password`, \

@@ -2,9 +2,9 @@
 
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
+use backup::Notice;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use backup::Notice;
 use model::inventory::{Inventory, Place};
 use query::BackupCommands;
 use report::visible;

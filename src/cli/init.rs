@@ -6,10 +6,10 @@ use crate::cli::flags::change::ChangeFlags;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use operations::files::{from_ansible, parse_inventory};
 use model::inventory::starter::{ExtraKey, build_starter};
 use model::inventory::{Inventory, NewHost};
 use model::inventory::{SCHEMA_FILE, json_schema};
+use operations::files::{from_ansible, parse_inventory};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 

@@ -10,12 +10,12 @@ use crate::cli::terminal::times;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use common::error::{self, Error, ExitStatus, Explain as _};
-use etcd::log::Level;
 use diagnosis::logs::LogFormatter;
+use etcd::log::Level;
 use hosts::host::{Begin, Part};
+use printer::Printer;
 use query::Position;
 use report::Output;
-use printer::Printer;
 use std::collections::BTreeSet;
 
 /// The default number of lines that are read from each host.

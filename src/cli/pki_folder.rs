@@ -7,8 +7,8 @@ use crate::cli::flags::target::Target;
 use crate::cli::query::{Patience, Query};
 use common::error::Error;
 use model::inventory::Inventory;
-use query::Hosts;
 use pki::PkiError;
+use query::Hosts;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

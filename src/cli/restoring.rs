@@ -10,8 +10,8 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions, RunSummary};
 use crate::cli::terminal::confirm::require_name;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use model::cluster::restore::{Action, Restore};
 use diagnosis::undo::advise_put_back;
+use model::cluster::restore::{Action, Restore};
 use model::inventory::{Host, Inventory};
 use operations::{Data, Finished, Intent};
 

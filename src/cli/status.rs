@@ -7,10 +7,10 @@ use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::text::one_line;
-use model::cluster::health::Verdict;
 use diagnosis::ClusterStatus;
 use diagnosis::cause::Cause;
 use diagnosis::status::{data, table};
+use model::cluster::health::Verdict;
 use report::yaml;
 use std::time::Duration;
 

@@ -15,6 +15,7 @@ pub(super) fn report_round_trips(context: &Context, reporter: &Reporter) {
 
 fn event(trip: Trip) -> Event {
     let Trip { host, what, took, parts, sent, got, failed } = trip;
-    let parts = parts.into_iter().map(|(what, took)| TripPart { what: what.to_owned(), seconds: took.as_secs_f64() }).collect();
+    let parts =
+        parts.into_iter().map(|(what, took)| TripPart { what: what.to_owned(), seconds: took.as_secs_f64() }).collect();
     Event::RoundTrip { host, what, seconds: took.as_secs_f64(), parts, sent, got, failed }
 }

@@ -4,8 +4,8 @@ use crate::cli::commands::parser;
 use crate::cli::overview::all_commands;
 use common::error::ExitStatus;
 use model::inventory::build_usual_schema;
-use report::{pad, width, wrap};
 use operations::tasks::{ControllerTaskKind, HostTaskKind, VARIABLES};
+use report::{pad, width, wrap};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -3,11 +3,11 @@
 #![allow(clippy::panic, clippy::unwrap_used)]
 
 use common::error::{Error, Explain};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::desired::config::client_address;
 use model::desired::{CertificateFile, Desired};
 use operations::files::parse_inventory;
-use hosts::fleet::TaskError;
-use hosts::host::Script;
 use pki::{KeyAlgorithm, Member, Pki, PkiError, SecretPem, Settings, Subject};
 use rpc::{Access, MemberClient};
 use ssh::Input;

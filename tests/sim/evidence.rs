@@ -50,8 +50,7 @@ impl operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        // No simulated client is recorded, no member refuses a login or has v2 keys, and the source has every release, so these take
-        // no time.
+        // No simulated client is recorded, and no member refuses a login or has v2 keys, so these take no time.
         if !matches!(
             need,
             Need::Clients
@@ -69,7 +68,7 @@ impl operations::Site for Sim<'_> {
             Need::Connections(_) => {
                 let site = self.site.borrow();
                 let all = self.places().map(|(place, host)| (host.name.clone(), connections_to(&site, place)));
-                evidence.connections = Some(all.filter(|(_, connections)| !connections.is_empty()).collect());
+                evidence.cluster.connections = Some(all.filter(|(_, connections)| !connections.is_empty()).collect());
             }
             Need::Observation(needs) => evidence.needs = needs,
             Need::Hosts(hosts) => {
@@ -79,14 +78,14 @@ impl operations::Site for Sim<'_> {
             }
             Need::Answers(hosts) => {
                 let answer = |host: OtherHost| (host.clone(), self.report_through_others(self.place(&host.address)));
-                evidence.answers.extend(hosts.into_iter().map(answer));
+                evidence.cluster.members.answers.extend(hosts.into_iter().map(answer));
             }
             Need::Logs => {
                 // A file without records, which begins after the last entry.
                 let wal = |content: Content| Wal::named(&format!("0-{:x}.wal", content.log + 1));
                 let logs =
                     self.places().filter_map(|(place, host)| Some((host.name.clone(), wal(self.content(place)?)?)));
-                evidence.logs = Some(logs.collect());
+                evidence.cluster.logs = Some(logs.collect());
             }
             Need::Revision => {
                 let answering = self.places().filter(|(place, _)| self.report(*place).is_ok());
@@ -94,34 +93,34 @@ impl operations::Site for Sim<'_> {
                     let site = self.site.borrow();
                     Some(site.revision(site.content_of(site.machines[place].disk.data.as_ref()?)?))
                 });
-                evidence.revision = Some(revisions.max().unwrap_or_default());
+                evidence.cluster.revision = Some(revisions.max().unwrap_or_default());
             }
             Need::Snapshot(origin) => {
                 let snapshot = self.open(&origin).await?;
                 evidence.set_snapshot(origin, snapshot);
             }
             // Simulated data is never damaged.
-            Need::Proof => evidence.proven = true,
-            Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
-            Need::Quorum => evidence.in_quorum = Some(Vec::new()),
-            Need::Users => evidence.users = Some(Some(crate::users::survey_users(&self.site.borrow()))),
+            Need::Proof => evidence.of_snapshot.proven = true,
+            Need::Hash(bumped) => _ = evidence.of_snapshot.hashes.insert(bumped, 0),
+            Need::Quorum => evidence.cluster.members.in_quorum = Some(Vec::new()),
+            Need::Users => evidence.cluster.users = Some(Some(crate::users::survey_users(&self.site.borrow()))),
             Need::CaKey => evidence.ca_key = Some(Ok(())),
-            Need::Auth => evidence.auth = Some(Some(auth_of(&self.site.borrow()))),
+            Need::Auth => evidence.cluster.auth = Some(Some(auth_of(&self.site.borrow()))),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::OwnWrites(suspect) => {
                 let found = compare_data(&mut self.site.borrow_mut(), &suspect, evidence.effort);
-                evidence.own_writes.push((*suspect, found));
+                evidence.cluster.own_writes.push((*suspect, found));
             }
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
-            Need::Firewalls => evidence.firewalls = Some(Default::default()),
-            Need::UnsavedOldData => evidence.unsaved_old_data = Some(Vec::new()),
-            Need::Destruction => evidence.destroyed_at = Some(None),
+            Need::Firewalls => evidence.cluster.firewalls = Some(Default::default()),
+            Need::UnsavedOldData => evidence.cluster.unsaved_old_data = Some(Vec::new()),
+            Need::Destruction => evidence.cluster.destroyed_at = Some(None),
             Need::FailedDeploys => {
                 let site = self.site.borrow();
                 let mut failed_deploys = site.side_records.failed_deploys.clone();
                 failed_deploys.extend(site.failed_deploy);
-                evidence.failed_deploys = Some(failed_deploys);
+                evidence.cluster.failed_deploys = Some(failed_deploys);
             }
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {

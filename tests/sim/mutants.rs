@@ -314,7 +314,7 @@ fn an_api_server_that_returns_too_early_or_never_is_detected() {
 fn trust_in_the_majority_is_detected() {
     fn trusting(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
         let mut evidence = evidence.clone();
-        evidence.own_writes.iter_mut().for_each(|(_, found)| *found = OwnWrites::None);
+        evidence.cluster.own_writes.iter_mut().for_each(|(_, found)| *found = OwnWrites::None);
         next_pass(request, cluster, &evidence)
     }
     let what = "a majority that counts as proof";
@@ -562,7 +562,8 @@ fn stubborn(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Ne
 
 /// Takes the survivor whose log ends first.
 fn from_oldest(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
-    let oldest = evidence.logs.iter().flatten().min_by_key(|(_, wal)| wal.end.last()).map(|(host, _)| host.clone());
+    let oldest =
+        evidence.cluster.logs.iter().flatten().min_by_key(|(_, wal)| wal.end.last()).map(|(host, _)| host.clone());
     with_data(request, cluster, evidence, |data| {
         if let Data::Survivor { from: from @ None } = data {
             from.clone_from(&oldest);

@@ -31,12 +31,7 @@ struct Answer {
 }
 
 /// Checks `hosts`. Measures their disks for up to `disk`, if given. `progress` gets a message before each slow step.
-pub async fn check(
-    fleet: &Fleet,
-    hosts: &[&Host],
-    disk: Option<Duration>,
-    progress: impl Fn(&str),
-) -> Report {
+pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progress: impl Fn(&str)) -> Report {
     let measures = disk.map(|limit| format!(", measuring disks for up to {} s", limit.as_secs()));
     progress(&format!("checking {}{}", count(hosts.len(), "host"), measures.unwrap_or_default()));
     let answers = join_all(hosts.iter().map(|host| ask(fleet, host, disk))).await;

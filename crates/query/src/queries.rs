@@ -33,12 +33,7 @@ impl Hosts {
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.
-    pub async fn check(
-        &self,
-        hosts: &[&Host],
-        disk: Option<Duration>,
-        progress: impl Fn(&str),
-    ) -> Report {
+    pub async fn check(&self, hosts: &[&Host], disk: Option<Duration>, progress: impl Fn(&str)) -> Report {
         check(&self.fleet, hosts, disk, progress).await
     }
 

@@ -7,8 +7,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-const CHOOSE_OTHER_VERSION: &str =
-    "if the source lacks this version, name another one with `etcd.version`, or with `--via` for an intermediate version";
+const CHOOSE_OTHER_VERSION: &str = "if the source lacks this version, name another one with `etcd.version`, or with `--via` for an intermediate version";
 /// The advice for a download that fails after one server has redirected it to another.
 const ALLOW_BOTH_HOSTS: &str = "a firewall or proxy has to allow both hosts";
 

@@ -150,9 +150,7 @@ impl Story {
                 }
             }
             Event::RoundTrip { host, what, seconds, parts, failed, .. } if self.detail >= Detail::RoundTrips => {
-                let parts = parts.iter().map(|TripPart { what, seconds }| {
-                    format!(", {what} {}", human_span(*seconds))
-                });
+                let parts = parts.iter().map(|TripPart { what, seconds }| format!(", {what} {}", human_span(*seconds)));
                 let failed = if *failed { ", failed" } else { "" };
                 let text = format!(
                     "  {} {what}: {}{}{failed}",

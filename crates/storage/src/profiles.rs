@@ -1,7 +1,7 @@
 //! The profiles in AWS's files `credentials` and `config`, and in other files with `NAME=value` lines.
 
-use common::files::without_byte_order_mark;
 use crate::secret::read_secret;
+use common::files::without_byte_order_mark;
 use common::storage::SecretSource;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

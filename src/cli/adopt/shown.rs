@@ -1,11 +1,11 @@
 //! What `adopt` has found, for people and for programs.
 
 use crate::cli::context::Context;
-use etcd::version;
-use query::adopt::{Adoption, Described, ListSource, Source};
-use model::desired::config::{advertised_url, peer_url};
 use diagnosis::explain::Explanation;
+use etcd::version;
+use model::desired::config::{advertised_url, peer_url};
 use model::inventory::Host;
+use query::adopt::{Adoption, Described, ListSource, Source};
 use report::{Style, count, json, one_line, table_within};
 use serde_json::json;
 

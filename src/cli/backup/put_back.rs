@@ -7,10 +7,10 @@ use crate::cli::context::Context;
 use crate::cli::failure::usage;
 use crate::cli::query::Query;
 use crate::cli::terminal::confirm::require_terminal;
-use clap::{ArgGroup, Args};
-use common::error::{Error, ExitStatus};
 use backup::Values;
 use backup::Wanted;
+use clap::{ArgGroup, Args};
+use common::error::{Error, ExitStatus};
 use report::count;
 
 #[derive(Debug, Args)]

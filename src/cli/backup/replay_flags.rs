@@ -2,9 +2,9 @@
 
 use crate::cli::backups::{Identity, place};
 use crate::cli::flags::provisioning::ReleaseSource;
+use backup::rewind::Search;
 use clap::Args;
 use etcd::identity::ClusterId;
-use backup::rewind::Search;
 use model::inventory::{Inventory, Place};
 
 #[derive(Debug, Args)]

@@ -6,10 +6,10 @@ use crate::cli::backups::{place, tell, with_backups};
 use crate::cli::context::Context;
 use crate::cli::query::Query;
 use crate::cli::terminal::times;
-use clap::{ArgGroup, Args};
-use common::error::{Error, ExitStatus, line};
 use backup::Notice;
 use backup::rewind::{Moment, Search};
+use clap::{ArgGroup, Args};
+use common::error::{Error, ExitStatus, line};
 use model::inventory::Place;
 use serde_json::json;
 

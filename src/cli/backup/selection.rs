@@ -1,11 +1,11 @@
 //! The flags that select keys, and the table of keys by namespace and kind.
 
 use super::escapes::{escape, unescape};
+use backup::Selection;
 use clap::Args;
 use common::error::ExitStatus;
 use common::shell::quote;
 use common::words::quoted;
-use backup::Selection;
 use hosts::fleet::TaskError;
 use model::kubernetes::{Group, Registry};
 use report::{one_line, table};

@@ -6,9 +6,9 @@ use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use diagnosis::refusal::{CertificateObstacle, Refusal};
-use operations::files::is_client_of_etcd_ha;
 use model::inventory::Inventory;
 use operations::CertificateAction;
+use operations::files::is_client_of_etcd_ha;
 use pki::{ClientName, PkiError, Rotation, Stage};
 
 #[derive(Debug, Args)]

@@ -5,8 +5,8 @@ use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use report::{Style, table, width};
 use pki::{self, CertificateInfo, Details, Kind};
+use report::{Style, table, width};
 use std::time::Duration;
 use time::OffsetDateTime;
 

@@ -177,11 +177,11 @@ fn as_json(ports: &[Port<'_>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use diagnosis::certificates::Served;
     use etcd::api::Admission;
     use etcd::api::CallError;
-    use diagnosis::certificates::Served;
-    use report::width;
     use pki::{Details, Inspection, Role, ServedFlaw};
+    use report::width;
     use time::OffsetDateTime;
     use time::macros::datetime;
 

@@ -8,9 +8,9 @@ use common::error::{Error, ExitStatus};
 use common::shell::quote;
 use etcd::rights::Mode;
 use etcd_ha::clients::{any, kubeadm, patroni};
-use operations::files::ca_without_client_certificate;
 use hosts::fleet::{TaskError, read_client_password};
 use model::inventory::{ClientKind, DeclaredClient, Inventory, scalar};
+use operations::files::ca_without_client_certificate;
 use pki::ClientName;
 use zeroize::Zeroizing;
 

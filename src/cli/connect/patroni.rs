@@ -13,8 +13,8 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::patroni::{configuration, keys};
 use etcd_ha::clients::users::User;
-use operations::files::ca_without_client_certificate;
 use model::inventory::ClientKind;
+use operations::files::ca_without_client_certificate;
 use pki::ClientName;
 
 /// Print the section of Patroni's configuration with which it uses the cluster.

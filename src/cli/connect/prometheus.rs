@@ -9,8 +9,8 @@ use crate::cli::flags::target::Target;
 use crate::cli::pki_folder::query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::clients::prometheus::{RULES, scrape_config};
 use etcd_ha::clients::dashboard;
+use etcd_ha::clients::prometheus::{RULES, scrape_config};
 use pki::ClientName;
 
 /// Print the configuration with which Prometheus scrapes the members.

@@ -7,12 +7,12 @@ use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
 use common::shell::quote;
-use model::desired::config::endpoints;
-use operations::files::ca_without_client_certificate;
 use hosts::fleet::TaskError;
+use model::desired::config::endpoints;
 use model::inventory::Inventory;
-use report::{cluster_folder, state_folder};
+use operations::files::ca_without_client_certificate;
 use pki::{self, ClientFiles, ClientName};
+use report::{cluster_folder, state_folder};
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 

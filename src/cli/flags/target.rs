@@ -1,13 +1,13 @@
 //! The cluster that a subcommand works on.
 
-use common::files::without_byte_order_mark;
 use crate::cli::flags::provisioning::ReleaseSource;
+use backup::LATEST;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
+use common::files::without_byte_order_mark;
 use common::words::quoted;
-use backup::LATEST;
-use operations::files::load_inventory;
 use model::inventory::Inventory;
+use operations::files::load_inventory;
 use std::path::{Path, PathBuf};
 
 const USUAL_FOLDER: &str = "inventories";

@@ -4,8 +4,8 @@ use crate::cli::flags::common::release_version;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::words::ValueProblem;
-use model::desired::upgrade::{Choice, OnePass, check_stopovers};
 use hosts::fleet::TaskError;
+use model::desired::upgrade::{Choice, OnePass, check_stopovers};
 use model::inventory::Inventory;
 use semver::Version;
 

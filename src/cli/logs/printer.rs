@@ -2,8 +2,8 @@
 
 use crate::cli::terminal::passthrough::write;
 use common::error::Error;
-use etcd::log::Level;
 use diagnosis::logs::{LogEntry, LogFormatter};
+use etcd::log::Level;
 use query::LogPrinter;
 use report::Output;
 use ssh::Said;

@@ -3,8 +3,8 @@
 use crate::cli::operation::run_options::RunOptions;
 use common::error::line;
 use diagnosis::command::command_line;
-use operations::engine::Run;
 use hosts::fleet::TaskError;
+use operations::engine::Run;
 use operations::{Data, FailedRestore, Intent, Request, RestoreEnd};
 use report::one_line;
 

@@ -2,9 +2,9 @@
 
 use model::cluster::Change;
 use model::cluster::offer::{ClientEffect, Effect};
-use operations::engine::Plan;
 use model::inventory::{Host, Inventory};
 use operations::Outcome;
+use operations::engine::Plan;
 use report::{Event, Style, diff};
 use semver::Version;
 

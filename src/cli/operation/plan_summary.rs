@@ -2,8 +2,8 @@
 
 use model::cluster::Change;
 use model::cluster::health::quorum;
-use operations::engine::Pending;
 use operations::Planned;
+use operations::engine::Pending;
 use report::{count, fold, one_line};
 
 /// The part of a small terminal that the user sees above a question.

@@ -3,14 +3,14 @@
 use crate::cli::operation::plan_events::{ONLY_MEMBER_OUTAGE, find_only_member_to_restart};
 use crate::cli::operation::plan_summary::describe_voters;
 use common::units::boolean;
-use query::adopt::FILE_OPTIONS;
 use model::cluster::offer::ClientEffect;
 use model::desired::config::{OptionChange, option_changes};
-use operations::engine::Plan;
 use model::inventory::{Inventory, KeyChange};
-use operations::{Outcome, Planned};
-use report::{Style, diff, host_names, pad, visible, width};
+use operations::engine::Plan;
 use operations::tasks::TextDiff;
+use operations::{Outcome, Planned};
+use query::adopt::FILE_OPTIONS;
+use report::{Style, diff, host_names, pad, visible, width};
 use semver::Version;
 use std::fmt::Write as _;
 
@@ -158,8 +158,8 @@ mod tests {
     use crate::cli::operation::plan_events::{describe_outage, passes, pending};
     use model::cluster::Change;
     use operations::engine::{Pending, Rolling};
-    use report::{Event, json_line};
     use operations::tasks::Summary;
+    use report::{Event, json_line};
 
     fn inventory() -> Inventory {
         let text = "cluster: prod\nhosts:\n  - { name: node01, address: 10.19.0.55 }\n  \

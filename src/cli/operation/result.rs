@@ -5,9 +5,9 @@ use common::error::{ExitStatus, line};
 use model::cluster::health::quorum;
 use model::cluster::problem::Problem;
 use model::desired::config::endpoints;
-use operations::engine::{Run, Turns};
 use model::inventory::Inventory;
 use operations::Intent;
+use operations::engine::{Run, Turns};
 use report::count;
 
 /// The result of a run. `health` has the numbers of healthy members and of all members. `problem` keeps the cluster from being
@@ -119,8 +119,8 @@ pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::cli::operation::run_options::playbook;
-    use operations::engine::{Failure, RaisedBy};
     use hosts::fleet::TaskError;
+    use operations::engine::{Failure, RaisedBy};
 
     fn names(text: &str) -> Vec<String> {
         text.split_whitespace().map(str::to_owned).collect()

@@ -4,8 +4,8 @@ use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
 use common::error::Error;
 use model::cluster::SnapshotPlace;
-use operations::{Finished, Intent, Outcome, TakeOver};
 use operations::playbook::Playbook;
+use operations::{Finished, Intent, Outcome, TakeOver};
 use semver::Version;
 use std::path::Path;
 

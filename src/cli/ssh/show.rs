@@ -26,11 +26,7 @@ impl Show {
         let inventory = self.target.load()?;
         for host in select_hosts(&inventory, std::slice::from_ref(&self.host))? {
             let route = interrupt::run(None, None, |_| route(&host))??;
-            let text = if context.is_json() {
-                as_json(&host.name, &route)
-            } else {
-                as_text(&host.name, &route)
-            };
+            let text = if context.is_json() { as_json(&host.name, &route) } else { as_text(&host.name, &route) };
             context.print(&text)?;
         }
         Ok(ExitStatus::Done)

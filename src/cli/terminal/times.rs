@@ -190,7 +190,8 @@ mod tests {
 
     #[test]
     fn parses_ages_and_times() {
-        for (text, seconds) in [("0s", 0), ("90s", 90), ("30m", 1800), ("1.5h", 5400), ("2d", 172_800), ("1w", 604_800)] {
+        for (text, seconds) in [("0s", 0), ("90s", 90), ("30m", 1800), ("1.5h", 5400), ("2d", 172_800), ("1w", 604_800)]
+        {
             let age = OffsetDateTime::now_utc() - parse(text).unwrap();
             // The clock may be set meanwhile.
             assert!((seconds - 5..seconds + 10).contains(&age.whole_seconds()), "{text}: {age}");

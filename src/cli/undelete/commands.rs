@@ -1,8 +1,8 @@
 //! The commands that `undelete` advises.
 
 use crate::cli::backup::events::time;
-use clap::ValueEnum;
 use backup::undelete::{Category, Found, Pick};
+use clap::ValueEnum;
 use report::one_line;
 
 /// A [`Category`] on the command line.

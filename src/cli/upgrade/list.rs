@@ -6,11 +6,11 @@ use crate::cli::query::{Patience, Query};
 use common::error::{Error, ExitStatus};
 use common::words::ValueProblem;
 use etcd::version;
+use hosts::fleet::TaskError;
 use model::cluster::member_version;
 use model::desired::upgrade::{Choice, OnePass, Runs, Target, targets};
-use hosts::fleet::TaskError;
-use report::{json, table_within};
 use release::{Network, OFFICIAL_LIST, published};
+use report::{json, table_within};
 use serde_json::json;
 use std::time::Duration;
 
@@ -28,8 +28,7 @@ pub(super) fn run(
     let (cluster, path) = (inventory.cluster.clone(), inventory.shell_path());
     let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
     let one_pass = release::key_fixing_version(&inventory.release).map(OnePass::FixedRelease);
-    let health =
-        query.ask(context, inventory, Patience::default(), async |hosts, _| hosts.members().await)??;
+    let health = query.ask(context, inventory, Patience::default(), async |hosts, _| hosts.members().await)??;
     let hosts = health.members.iter().map(|member| &member.probe.host);
     let members: Vec<Runs> = hosts.filter_map(|host| member_version(host, Some(&health), None)).collect();
     let Some(lowest) = members.iter().map(|member| &member.version).min() else {

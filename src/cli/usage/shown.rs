@@ -1,8 +1,8 @@
 //! The usage of a database as text with bars, and as JSON. `file` is the inventory's path, for the commands in the advice.
 
 use crate::cli::backup::escapes::escape;
-use etcd::snapshot::{Amount, Prefix};
 use diagnosis::usage::{Advice, Space};
+use etcd::snapshot::{Amount, Prefix};
 use model::kubernetes::Group;
 use report::{Style, Symbols, cut, human_bytes, one_line, table, wrap};
 use serde_json::{Value, json};

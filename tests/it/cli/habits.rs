@@ -1,8 +1,8 @@
 //! What all commands do alike: tips, dry runs, JSON, and the width of their text.
 
 use super::{Desk, UNREACHABLE};
-use operations::files::load_inventory;
 use model::inventory::Confirm;
+use operations::files::load_inventory;
 use std::process::{Command, Stdio};
 
 /// The screen of a terminal with 80 columns.

@@ -1,8 +1,8 @@
 //! `init`, `schema`, `playbook`, `certs show`, `status`, `health` and `explain`.
 
 use super::{Desk, json, said};
-use operations::files::load_inventory;
 use model::inventory::json_schema;
+use operations::files::load_inventory;
 use operations::playbook::embedded;
 use serde_json::Value;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! The inventories of the releases.
 
 use super::{RELEASES, files, fixture};
-use operations::files::{load_inventory, parse_inventory};
 use model::inventory::Inventory;
+use operations::files::{load_inventory, parse_inventory};
 use semver::Version;
 use std::path::Path;
 

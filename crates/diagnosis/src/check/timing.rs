@@ -23,7 +23,9 @@ pub fn judge(host: &Host, probed_hosts: &[&Host], latencies: &[Latency]) -> Opti
     let measured = format!("{round_trip_ms:.1} ms to {}", probed_hosts[longest.to].name);
     let finding = CheckResult::new("round trip", verdict, measured)
         .expected("at most the heartbeat-interval, and a tenth of the election-timeout", Source::TUNING)
-        .hint(format!("set `heartbeat-interval: {heartbeat_ms}` and `election-timeout: {election_ms}` in `etcd.settings`"));
+        .hint(format!(
+            "set `heartbeat-interval: {heartbeat_ms}` and `election-timeout: {election_ms}` in `etcd.settings`"
+        ));
     Some(finding.number("round_trip_ms", round_trip_ms))
 }
 
@@ -51,7 +53,8 @@ mod tests {
             (0.125, "{ heartbeat-interval: 130, election-timeout: 1300 }", None),
             (20.0, "{}", Some("`heartbeat-interval: 10000` and `election-timeout: 50000`")),
         ] {
-            let text = format!("cluster: a\netcd: {{ settings: {settings} }}\nhosts: [192.0.2.1, 192.0.2.2, 192.0.2.3]");
+            let text =
+                format!("cluster: a\netcd: {{ settings: {settings} }}\nhosts: [192.0.2.1, 192.0.2.2, 192.0.2.3]");
             let inventory = inventory(&text);
             let hosts: Vec<&Host> = inventory.hosts.iter().collect();
             let latencies = [Latency { from: 0, to: 1, seconds: 0.0005 }, Latency { from: 0, to: 2, seconds }];

@@ -1,7 +1,7 @@
 //! Edits single values in an inventory's text. Comments and layout stay the same.
 
-use common::files::without_byte_order_mark;
 use crate::yaml::{At, Entry, Node, parse};
+use common::files::without_byte_order_mark;
 use common::release::Arch;
 use etcd::identity::ClusterId;
 use semver::Version;

@@ -40,8 +40,8 @@ pub(super) fn answer_need(
             answers.needs = needs;
         }
         Need::Quorum => {
-            let Some(hosts_in_quorum) = &known.evidence.in_quorum else { return Err(Gap::Ask(need)) };
-            answers.in_quorum = Some(hosts_in_quorum.clone());
+            let Some(hosts_in_quorum) = &known.evidence.cluster.members.in_quorum else { return Err(Gap::Ask(need)) };
+            answers.cluster.members.in_quorum = Some(hosts_in_quorum.clone());
         }
         Need::Hosts(hosts) => {
             for host in &hosts {
@@ -51,27 +51,27 @@ pub(super) fn answer_need(
         Need::Answers(hosts) => answer_relayed_calls(known.evidence, hosts, answers)?,
         Need::Logs | Need::Backup | Need::FailedDeploys | Need::Destruction => return Err(Gap::Ask(need)),
 
-        // These take long, so assume that nothing stands in the way: no clients, no v2 keys, and an available release.
+        // These take long, so assume that nothing stands in the way: no clients, and no v2 keys.
         Need::Clients => answers.clients = Some(Vec::new()),
-        Need::Connections(_) => answers.connections = Some(Default::default()),
+        Need::Connections(_) => answers.cluster.connections = Some(Default::default()),
         Need::CaKey => answers.ca_key = Some(Ok(())),
-        Need::Firewalls => answers.firewalls = Some(Default::default()),
-        Need::Users => answers.users = Some(None),
+        Need::Firewalls => answers.cluster.firewalls = Some(Default::default()),
+        Need::Users => answers.cluster.users = Some(None),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
         Need::OwnWrites(suspect) => {
             if is_advised_for_own_writes(request) {
                 return Err(Gap::TooCostly);
             }
-            answers.own_writes.push((*suspect, OwnWrites::None));
+            answers.cluster.own_writes.push((*suspect, OwnWrites::None));
         }
 
         // A restore gets a made-up snapshot: intact, empty, without users, and not older than any backup.
         Need::Snapshot(origin) => answer_with_made_up_snapshot(known.cluster, origin, answers)?,
-        Need::Proof => answers.proven = true,
-        Need::Revision => answers.revision = Some(0),
-        Need::Hash(revision) => _ = answers.hashes.insert(revision, 0),
-        Need::Auth => answers.auth = Some(None),
-        Need::UnsavedOldData => answers.unsaved_old_data = Some(Vec::new()),
+        Need::Proof => answers.of_snapshot.proven = true,
+        Need::Revision => answers.cluster.revision = Some(0),
+        Need::Hash(revision) => _ = answers.of_snapshot.hashes.insert(revision, 0),
+        Need::Auth => answers.cluster.auth = Some(None),
+        Need::UnsavedOldData => answers.cluster.unsaved_old_data = Some(Vec::new()),
         Need::NewerBackup(_, revision) => _ = answers.newer_backups.insert(revision, None),
 
         Need::TakeOver => answers.takes_over = Some(false),
@@ -142,9 +142,9 @@ fn answer_relayed_calls(known: &Evidence, hosts: Vec<OtherHost>, answers: &mut E
     let mut uncalled_hosts = Vec::new();
     for host in hosts {
         if is_fresh_host(&host.name) {
-            answers.answers.insert(host, None);
-        } else if let Some(report) = known.answers.get(&host) {
-            answers.answers.insert(host, report.clone());
+            answers.cluster.members.answers.insert(host, None);
+        } else if let Some(report) = known.cluster.members.answers.get(&host) {
+            answers.cluster.members.answers.insert(host, report.clone());
         } else {
             uncalled_hosts.push(host);
         }

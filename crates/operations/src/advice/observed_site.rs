@@ -111,7 +111,7 @@ impl World for ObservedSite<'_> {
 /// Returns the observation with the relayed answers of the hosts that the scope's inventory lacks. A run asks their members
 /// through the other hosts, so they count for the quorum even without SSH.
 fn add_answers_of_dropped_hosts<'a>(known: Knowledge<'a>, scope: &Scope) -> Cluster<'a> {
-    let mut answers = Vec::from_iter(known.evidence.answers.clone());
+    let mut answers = Vec::from_iter(known.evidence.cluster.members.answers.clone());
     answers.retain(|(host, report)| report.is_some() && scope.inventory.host(&host.name).is_none());
     let mut cluster = known.cluster.clone();
     if !answers.is_empty() {

@@ -82,13 +82,10 @@ fn plan_without_implied_takeover(request: &Request, cluster: &Cluster<'_>, evide
 
 /// Returns what the preview of the next command may reuse: the answers of the hosts, but not the progress of the present run.
 fn pass_on_evidence(present: &Evidence) -> Evidence {
-    Evidence {
-        done: Vec::new(),
-        takes_over: Some(false),
-        // A recovery says how to lift sudo's log. Without it, the advice would only have a restore, which loses more.
-        withheld_log: None,
-        ..present.clone()
-    }
+    let mut evidence = Evidence { done: Vec::new(), takes_over: Some(false), ..present.clone() };
+    // A recovery says how to lift sudo's log. Without it, the advice would only have a restore, which loses more.
+    evidence.cluster.withheld_log = None;
+    evidence
 }
 
 impl DryRun {

@@ -29,11 +29,16 @@ pub(crate) async fn check_refusals(site: &mut impl Site, refusals: Vec<&mut Refu
 /// What a query has already found out about the members of this cluster.
 #[must_use]
 pub fn evidence_of(cluster: &Cluster<'_>, details: &Details) -> Evidence {
-    let mut evidence = Evidence { in_quorum: details.in_quorum.clone(), ..Evidence::default() };
+    let mut evidence = Evidence::default();
+    evidence.cluster.members.in_quorum = details.in_quorum.clone();
     evidence
+        .cluster
+        .members
         .answers
         .extend(hosts_to_relay(cluster).into_iter().map(|host| (host, None)).chain(details.relayed.clone()));
     evidence
+        .cluster
+        .members
         .refusing
         .extend(details.relayed.iter().filter(|(_, report)| report.is_none()).map(|(host, _)| host.clone()));
     evidence

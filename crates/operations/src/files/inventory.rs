@@ -1,8 +1,8 @@
 //! Reads inventories on this machine.
 
-use common::files::without_byte_order_mark;
 use crate::files::ansible::mistaken;
 use crate::files::read_document;
+use common::files::without_byte_order_mark;
 use model::inventory::Inventory;
 use model::inventory::load::FORMAT;
 use model::yaml::DocumentError;

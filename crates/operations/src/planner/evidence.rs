@@ -29,7 +29,7 @@ use std::sync::Arc;
 /// The v2 keys on a host, if it has any, or why the search has failed.
 pub type V2Search = Result<Option<V2Keys>, Arc<TaskError>>;
 
-/// What a run has done and found out so far.
+/// What a run has done and found out so far. Its own fields hold for the whole run, and each group says how long it holds.
 ///
 /// The `ask_*` methods do no I/O. If the answer is missing, they return [`Halt::Needs`]; the run then finds it out and plans again.
 #[derive(Debug, Clone, Default)]
@@ -40,35 +40,7 @@ pub struct Evidence {
     pub needs: Needs,
     /// Hosts outside of the inventory. `None` for those that cannot be reached.
     pub hosts: BTreeMap<OtherHost, Option<Arc<HostFacts>>>,
-    /// What members answer if the inventory's hosts ask them.
-    pub answers: BTreeMap<OtherHost, Option<Report>>,
-    /// The members in `answers` that have no report because they refuse this machine's credentials.
-    pub refusing: Vec<OtherHost>,
-    /// The end of each member's log, by host.
-    pub logs: Option<BTreeMap<String, Wal>>,
-    /// Why a host has not sent its log, if sudo would have recorded it.
-    pub withheld_log: Option<Arc<TaskError>>,
-    /// The highest revision of the members that answer.
-    pub revision: Option<i64>,
     pub snapshot: Option<(Origin, Snapshot)>,
-    /// Whether no member contradicts the snapshot.
-    pub proven: bool,
-    /// How the proven snapshot compares with the cluster.
-    pub stakes: Option<backup::Stakes>,
-    /// When the proven backup was taken, if the cluster had a CA of this PKI folder then.
-    pub time_of_backup_with_own_ca: Option<time::OffsetDateTime>,
-    /// The hash of a member with the snapshot's data, by the revision after the bump.
-    pub hashes: BTreeMap<Option<i64>, u32>,
-    /// The hosts whose members are part of a quorum, as root finds out there.
-    pub in_quorum: Option<Vec<String>>,
-    /// The cluster's authentication now, if a member tells it.
-    pub auth: Option<Option<Auth>>,
-    /// Whether a member's database has authentication on. Only read if no member tells `auth`.
-    pub is_auth_on_in_database: Option<bool>,
-    /// The folders in which restores have put aside writes that no snapshot on this machine has.
-    pub unsaved_old_data: Option<Vec<String>>,
-    /// etcd's users before the run, if a member serves.
-    pub users: Option<Option<model::users::UserSurvey>>,
     /// Whether this machine can sign with the CA key, or why not.
     pub ca_key: Option<Result<(), String>>,
     /// The keys to write, if the backup has any of those that are wanted.
@@ -79,54 +51,95 @@ pub struct Evidence {
     pub clients: Option<Vec<Connected>>,
     /// Those of them whose password is in this machine's PKI folder.
     pub clients_with_password: Vec<pki::ClientName>,
-    /// The clients that are connected to each member, by host.
-    pub connections: Option<BTreeMap<String, BTreeSet<ClientConnection>>>,
     /// True also if a place for backups could not be searched.
     pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
     pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
-    /// Whether members have writes that the others lack.
-    pub own_writes: Vec<(Suspect, OwnWrites)>,
     /// How much the command does to find that out.
     pub effort: Effort,
+    /// The user's answer to the offer of a takeover.
+    pub takes_over: Option<bool>,
+    pub cluster: ClusterEvidence,
+    pub of_snapshot: SnapshotEvidence,
+}
+
+/// What another run or a client can change while the user reads the plan. It holds until the run takes its locks.
+#[derive(Debug, Clone, Default)]
+pub struct ClusterEvidence {
+    /// The end of each member's log, by host.
+    pub logs: Option<BTreeMap<String, Wal>>,
+    /// Why a host has not sent its log, if sudo would have recorded it.
+    pub withheld_log: Option<Arc<TaskError>>,
+    /// The highest revision of the members that answer.
+    pub revision: Option<i64>,
+    /// The cluster's authentication now, if a member tells it.
+    pub auth: Option<Option<Auth>>,
+    /// Whether a member's database has authentication on. Only read if no member tells `auth`.
+    pub is_auth_on_in_database: Option<bool>,
+    /// The folders in which restores have put aside writes that no snapshot on this machine has.
+    pub unsaved_old_data: Option<Vec<String>>,
+    /// etcd's users before the run, if a member serves.
+    pub users: Option<Option<model::users::UserSurvey>>,
+    /// The clients that are connected to each member, by host.
+    pub connections: Option<BTreeMap<String, BTreeSet<ClientConnection>>>,
+    /// Whether members have writes that the others lack.
+    pub own_writes: Vec<(Suspect, OwnWrites)>,
     /// When the deploys began that did not succeed, in milliseconds since the epoch.
     pub failed_deploys: Option<BTreeSet<i64>>,
     /// When the user has destroyed the cluster, if no run has created it again since.
     pub destroyed_at: Option<Option<time::OffsetDateTime>>,
     /// The rules of the hosts' firewalls.
     pub firewalls: Option<Inspections>,
-    /// The user's answer to the offer of a takeover.
-    pub takes_over: Option<bool>,
+    pub members: MemberEvidence,
+}
+
+/// Which members answer. It holds until the next fix of a repair.
+#[derive(Debug, Clone, Default)]
+pub struct MemberEvidence {
+    /// What members answer if the inventory's hosts ask them.
+    pub answers: BTreeMap<OtherHost, Option<Report>>,
+    /// The members in `answers` that have no report because they refuse this machine's credentials.
+    pub refusing: Vec<OtherHost>,
+    /// The hosts whose members are part of a quorum, as root finds out there.
+    pub in_quorum: Option<Vec<String>>,
+}
+
+/// What is known about [`Evidence::snapshot`]. It holds until another snapshot takes its place.
+#[derive(Debug, Clone, Default)]
+pub struct SnapshotEvidence {
+    /// Whether no member contradicts the snapshot.
+    pub proven: bool,
+    /// How the proven snapshot compares with the cluster.
+    pub stakes: Option<backup::Stakes>,
+    /// When the proven backup was taken, if the cluster had a CA of this PKI folder then.
+    pub time_of_backup_with_own_ca: Option<time::OffsetDateTime>,
+    /// The hash of a member with the snapshot's data, by the revision after the bump.
+    pub hashes: BTreeMap<Option<i64>, u32>,
 }
 
 impl Evidence {
-    /// Drops what another run may have changed.
-    pub(crate) fn forget_members(&mut self) {
-        (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
-        self.own_writes.clear();
-        self.failed_deploys = None;
-        self.destroyed_at = None;
-        self.firewalls = None;
-        self.users = None;
-        self.unsaved_old_data = None;
+    /// Drops the progress of the preview, and what may have changed while the user read its plan.
+    pub(crate) fn forget_preview(&mut self) {
+        self.done.clear();
+        self.cluster = ClusterEvidence::default();
     }
 
     /// Keeps a snapshot, without what was known of another one.
     pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
-        (self.proven, self.stakes, self.time_of_backup_with_own_ca, self.hashes) = Default::default();
         self.snapshot = Some((origin, snapshot));
+        self.of_snapshot = SnapshotEvidence::default();
     }
 
     /// Whether the cluster has authentication on, if [`Need::Auth`] was asked and could tell.
     pub(crate) fn was_auth_on(&self) -> Option<bool> {
-        match &self.auth {
+        match &self.cluster.auth {
             Some(Some(present)) => Some(present.is_enabled),
-            _ => self.is_auth_on_in_database,
+            _ => self.cluster.is_auth_on_in_database,
         }
     }
 
     pub(crate) fn ask_for_own_writes(&self, suspect: Suspect) -> Result<&OwnWrites, Halt> {
-        let known = self.own_writes.iter().find(|(known, _)| *known == suspect).map(|(_, found)| found);
+        let known = self.cluster.own_writes.iter().find(|(known, _)| *known == suspect).map(|(_, found)| found);
         or_ask(known, || Need::OwnWrites(suspect.into()))
     }
 
@@ -154,15 +167,15 @@ impl Evidence {
     }
 
     pub(crate) fn ask_for_failed_deploys(&self) -> Result<&BTreeSet<i64>, Halt> {
-        or_ask(self.failed_deploys.as_ref(), || Need::FailedDeploys)
+        or_ask(self.cluster.failed_deploys.as_ref(), || Need::FailedDeploys)
     }
 
     pub(crate) fn ask_when_cluster_was_destroyed(&self) -> Result<Option<time::OffsetDateTime>, Halt> {
-        or_ask(self.destroyed_at, || Need::Destruction)
+        or_ask(self.cluster.destroyed_at, || Need::Destruction)
     }
 
     pub(crate) fn ask_for_firewall_rules(&self) -> Result<&Inspections, Halt> {
-        or_ask(self.firewalls.as_ref(), || Need::Firewalls)
+        or_ask(self.cluster.firewalls.as_ref(), || Need::Firewalls)
     }
 
     /// Requires that observations include the PKI folder.
@@ -193,10 +206,10 @@ impl Evidence {
     ) -> Result<Vec<(&'h OtherHost, Option<&Report>)>, Halt> {
         let mut answering_members = Vec::new();
         for host in hosts {
-            let Some(report_if_sent) = self.answers.get(host) else {
+            let Some(report_if_sent) = self.cluster.members.answers.get(host) else {
                 return Err(Halt::Needs(Need::Answers(hosts.to_vec())));
             };
-            let refuses_credentials = self.refusing.contains(host);
+            let refuses_credentials = self.cluster.members.refusing.contains(host);
             if report_if_sent.is_some() || refuses_credentials {
                 answering_members.push((host, report_if_sent.as_ref()));
             }
@@ -207,18 +220,18 @@ impl Evidence {
     /// The members' logs, to choose whose data stays. Fails if a host withholds its own, which may be the newest.
     pub(crate) fn ask_for_raft_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
         let logs = self.ask_for_readable_raft_logs()?;
-        match &self.withheld_log {
+        match &self.cluster.withheld_log {
             Some(error) => Err(Halt::Refused(TaskError::explained(&**error))),
             None => Ok(logs),
         }
     }
 
     pub(crate) fn ask_for_readable_raft_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
-        or_ask(self.logs.as_ref(), || Need::Logs)
+        or_ask(self.cluster.logs.as_ref(), || Need::Logs)
     }
 
     pub(crate) fn ask_for_highest_revision(&self) -> Result<i64, Halt> {
-        or_ask(self.revision, || Need::Revision)
+        or_ask(self.cluster.revision, || Need::Revision)
     }
 
     pub(crate) fn ask_for_snapshot(&self, origin: Origin) -> Result<&Snapshot, Halt> {
@@ -227,27 +240,28 @@ impl Evidence {
     }
 
     pub(crate) fn require_proof(&self) -> Result<(), Halt> {
-        or_ask(self.proven.then_some(()), || Need::Proof)
+        or_ask(self.of_snapshot.proven.then_some(()), || Need::Proof)
     }
 
     pub(crate) fn ask_for_hash_of_restored_data(&self, bumped: Option<i64>) -> Result<u32, Halt> {
-        or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
+        or_ask(self.of_snapshot.hashes.get(&bumped).copied(), || Need::Hash(bumped))
     }
 
     pub(crate) fn ask_for_hosts_in_quorum(&self) -> Result<&[String], Halt> {
-        or_ask(self.in_quorum.as_deref(), || Need::Quorum)
+        or_ask(self.cluster.members.in_quorum.as_deref(), || Need::Quorum)
     }
 
     /// Drops the answers that a fix may have changed. A member that was silent is not waited for again.
     pub(crate) fn forget_answers(&mut self) {
-        self.in_quorum = None;
-        self.answers.retain(|_, report| report.is_none());
+        let MemberEvidence { mut answers, refusing, .. } = std::mem::take(&mut self.cluster.members);
+        answers.retain(|_, report| report.is_none());
+        self.cluster.members = MemberEvidence { answers, refusing, ..MemberEvidence::default() };
     }
 
     /// Returns the state of etcd's authentication, or `None` if no member tells it.
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_auth_state(&self) -> Result<Option<&Auth>, Halt> {
-        or_ask(self.auth.as_ref().map(Option::as_ref), || Need::Auth)
+        or_ask(self.cluster.auth.as_ref().map(Option::as_ref), || Need::Auth)
     }
 
     /// Returns the keys to write, or `None` if the backup has none of the `wanted` ones.
@@ -276,7 +290,7 @@ impl Evidence {
         &self,
         leaving: &[Host],
     ) -> Result<&BTreeMap<String, BTreeSet<ClientConnection>>, Halt> {
-        or_ask(self.connections.as_ref(), || Need::Connections(leaving.to_vec()))
+        or_ask(self.cluster.connections.as_ref(), || Need::Connections(leaving.to_vec()))
     }
 
     pub(crate) fn ask_whether_to_take_over(&self) -> Result<bool, Halt> {
@@ -292,5 +306,25 @@ impl Evidence {
     pub(crate) fn ask_for_newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
         let known = self.newer_backups.get(&revision).map(Option::as_deref);
         or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_and_connections_are_read_again_after_the_question() {
+        let mut evidence = Evidence { takes_over: Some(true), ..Evidence::default() };
+        evidence.cluster.auth = Some(None);
+        evidence.cluster.is_auth_on_in_database = Some(false);
+        evidence.cluster.connections = Some(BTreeMap::new());
+        assert!(evidence.ask_for_auth_state().is_ok() && evidence.ask_for_client_connections(&[]).is_ok());
+
+        evidence.forget_preview();
+        assert!(matches!(evidence.ask_for_auth_state(), Err(Halt::Needs(Need::Auth))));
+        assert!(matches!(evidence.ask_for_client_connections(&[]), Err(Halt::Needs(Need::Connections(_)))));
+        assert_eq!(evidence.was_auth_on(), None);
+        assert!(matches!(evidence.ask_whether_to_take_over(), Ok(true)), "the user is not asked twice");
     }
 }

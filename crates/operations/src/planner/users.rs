@@ -36,7 +36,7 @@ pub(super) fn add_pass_for_users(
     }
     // This also concerns an inventory that has lost all of `clients`.
     if request.inventory.users.is_declared() || may_have_declared_users(cluster) {
-        let survey = or_ask(evidence.users.as_ref(), || Need::Users)?;
+        let survey = or_ask(evidence.cluster.users.as_ref(), || Need::Users)?;
         require_rights_to_hold(cluster, survey.as_ref().map(|survey| &survey.table))?;
     }
     let mut pass = Pass::new(Step::Users, Playbook::new(APPLY_USERS, Vec::new()), &request.inventory);
@@ -174,7 +174,7 @@ fn announce_new_passwords(request: &Request, plan: &UserPlan, pass: &mut Pass, r
 
 /// Returns the task that applies the users, with what is known of them now, and with what the user's flags allow.
 fn prepare_task(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<ApplyUsers, Halt> {
-    let mut survey = or_ask(evidence.users.clone(), || Need::Users)?;
+    let mut survey = or_ask(evidence.cluster.users.clone(), || Need::Users)?;
     if survey.is_none() && is_new_cluster(cluster) {
         survey = Some(UserSurvey::default());
     }

@@ -102,7 +102,7 @@ pub(crate) async fn run_passes(
             None => Consent::to(&preview),
         };
         runner.has_warned_since_question = false;
-        runner.evidence.forget_members();
+        runner.evidence.forget_preview();
         runner.foreseen.take();
         runner.site.enter(&first_scope).await.map_err(NotStarted::Failed)?;
     } else if request.intent.stages_beside_dead_hosts() {

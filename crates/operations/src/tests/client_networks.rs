@@ -26,7 +26,8 @@ fn without_firewall_on_first_host(networks: Option<ClientNetworks>) -> Scene {
 /// The refusal for the firewall, or an empty text. `rules` are those of the first host.
 fn refusal(request: &Request, scene: &Scene, rules: &str) -> String {
     let inspections = Inspections([("node01".to_owned(), Inspection(format!("mark m\n{rules}")))].into());
-    let evidence = Evidence { firewalls: Some(inspections), ..Evidence::default() };
+    let mut evidence = Evidence::default();
+    evidence.cluster.firewalls = Some(inspections);
     match next_pass(request, &scene.cluster(), &evidence).passes {
         Err(Halt::Refused(error)) => line(&error),
         _ => String::new(),

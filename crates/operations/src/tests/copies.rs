@@ -56,7 +56,8 @@ fn only_requests_that_need_the_login_are_refused_for_it() {
 fn refusal_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str, is_destroyed: bool) -> String {
     let endpoints = endpoints.iter().map(ToString::to_string).collect();
     let client = pki::Connected { name: "db".parse().unwrap(), kind: "patroni".into(), endpoints };
-    let mut evidence = Evidence { clients: Some(vec![client]), connections: Some([].into()), ..Evidence::default() };
+    let mut evidence = Evidence { clients: Some(vec![client]), ..Evidence::default() };
+    evidence.cluster.connections = Some([].into());
     loop {
         let next = next_pass(&request(scene, deploy(false)), &scene.cluster(), &evidence);
         match next.passes {
@@ -64,11 +65,11 @@ fn refusal_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str, i
             Err(Halt::Needs(Need::Answers(hosts))) => {
                 for host in hosts {
                     let report = probes(&[Leads]).remove(0).report.ok().filter(|_| host.address == answering);
-                    evidence.answers.insert(host, report);
+                    evidence.cluster.members.answers.insert(host, report);
                 }
             }
             Err(Halt::Needs(Need::Destruction)) => {
-                evidence.destroyed_at = Some(is_destroyed.then_some(time::OffsetDateTime::UNIX_EPOCH));
+                evidence.cluster.destroyed_at = Some(is_destroyed.then_some(time::OffsetDateTime::UNIX_EPOCH));
             }
             Err(Halt::Refused(error)) => {
                 let overridden = Request { new_cluster: true, ..request(scene, deploy(false)) };

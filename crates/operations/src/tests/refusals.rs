@@ -18,17 +18,14 @@ fn hint(scene: &Scene, commands: &[Command]) -> String {
     let refusal = commands
         .iter()
         .fold(Refusal::of(Cause::Stopped), |refusal, command| refusal.run(Joint::Or, "", command.clone(), ""));
-    let mut evidence = Evidence {
-        logs: Some(scene.wals.clone()),
-        in_quorum: Some(Vec::new()),
-        has_backup: Some(true),
-        ..Evidence::default()
-    };
+    let mut evidence = Evidence { has_backup: Some(true), ..Evidence::default() };
+    evidence.cluster.logs = Some(scene.wals.clone());
+    evidence.cluster.members.in_quorum = Some(Vec::new());
     loop {
         match checked(&refusal, &scene.cluster(), &evidence) {
             Err(Halt::Needs(Need::Observation(needs))) => evidence.needs = needs,
             Err(Halt::Needs(Need::Answers(hosts))) => {
-                evidence.answers.extend(hosts.into_iter().map(|host| (host, None)))
+                evidence.cluster.members.answers.extend(hosts.into_iter().map(|host| (host, None)))
             }
             result => return result.unwrap().hint().unwrap(),
         }

@@ -44,11 +44,12 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         nonce: 7,
     };
     let done = done.iter().map(|(fix, host)| Step::Repair(*fix, vec![(*host).to_owned()])).collect();
-    let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), has_backup: Some(true), ..Evidence::default() };
+    let mut evidence = Evidence { done, has_backup: Some(true), ..Evidence::default() };
+    evidence.cluster.logs = Some(scene.wals.clone());
     evidence.needs.hashes = true;
-    evidence.in_quorum = Some(Vec::new());
-    evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
-    evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
+    evidence.cluster.members.in_quorum = Some(Vec::new());
+    evidence.cluster.members.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
+    evidence.cluster.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
     match plan_and_check(&request, scene, &evidence) {
         Ok(passes) => format!("{:?}", passes[0].step),
         Err(Halt::Refused(error)) => error.hint().unwrap(),
@@ -197,11 +198,12 @@ fn a_pending_host_does_not_block_maintenance() {
 }
 
 fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
-    let mut evidence = Evidence { logs: Some(scene.wals.clone()), has_backup: Some(has_backup), ..Evidence::default() };
+    let mut evidence = Evidence { has_backup: Some(has_backup), ..Evidence::default() };
+    evidence.cluster.logs = Some(scene.wals.clone());
     evidence.needs.hashes = true;
-    evidence.in_quorum = Some(Vec::new());
-    evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
-    evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
+    evidence.cluster.members.in_quorum = Some(Vec::new());
+    evidence.cluster.members.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
+    evidence.cluster.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
     evidence
 }
 
@@ -258,7 +260,7 @@ fn explain_knows_what_repair_finds_on_members_that_serve() {
 fn no_restore_is_a_choice_while_the_member_of_a_silent_host_answers() {
     let scene = Scene::deployed().members(&[Down, Down, NoLeader]).facts(lose_data).unobserved("node02");
     let mut evidence = evidence(&scene, true);
-    evidence.refusing.push(OtherHost::of(&scene.inventory.hosts[1]));
+    evidence.cluster.members.refusing.push(OtherHost::of(&scene.inventory.hosts[1]));
     let said = after_refusal(
         &advice::commands::advice(&scene.cluster(), &evidence, &Details::default()).unwrap(),
         "prod.yaml",
@@ -352,8 +354,8 @@ fn data_that_was_too_large_to_compare_is_left_to_a_repair() {
         let scene = Scene { members: Some(Arc::new(health.clone())), ..Scene::deployed() };
         let scene = scene
             .facts(|facts| facts.service.unit_owner = if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours });
-        let evidence =
-            Evidence { own_writes: own_writes::everywhere(&scene, &OwnWrites::NotCompared), ..evidence(&scene, true) };
+        let mut evidence = evidence(&scene, true);
+        evidence.cluster.own_writes = own_writes::everywhere(&scene, &OwnWrites::NotCompared);
         let said =
             advice::commands::advice(&scene.cluster(), &evidence, &Details::default()).unwrap()[0].text("prod.yaml");
         assert!(said.contains(&format!("only this member has: `{want}`")), "{said}");

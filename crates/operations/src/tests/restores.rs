@@ -83,10 +83,10 @@ fn each_kind_of_restore_asks_the_members_that_it_leaves_out_before_all_else() {
         let mut evidence = Evidence::default();
         evidence.needs.pki = true;
         evidence.hosts.insert(other.clone(), None);
-        evidence.answers.insert(other.clone(), None);
+        evidence.cluster.members.answers.insert(other.clone(), None);
         let remarks = next_pass(&request, &scene.cluster(), &evidence).remarks;
         assert!(format!("{remarks:?}").contains("its etcd cannot be disabled"), "{remarks:?}");
-        evidence.refusing.extend([other]);
+        evidence.cluster.members.refusing.extend([other]);
         let passes = next_pass(&request, &scene.cluster(), &evidence).passes;
         assert!(matches!(passes, Err(Halt::Refused(error)) if line(&error).contains("would go on serving")));
     }

@@ -44,14 +44,15 @@ fn describe(request: &Request, scene: &Scene, evidence: &Evidence) -> String {
 }
 
 fn evidence_with_key(ca_key: Result<(), String>, done: &[Step]) -> Evidence {
-    Evidence {
+    let mut evidence = Evidence {
         ca_key: Some(ca_key),
         needs: model::cluster::Needs { pki: true, ..Default::default() },
         done: done.to_vec(),
         clients: Some(Vec::new()),
-        connections: Some(Default::default()),
         ..Evidence::default()
-    }
+    };
+    evidence.cluster.connections = Some(Default::default());
+    evidence
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Reads the passwords of the inventory's own user, and of declared clients.
 
-use common::files::without_byte_order_mark;
 use crate::fleet::TaskError;
 use crate::fleet::error::blocking;
 use crate::fleet::users::Passwords;
 use common::error::{ExitStatus, line};
+use common::files::without_byte_order_mark;
 use common::storage::SecretSource;
 use model::inventory::{DeclaredClient, UserSettings};
 use std::fmt;

@@ -1,9 +1,9 @@
 //! Finds and reads the files that have the hosts of an Ansible inventory.
 
-use common::files::without_byte_order_mark;
 use super::groups::Groups;
 use super::{FORMAT, ini, parse};
 use crate::files::read_document;
+use common::files::without_byte_order_mark;
 use common::words::{ValueProblem, quoted};
 use model::inventory::SCHEMA_FILE;
 use model::yaml::{DocumentError, Problem};

@@ -1,8 +1,8 @@
 //! Ansible's YAML format, and its files of variables.
 
-use common::files::without_byte_order_mark;
 use super::groups::{ALL, Groups, Variables};
 use super::sources::{MAX_DEPTH, has_extension, list_files};
+use common::files::without_byte_order_mark;
 use common::words::quoted;
 use model::yaml;
 use model::yaml::{At, Entry, Node, Problem};

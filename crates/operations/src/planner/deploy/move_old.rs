@@ -80,10 +80,7 @@ fn require_migration_possible(
 }
 
 /// Refuses a change that restarts members one by one if an adopted member runs etcd 3.1 or 3.2, which cannot take part in that.
-pub(crate) fn require_rolling_changes_possible(
-    inventory: &Inventory,
-    cluster: &Cluster<'_>,
-) -> Result<(), Halt> {
+pub(crate) fn require_rolling_changes_possible(inventory: &Inventory, cluster: &Cluster<'_>) -> Result<(), Halt> {
     let Some(old_version) = find_version_too_old_to_roll(cluster) else { return Ok(()) };
     Err(advise_migration(inventory, old_version).into())
 }

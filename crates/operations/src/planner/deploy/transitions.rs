@@ -80,7 +80,8 @@ pub(super) fn plan_transitions(
         if evidence.done.contains(&transition.step()) {
             return Err(transition.refuse_as_incomplete());
         }
-        let mut pass = Pass::new(transition.step(), options.playbook.clone(), &inventory).with_host_limit(&request.limit);
+        let mut pass =
+            Pass::new(transition.step(), options.playbook.clone(), &inventory).with_host_limit(&request.limit);
         pass.decides_again = true;
         pass.warnings = warnings;
         passes.push(pass);

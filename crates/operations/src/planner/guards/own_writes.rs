@@ -237,7 +237,7 @@ fn warn_of_own_writes_before_restore(
     remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     // If a host has not sent its raft log, no comparison is possible. That must not block the restore.
-    if let Some(error) = evidence.withheld_log.as_deref() {
+    if let Some(error) = evidence.cluster.withheld_log.as_deref() {
         remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(error))));
         return Ok(());
     }

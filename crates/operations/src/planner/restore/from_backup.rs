@@ -50,7 +50,7 @@ pub(super) fn plan_restore_of_backup(
     let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
     let inventory = with_implied_version(inventory, &restore.record.version)?;
     // The run has stored this comparison when it checked the backup against the members. A resumed restore may have none.
-    let comparison_with_cluster = evidence.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
+    let comparison_with_cluster = evidence.of_snapshot.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
     let figures = comparison_with_cluster + &describe_traffic_of_restore(cluster, &restore);
     // A dry run asks for no confirmation, so it shows the figures as a note.
     if request.dry_run && !figures.is_empty() {

@@ -86,12 +86,12 @@ mod tests {
             ("tokens without an index", jwt, Some(true), true, None),
         ] {
             let inventory = inventory(&format!("cluster: prod\nhosts: [10.0.0.1]\n{sections}"));
-            let evidence = Evidence {
-                auth: Some(is_on_now.map(auth)),
+            let mut evidence = Evidence {
                 clients: Some(recorded.to_vec()),
                 clients_with_password: vec!["web".parse().unwrap()],
                 ..Evidence::default()
             };
+            evidence.cluster.auth = Some(is_on_now.map(auth));
             let logins = find_logins(&inventory, &evidence, is_on_in_backup).unwrap();
             assert_eq!(logins.map(|logins| Vec::from_iter(logins.0).join(" ")).as_deref(), expected, "{what}");
         }

@@ -106,7 +106,7 @@ fn is_record_of_certificates_lost(cluster: &Cluster<'_>, evidence: &Evidence, in
     }
     if !record.is_empty() {
         // A record that is younger than the backup was begun by a deploy to new hosts, and lacks the earlier certificates.
-        return evidence.time_of_backup_with_own_ca.is_some_and(|taken| record.begins_after(taken));
+        return evidence.of_snapshot.time_of_backup_with_own_ca.is_some_and(|taken| record.begins_after(taken));
     }
     let has_new_ca = cluster.local.pki.as_ref().required().is_ok_and(|pki| pki.new_ca);
     let reuses_ca_on_new_hosts = are_hosts_new && !has_new_ca;

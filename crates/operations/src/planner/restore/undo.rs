@@ -182,7 +182,7 @@ pub(super) fn plan_discarding_of_old_data(
     }
     let mut pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, inventory);
     pass.loss = Some("This deletes the old data permanently.".to_owned());
-    let unsaved_folders = or_ask(evidence.unsaved_old_data.as_ref(), || Need::UnsavedOldData)?;
+    let unsaved_folders = or_ask(evidence.cluster.unsaved_old_data.as_ref(), || Need::UnsavedOldData)?;
     if !unsaved_folders.is_empty() {
         let folders = unsaved_folders.join(", ");
         remarks.push(Remark::Warning(format!("{folders} may have writes that no snapshot on this machine has")));

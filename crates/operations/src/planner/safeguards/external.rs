@@ -49,7 +49,7 @@ pub(super) fn refuse_access_for_whole_ca(cluster: &Cluster<'_>, evidence: &Evide
     }
     // A cluster that is down cannot tell whether authentication is on, and this deploy may be its cure.
     let has_data = cluster.observed().any(|(_, facts)| facts.has_wal());
-    let are_users_unknown = or_ask(evidence.users.as_ref(), || Need::Users)?.is_none();
+    let are_users_unknown = or_ask(evidence.cluster.users.as_ref(), || Need::Users)?.is_none();
     if (has_data && are_users_unknown) || will_have_authentication(inventory, evidence)? {
         return Ok(());
     }
@@ -68,7 +68,7 @@ fn will_have_authentication(inventory: &Inventory, evidence: &Evidence) -> Resul
     if let Some(is_enabled) = inventory.users.auth_enabled {
         return Ok(is_enabled);
     }
-    let survey = or_ask(evidence.users.as_ref(), || Need::Users)?;
+    let survey = or_ask(evidence.cluster.users.as_ref(), || Need::Users)?;
     Ok(survey.as_ref().is_some_and(|users| users.table.is_auth_enabled))
 }
 

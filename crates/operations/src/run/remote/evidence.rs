@@ -61,17 +61,17 @@ impl Remote<'_> {
                         && let Ok(member) = others.member(host).await
                         && let Ok(report) = member.report().await
                     {
-                        evidence.answers.insert(other, Some(report));
+                        evidence.cluster.members.answers.insert(other, Some(report));
                     }
                 }
                 others.close().await;
             }
             Need::Answers(mut hosts) => {
-                hosts.retain(|host| !evidence.answers.contains_key(host));
+                hosts.retain(|host| !evidence.cluster.members.answers.contains_key(host));
                 let answering = fleet.clients.find_answering_members(&hosts).await;
                 let refusing = answering.iter().filter(|(_, report)| report.is_none());
-                evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));
-                evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
+                evidence.cluster.members.refusing.extend(refusing.map(|(host, _)| host.clone()));
+                evidence.cluster.members.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
             }
             Need::CaKey => {
                 evidence.ca_key = Some(fleet.controller.require_signing_key().await.map_err(|error| line(&error)));
@@ -82,10 +82,10 @@ impl Remote<'_> {
                 for warning in warnings {
                     fleet.warn("controller", warning);
                 }
-                evidence.logs = Some(logs);
-                evidence.withheld_log = refusal.map(Arc::new);
+                evidence.cluster.logs = Some(logs);
+                evidence.cluster.withheld_log = refusal.map(Arc::new);
             }
-            Need::Revision => evidence.revision = Some(fleet.clients.ask_highest_revision().await),
+            Need::Revision => evidence.cluster.revision = Some(fleet.clients.ask_highest_revision().await),
             Need::Snapshot(origin) => {
                 let opened = self.open(&origin).await?;
                 let described = match &opened {
@@ -107,40 +107,46 @@ impl Remote<'_> {
                 if let Some(manifest) = &opened()?.manifest {
                     let own_cas = fleet.credentials.all_ca_digests().await?;
                     let has_own_ca = manifest.ca.as_ref().is_some_and(|ca| own_cas.contains(ca));
-                    evidence.time_of_backup_with_own_ca = has_own_ca.then_some(manifest.taken);
+                    evidence.of_snapshot.time_of_backup_with_own_ca = has_own_ca.then_some(manifest.taken);
                 }
-                evidence.stakes = Some(stakes);
-                evidence.proven = true;
+                evidence.of_snapshot.stakes = Some(stakes);
+                evidence.of_snapshot.proven = true;
             }
             Need::Hash(bumped) => {
                 let workspace = self.workspace(self.tell)?;
-                evidence.hashes.insert(bumped, opened()?.hash_after_restore(workspace.notifier, bumped).await?);
+                evidence
+                    .of_snapshot
+                    .hashes
+                    .insert(bumped, opened()?.hash_after_restore(workspace.notifier, bumped).await?);
             }
             Need::FailedDeploys => {
-                evidence.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
+                evidence.cluster.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
             }
             Need::Destruction => {
-                evidence.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await?)
+                evidence.cluster.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await?)
             }
             Need::Firewalls => {
-                evidence.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)
+                evidence.cluster.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)
             }
             Need::Quorum => {
-                evidence.in_quorum = Some(find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache).await)
+                evidence.cluster.members.in_quorum =
+                    Some(find_hosts_in_quorum(&fleet.connections, &fleet.facts_cache).await)
             }
             Need::Auth => {
                 let workspace = self.workspace(self.tell)?;
                 let auth = self.unless_stopped(async { Ok(read_live_auth(fleet, &workspace).await) }).await?;
                 if auth.is_none() {
-                    evidence.is_auth_on_in_database = read_auth_flag_from_databases(fleet, workspace.notifier).await;
+                    evidence.cluster.is_auth_on_in_database =
+                        read_auth_flag_from_databases(fleet, workspace.notifier).await;
                 }
-                evidence.auth = Some(auth);
+                evidence.cluster.auth = Some(auth);
             }
             Need::UnsavedOldData => {
                 let workspace = self.workspace(self.tell)?;
-                evidence.unsaved_old_data = Some(self.unless_stopped(find_unsaved_old_data(fleet, &workspace)).await?);
+                evidence.cluster.unsaved_old_data =
+                    Some(self.unless_stopped(find_unsaved_old_data(fleet, &workspace)).await?);
             }
-            Need::Users => evidence.users = Some(Box::pin(hosts::fleet::users::survey_users(fleet)).await?),
+            Need::Users => evidence.cluster.users = Some(Box::pin(hosts::fleet::users::survey_users(fleet)).await?),
             Need::PutBack { wanted, dry } => {
                 let workspace = self.workspace(self.tell)?;
                 let planned =
@@ -173,17 +179,17 @@ impl Remote<'_> {
                     connections.extend(list_connected_clients(&others).await);
                     others.close().await;
                 }
-                evidence.connections = Some(connections);
+                evidence.cluster.connections = Some(connections);
             }
             Need::OwnWrites(suspect) => {
                 // A second time-out would leave no time for any advice.
-                let is_too_slow = evidence.own_writes.iter().any(|(_, found)| *found == OwnWrites::NotCompared);
+                let is_too_slow = evidence.cluster.own_writes.iter().any(|(_, found)| *found == OwnWrites::NotCompared);
                 let found = if is_too_slow {
                     OwnWrites::NotCompared
                 } else {
                     self.own_writes(&suspect, evidence.effort).await?
                 };
-                evidence.own_writes.push((*suspect, found));
+                evidence.cluster.own_writes.push((*suspect, found));
             }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             // Only a run has a user to ask.
