@@ -3,6 +3,7 @@
 use super::evidence::{Evidence, Halt};
 use super::pass::{Pass, Step};
 use crate::engine::UnreachedHost;
+use crate::planner::planning::Planning;
 use crate::playbook::{Playbook, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::ControllerTaskKind;
@@ -111,12 +112,8 @@ pub(super) fn advise_replacement_instead_of_restore(
 }
 
 /// Lets the passes (playbook runs) succeed without the unreachable hosts that the request does not need.
-pub(super) fn adapt_passes_to_absent_hosts(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut [Pass],
-) -> Result<(), Halt> {
+pub(super) fn adapt_passes_to_absent_hosts(planning: &Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     let is_for_single_members = is_request_for_single_members(request)?;
     for pass in passes {
         if matches!(request.intent, Intent::Maintain) || matches!(pass.step, Step::Repair(Fix::FreeSpace, _)) {

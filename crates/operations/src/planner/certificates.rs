@@ -22,6 +22,7 @@ use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::take_over::plan_remaining_takeover;
 use crate::files::is_client_of_etcd_ha;
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{CertificateAction, Request};
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit};
@@ -52,52 +53,49 @@ fn require_valid_new_ca(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<()
 /// Plans the next passes of a `certs` command: a renewal, a revocation, or a step in the rotation of the CA. With `allow_outage`,
 /// all members may restart at once if they cannot do so one by one.
 pub(super) fn plan_certificates(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     action: &CertificateAction,
     allow_outage: bool,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
-    let inventory = &request.inventory;
+    let inventory = &planning.request.inventory;
     check_pki_folder_for_action(inventory, cluster, evidence, action)?;
     if matches!(action, Rotate | Finish) {
         require_valid_new_ca(cluster, evidence)?;
     }
     // Members that another tool has set up may need a pass first. The planner is called again after it.
-    if let Some(pass) = prepare_adopted_members(request, cluster, evidence, action, allow_outage, remarks)? {
+    if let Some(pass) = prepare_adopted_members(planning, action, allow_outage)? {
         return Ok(vec![pass]);
     }
     require_settled_cluster(cluster)?;
-    protect_clients_of_other_folders(request, cluster, action, remarks)?;
-    let rollout = prepare_rollout(request, cluster, action, allow_outage, remarks)?;
-    check_new_certificates_against_settings(cluster, &rollout.inventory, action, remarks)?;
+    protect_clients_of_other_folders(planning, action)?;
+    let rollout = prepare_rollout(planning, action, allow_outage)?;
+    check_new_certificates_against_settings(cluster, &rollout.inventory, action, planning.remarks)?;
     match action {
         Renew { ca } => Ok(vec![plan_renewal(cluster, evidence, &rollout, *ca)?]),
-        Revoke(client) => Ok(vec![plan_revocation(inventory, cluster, evidence, &rollout, client, remarks)?]),
+        Revoke(client) => Ok(vec![plan_revocation_of_client(planning, inventory, &rollout, client)?]),
         Rotate | Supersede => plan_start_of_rotation(inventory, cluster, evidence, rollout),
-        Finish => plan_finish_of_rotation(inventory, cluster, evidence, rollout, remarks),
-        Abort => plan_abort_of_rotation(inventory, cluster, evidence, rollout, remarks),
+        Finish => plan_finish_of_rotation(planning, inventory, rollout),
+        Abort => plan_abort_of_rotation(planning, inventory, rollout),
     }
 }
 
 /// Decides which members get new certificate files. Usually all do. A CA rotation that may cause an outage can skip dead members,
 /// and its dry run tells the user if the outage is needed.
 fn prepare_rollout(
-    request: &Request,
-    cluster: &Cluster<'_>,
+    planning: &mut Planning<'_>,
     action: &CertificateAction,
     allow_outage: bool,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Rollout, Halt> {
+    let cluster = planning.cluster;
     let mut rollout = Rollout { inventory: build_rollout_inventory(cluster)?, allow_outage, skips_dead_members: false };
     // `Supersede` is a rotation that takes the place of one begun from another PKI folder.
     let rotates_ca = matches!(action, CertificateAction::Rotate | CertificateAction::Supersede);
     if rotates_ca && allow_outage {
-        skip_unremovable_dead_members(cluster, &mut rollout, remarks);
-        if request.dry_run {
-            announce_outage_of_rotation(cluster, remarks);
+        skip_unremovable_dead_members(cluster, &mut rollout, planning.remarks);
+        if planning.request.dry_run {
+            announce_outage_of_rotation(cluster, planning.remarks);
         }
     }
     Ok(rollout)
@@ -114,21 +112,18 @@ pub(super) fn plan_pki_folder_change(inventory: &Arc<Inventory>, change: ChangeP
 /// Plans the next pass that adopted members (set up by another tool) need before a `certs` action. That is usually a takeover,
 /// which gives them etcd-ha's systemd unit. `None` means that the caller goes on to plan the action itself.
 fn prepare_adopted_members(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     action: &CertificateAction,
     allow_outage: bool,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Option<Pass>, Halt> {
-    let are_adopted_files_renewed = evidence.has_changed_pki(&ChangePki::RenewFound);
+    let are_adopted_files_renewed = planning.evidence.has_changed_pki(&ChangePki::RenewFound);
     match action {
         // A renewal begins with the members' own certificate files. The takeover follows on the planner's next call.
         CertificateAction::Renew { ca: extends_ca } if !are_adopted_files_renewed => {
-            Ok(plan_renewal_of_adopted_files(&request.inventory, cluster, *extends_ca))
+            Ok(plan_renewal_of_adopted_files(&planning.request.inventory, planning.cluster, *extends_ca))
         }
-        CertificateAction::Renew { ca: false } => plan_remaining_takeover(request, cluster, evidence, remarks),
-        _ => plan_takeover_unless_expired(request, cluster, evidence, allow_outage, remarks),
+        CertificateAction::Renew { ca: false } => plan_remaining_takeover(planning),
+        _ => plan_takeover_unless_expired(planning, allow_outage),
     }
 }
 
@@ -145,20 +140,15 @@ fn plan_renewal_of_adopted_files(inventory: &Arc<Inventory>, cluster: &Cluster<'
 ///
 /// Members with expired certificates cannot restart one by one. They are taken over later, when all restart at once for a new CA.
 /// If the user allows that outage, this only checks that they are fit for it. Otherwise, a later step refuses the outage.
-fn plan_takeover_unless_expired(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    allow_outage: bool,
-    remarks: &mut Vec<Remark>,
-) -> Result<Option<Pass>, Halt> {
+fn plan_takeover_unless_expired(planning: &mut Planning<'_>, allow_outage: bool) -> Result<Option<Pass>, Halt> {
+    let cluster = planning.cluster;
     if !is_blocked_by_expiry(cluster) {
-        return plan_remaining_takeover(request, cluster, evidence, remarks);
+        return plan_remaining_takeover(planning);
     }
     if allow_outage {
         for (host, facts) in find_adopted_hosts(cluster) {
             refuse_guessed_settings(cluster.inventory, host, facts)?;
-            require_replaceable_unit(host, facts, remarks)?;
+            require_replaceable_unit(host, facts, planning.remarks)?;
         }
     }
     Ok(None)
@@ -250,14 +240,13 @@ fn has_external_certificates(inventory: &Inventory) -> bool {
 }
 
 /// Plans the next pass of `certs revoke`. A certificate that etcd-ha itself uses cannot be revoked during a rotation of the CA.
-fn plan_revocation(
+fn plan_revocation_of_client(
+    planning: &mut Planning<'_>,
     inventory: &Inventory,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
     rollout: &Rollout,
     client: &pki::ClientName,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     if cluster.local.rotation.is_some() && is_client_of_etcd_ha(inventory, client) {
         return Err(PkiError::Rotating.into());
     }
@@ -267,7 +256,7 @@ fn plan_revocation(
     {
         return plan_revocation_of_former_member(cluster, evidence, rollout, name, keys);
     }
-    require_effective_revocation(&rollout.inventory.hosts, remarks)?;
+    require_effective_revocation(&rollout.inventory.hosts, planning.remarks)?;
     require_pki_folder_of_members(cluster, evidence)?;
     let mut pass = plan_pki_change_or_rollout(cluster, evidence, rollout, ChangePki::Revoke(client.clone()))?;
     pass.shortfall = explain_incomplete_revocation(inventory, cluster, client);

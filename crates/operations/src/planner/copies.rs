@@ -2,6 +2,7 @@
 
 use super::evidence::{Halt, Need, or_ask};
 use super::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::request::{Data, Intent, Request};
 use diagnosis::command::{Command, Source, command_line};
 use diagnosis::undo::advise_put_back;
@@ -85,12 +86,9 @@ pub(super) fn describe_backups_beside_new_cluster(search: &BackupSearch, invento
 }
 
 /// Before the undo of a restore whose cluster serves, names the way that keeps the writes since.
-pub(super) fn advise_put_back_before_undo(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    let is_undo = matches!(request.intent, Intent::Restore { data: Data::Before { .. }, .. });
+pub(super) fn advise_put_back_before_undo(planning: &mut Planning<'_>) -> Result<(), Halt> {
+    let cluster = planning.cluster;
+    let is_undo = matches!(planning.request.intent, Intent::Restore { data: Data::Before { .. }, .. });
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
     if !is_undo || !has_quorum {
         return Ok(());
@@ -109,7 +107,9 @@ pub(super) fn advise_put_back_before_undo(
     };
     if let Some(snapshot) = ask_for_backup_search(cluster)?.left_out.iter().find(is_from_before) {
         let put_back = advise_put_back(cluster.inventory, &snapshot.name, record);
-        remarks.push(Remark::Warning(format!("an undo loses the writes since the restore. Instead, {put_back}")));
+        planning
+            .remarks
+            .push(Remark::Warning(format!("an undo loses the writes since the restore. Instead, {put_back}")));
     }
     Ok(())
 }

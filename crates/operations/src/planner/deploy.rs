@@ -13,6 +13,7 @@ use super::membership::plan_leave;
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::take_over::{has_agreed_to_takeover, is_takeover_an_outage, require_takeover_outage_allowed};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request};
 use common::words::ValueProblem;
@@ -34,23 +35,19 @@ pub(super) struct DeployOptions<'a> {
 
 /// Plans the passes that bring the cluster to what the inventory says.
 /// With `--prune`, that includes the removal of surplus members: those that the inventory lacks.
-pub(super) fn plan_deploy(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    options: &DeployOptions<'_>,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_deploy(planning: &mut Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Pass>, Halt> {
+    let evidence = planning.evidence;
     // etcd 3.1 and 3.2 have to be migrated first. The planner is called again after that pass.
-    if let Some(migration) = plan_migration_of_old_etcd(request, cluster, evidence, remarks)? {
+    if let Some(migration) = plan_migration_of_old_etcd(planning)? {
         return Ok(vec![migration]);
     }
-    let surplus_members = if options.prune { find_surplus_members(cluster, &evidence.done) } else { Vec::new() };
+    let surplus_members =
+        if options.prune { find_surplus_members(planning.cluster, &evidence.done) } else { Vec::new() };
     // On the call after the deploy itself has run, only the removals are left.
     if evidence.done.contains(&Step::Deploy) {
-        return plan_pruning(&request.inventory, surplus_members);
+        return plan_pruning(&planning.request.inventory, surplus_members);
     }
-    plan_deploy_between_removals(request, cluster, evidence, options, surplus_members)
+    plan_deploy_between_removals(planning, options, surplus_members)
 }
 
 /// Plans a deploy together with the removal of `surplus_members`, which the inventory lacks:
@@ -58,14 +55,13 @@ pub(super) fn plan_deploy(
 /// 2. The inventory's members are prepared, and get its version and settings.
 /// 3. Surplus members that serve leave. They go last so that the cluster can spare a member all the time.
 fn plan_deploy_between_removals(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &Planning<'_>,
     options: &DeployOptions<'_>,
     surplus_members: Vec<UnknownHost>,
 ) -> Result<Vec<Pass>, Halt> {
+    let request = planning.request;
     let (serving_surplus, dead_surplus) = surplus_members.into_iter().partition(|member| member.serves);
-    let takes_over = has_agreed_to_takeover(request.take_over, evidence);
+    let takes_over = has_agreed_to_takeover(request.take_over, planning.evidence);
 
     let mut passes = plan_pruning(&request.inventory, dead_surplus)?;
     // A takeover restarts another tool's members with etcd-ha's unit. Whether that is an outage depends on the number of members
@@ -73,10 +69,10 @@ fn plan_deploy_between_removals(
     if takes_over && let Some(last_removal) = passes.last_mut() {
         last_removal.decides_again = true;
     }
-    passes.extend(plan_transitions(request, cluster, evidence, options)?);
-    passes.extend(plan_upgrade_path(request, cluster, evidence, options)?);
+    passes.extend(plan_transitions(planning, options)?);
+    passes.extend(plan_upgrade_path(planning, options)?);
     if takes_over {
-        check_and_mark_takeover_outage(request, cluster, &mut passes)?;
+        check_and_mark_takeover_outage(request, planning.cluster, &mut passes)?;
     }
     passes.extend(plan_pruning(&request.inventory, serving_surplus)?);
     Ok(passes)
@@ -116,18 +112,14 @@ fn plan_pruning(inventory: &Arc<Inventory>, surplus_members: Vec<UnknownHost>) -
 
 /// Plans a pass for each version on the way to the inventory's version. etcd cannot skip a minor version, so the way may have
 /// versions in between: the stopovers.
-fn plan_upgrade_path(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    options: &DeployOptions<'_>,
-) -> Result<Vec<Pass>, Halt> {
+fn plan_upgrade_path(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let inventory_per_version = stopovers(&request.inventory, &request.limit, options.upgrade, &cluster.versions())
         .map_err(TaskError::refused)?;
 
     let mut passes = Vec::new();
     for (inventory, warnings) in inventory_per_version {
-        let mut pass = plan_pass_to_version(request, &inventory, &evidence.done, options)?;
+        let mut pass = plan_pass_to_version(request, &inventory, &planning.evidence.done, options)?;
         pass.warnings = warnings;
         note_assumed_new_hosts(cluster, &mut pass);
         if options.prune && pass.step == Step::Deploy {

@@ -15,6 +15,7 @@ use super::guards::adopted::{check_takeover_of_hosts, find_adopted_hosts};
 use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
 use super::take_over::{any_member_awaits_takeover, has_agreed_to_takeover, plan_remaining_takeover};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request, TakeOver};
 use common::error::ExitStatus;
@@ -27,21 +28,15 @@ use std::sync::Arc;
 /// looking for a former host that took no part in a restore.
 ///
 /// If the user agrees, a takeover follows: members that another tool has set up (adopted ones) get etcd-ha's systemd unit.
-pub(super) fn plan_remove(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    host: &NamedHost,
-    forget: bool,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_remove(planning: &mut Planning<'_>, host: &NamedHost, forget: bool) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     // The planner may be called again once the whole removal has run. Only the takeover is left then.
     let is_later_call = !evidence.done.is_empty();
     if is_later_call {
-        return plan_takeover_after_member_change(request, cluster, evidence, remarks);
+        return plan_takeover_after_member_change(planning);
     }
     let mut passes = vec![plan_removal_pass(&request.inventory, cluster, evidence, host, forget)?];
-    check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
+    check_adopted_hosts_in_member_change(planning, &passes)?;
     schedule_takeover_of_other_members(request.take_over, cluster, evidence, &mut passes);
     Ok(passes)
 }
@@ -51,17 +46,15 @@ pub(super) fn plan_remove(
 ///
 /// If the user agrees, a takeover follows: members that another tool has set up (adopted ones) get etcd-ha's systemd unit.
 pub(super) fn plan_replace(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     old_name: &str,
     new_host: Option<&NamedHost>,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     // The planner may be called again once the whole replacement has run. Only the takeover is left then.
     let is_later_call = !evidence.done.is_empty();
     if is_later_call {
-        return plan_takeover_after_member_change(request, cluster, evidence, remarks);
+        return plan_takeover_after_member_change(planning);
     }
     let mut passes = match new_host {
         Some(new_host) => plan_move_to_host(&request.inventory, cluster, evidence, old_name, new_host)?,
@@ -70,28 +63,24 @@ pub(super) fn plan_replace(
     let hosts = ReplacedHosts { old: old_name, new: new_host.map_or(old_name, |host| &host.name) };
     refuse_or_postpone_blocked_join(cluster, evidence, hosts, &mut passes)?;
     count_voters_without_ssh(cluster, evidence, hosts, &mut passes)?;
-    check_adopted_hosts_in_member_change(request, cluster, evidence, &passes, remarks)?;
+    check_adopted_hosts_in_member_change(planning, &passes)?;
     schedule_takeover_of_other_members(request.take_over, cluster, evidence, &mut passes);
     Ok(passes)
 }
 
 /// Plans the takeover of the adopted members that are left after a member has joined or left. A takeover restarts each of them,
 /// which an unreachable host or a full database forbids. The run then ends as unhealthy, and says so.
-fn plan_takeover_after_member_change(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
+fn plan_takeover_after_member_change(planning: &mut Planning<'_>) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     // The planner is also called again to revoke the certificates of the member that has left.
-    if !has_agreed_to_takeover(request.take_over, evidence) || !any_member_awaits_takeover(cluster) {
+    if !has_agreed_to_takeover(request.take_over, planning.evidence) || !any_member_awaits_takeover(cluster) {
         return Ok(Vec::new());
     }
     if let Some(obstacle) = describe_obstacle_to_restarts(cluster) {
         let prevented_work = format!("the other members are not taken over: {obstacle}");
         return Ok(vec![plan_report_of_prevented_work(&request.inventory, cluster, prevented_work)]);
     }
-    let takeover = plan_remaining_takeover(request, cluster, evidence, remarks)?;
+    let takeover = plan_remaining_takeover(planning)?;
     Ok(Vec::from_iter(takeover))
 }
 
@@ -112,16 +101,11 @@ fn describe_obstacle_to_restarts(cluster: &Cluster<'_>) -> Option<String> {
 ///
 /// Refuses a new member if an adopted host runs an etcd that is too old for rolling changes. Also, etcd-ha takes over the
 /// management of each adopted host that joins or leaves, so the user has to agree, and the host has to be fit for that.
-fn check_adopted_hosts_in_member_change(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &[Pass],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn check_adopted_hosts_in_member_change(planning: &mut Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     let sets_up_new_member = passes.iter().any(|pass| pass.playbook.stages_config());
     if sets_up_new_member {
-        require_rolling_changes_possible(&request.inventory, cluster)?;
+        require_rolling_changes_possible(&planning.request.inventory, cluster)?;
     }
     let mut joining_or_leaving_hosts = Vec::new();
     for pass in passes {
@@ -132,7 +116,7 @@ fn check_adopted_hosts_in_member_change(
     }
     let mut hosts_to_take_over = find_adopted_hosts(cluster);
     hosts_to_take_over.retain(|(host, _)| joining_or_leaving_hosts.contains(&host.name));
-    check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
+    check_takeover_of_hosts(planning, &hosts_to_take_over)
 }
 
 /// Schedules another round of planning after the last pass, to take over the adopted hosts (those that another tool has set up)

@@ -1,8 +1,8 @@
 //! The planner: pure functions that decide which passes lead from the observed cluster to a request.
 //!
 //! `next_pass.rs` lists the steps. Each intent has a file, with a folder for its parts, and `guards/` has what several intents require.
-//! A function that takes the `Evidence` may end the planning with a question, and one that takes `remarks` may tell the user
-//! something, so the order of such calls is visible to the user.
+//! A function that takes the `Planning` or its `Evidence` may end the planning with a question. One that takes it as `&mut` may tell
+//! the user something, so the order of such calls is visible to the user.
 //!
 //! The commands in findings and refusals are proposals. The run checks them, so nothing here uses `advice` or `run`.
 
@@ -19,6 +19,7 @@ mod maintain;
 mod membership;
 pub(crate) mod next_pass;
 pub(crate) mod pass;
+mod planning;
 mod pods;
 mod put_back;
 pub(crate) mod repair;

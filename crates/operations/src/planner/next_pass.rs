@@ -34,6 +34,7 @@ use super::single_playbook::{plan_destroy, plan_playbook, plan_stop};
 use super::start_order::start_newest_log_first;
 use super::take_over::announce_following_takeover;
 use super::users::{add_pass_for_users, explain_change_of_own_password};
+use crate::planner::planning::Planning;
 use crate::request::{Intent, Request};
 use backup::PutBack;
 use common::error::ExitStatus;
@@ -74,7 +75,7 @@ pub type NextPassFn = fn(&Request, &Cluster<'_>, &Evidence) -> Next;
 pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
     let mut findings = Vec::new();
     let mut remarks = Vec::new();
-    let passes = plan_request(request, cluster, evidence, &mut findings, &mut remarks);
+    let passes = plan_request(&mut Planning { request, cluster, evidence, remarks: &mut remarks }, &mut findings);
     Next { passes, findings, remarks }
 }
 
@@ -91,30 +92,25 @@ pub fn require_known_version(version: &Version) -> Result<(), TaskError> {
 }
 
 /// Checks the request, plans its passes, and checks and completes those. The order decides which refusal the user sees.
-fn plan_request(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    findings: &mut Vec<Finding>,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
+fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     let Request { inventory, intent, .. } = request;
 
     // Check the request.
     require_known_version(&inventory.version)?;
-    require_password_for_restore(intent, cluster, remarks)?;
+    require_password_for_restore(intent, cluster, planning.remarks)?;
     refuse_edits_that_hide_members(&inventory.cluster, cluster)?;
     require_one_cluster(intent, cluster)?;
-    let restriction = check_request_on_adopted_cluster(request, cluster, evidence, remarks)?;
+    let restriction = check_request_on_adopted_cluster(planning)?;
     refuse_restarts_with_expired_ca(intent, cluster)?;
-    explain_change_of_own_password(request, cluster, remarks);
+    explain_change_of_own_password(planning);
     require_etcd_login(intent, cluster, &evidence.done)?;
-    refuse_deploy_without_login(request, cluster, remarks)?;
+    refuse_deploy_without_login(planning)?;
     refuse_change_of_frozen_pki(intent, cluster, evidence)?;
-    report_own_writes_before_data_loss(intent, cluster, evidence, remarks)?;
-    advise_put_back_before_undo(request, cluster, remarks)?;
+    report_own_writes_before_data_loss(planning, intent)?;
+    advise_put_back_before_undo(planning)?;
 
-    let mut passes = plan_intent(request, cluster, evidence, findings, remarks)?;
+    let mut passes = plan_intent(planning, findings)?;
 
     if inventory.has_pods() {
         adapt_passes_to_pods(inventory, cluster, &mut passes);
@@ -122,27 +118,27 @@ fn plan_request(
 
     // Check what the passes would do.
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
-    require_limit_of_clients(request, cluster, evidence, &mut passes)?;
+    require_limit_of_clients(planning, &mut passes)?;
     refuse_data_folder_of_kubeadm(request, cluster)?;
-    refuse_backups_without_v2_keys(request, cluster, evidence, remarks)?;
+    refuse_backups_without_v2_keys(planning)?;
     note_unreached_hosts(cluster, evidence, &mut passes)?;
-    protect_own_writes(request, cluster, evidence, &passes, remarks)?;
-    protect_clients_of_leaving_members(request, cluster, evidence, &passes, remarks)?;
-    warn_of_patroni_before_upgrade(request, cluster, evidence, remarks)?;
+    protect_own_writes(planning, &passes)?;
+    protect_clients_of_leaving_members(planning, &passes)?;
+    warn_of_patroni_before_upgrade(planning)?;
 
     // Complete the passes.
-    complete_deploy_passes(request, cluster, evidence, &mut passes, remarks)?;
-    announce_following_takeover(request.take_over, cluster, evidence, &passes, remarks);
+    complete_deploy_passes(planning, &mut passes)?;
+    announce_following_takeover(planning, request.take_over, &passes);
     reissue_lost_certificates(request, cluster, &mut passes)?;
     withhold_refused_password(cluster, &mut passes);
-    keep_certificates_if_pki_is_unfit(request, cluster, &evidence.done, &mut passes, remarks)?;
-    adapt_passes_to_absent_hosts(request, cluster, evidence, &mut passes)?;
-    plan_safeguards(request, cluster, evidence, &mut passes, remarks)?;
-    end_keys_of_former_members(request, cluster, evidence, &mut passes, remarks)?;
-    add_pass_for_users(request, cluster, evidence, &mut passes, remarks)?;
-    announce_new_cluster(request, cluster, evidence, &mut passes, remarks)?;
-    start_newest_log_first(request, cluster, evidence, &mut passes, remarks)?;
-    warn_of_new_release_with_defects(request, cluster, &passes, remarks);
+    keep_certificates_if_pki_is_unfit(planning, &evidence.done, &mut passes)?;
+    adapt_passes_to_absent_hosts(planning, &mut passes)?;
+    plan_safeguards(planning, &mut passes)?;
+    end_keys_of_former_members(planning, &mut passes)?;
+    add_pass_for_users(planning, &mut passes)?;
+    announce_new_cluster(planning, &mut passes)?;
+    start_newest_log_first(planning, &mut passes)?;
+    warn_of_new_release_with_defects(planning, &passes);
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
         pass.scope.downgrade = intent.allows_downgrade();
@@ -151,33 +147,28 @@ fn plan_request(
 }
 
 /// Calls the planner of the request's intent, and returns its passes in the order in which they run.
-fn plan_intent(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    findings: &mut Vec<Finding>,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
+fn plan_intent(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let passes = match &request.intent {
         Intent::Playbook(playbook) => vec![plan_playbook(request, playbook.clone())],
         Intent::Stop => vec![plan_stop(request)?],
-        Intent::Destroy { data } => vec![plan_destroy(request, cluster, evidence, *data)?],
+        Intent::Destroy { data } => vec![plan_destroy(planning, *data)?],
         Intent::Maintain => vec![plan_maintenance(request, cluster)?],
-        Intent::PutBack(wanted) => plan_put_back(request, cluster, evidence, wanted, remarks)?,
-        Intent::Deploy { .. } if request.inventory.has_pods() => vec![plan_deploy_of_backup_job(request, remarks)?],
+        Intent::PutBack(wanted) => plan_put_back(planning, wanted)?,
+        Intent::Deploy { .. } if request.inventory.has_pods() => {
+            vec![plan_deploy_of_backup_job(request, planning.remarks)?]
+        }
         Intent::Deploy { playbook, upgrade, prune } => {
             let options = DeployOptions { playbook, upgrade, prune: *prune };
-            plan_deploy(request, cluster, evidence, &options, remarks)?
+            plan_deploy(planning, &options)?
         }
-        Intent::Rollback { last_applied } => plan_rollback(request, cluster, evidence, *last_applied, remarks)?,
-        Intent::Remove { host, forget } => plan_remove(request, cluster, evidence, host, *forget, remarks)?,
-        Intent::Replace { host, with } => plan_replace(request, cluster, evidence, host, with.as_ref(), remarks)?,
-        Intent::Repair => vec![plan_repair(request, cluster, evidence, findings, remarks)?],
-        Intent::Certificates { action, allow_outage } => {
-            plan_certificates(request, cluster, evidence, action, *allow_outage, remarks)?
-        }
+        Intent::Rollback { last_applied } => plan_rollback(planning, *last_applied)?,
+        Intent::Remove { host, forget } => plan_remove(planning, host, *forget)?,
+        Intent::Replace { host, with } => plan_replace(planning, host, with.as_ref())?,
+        Intent::Repair => vec![plan_repair(planning, findings)?],
+        Intent::Certificates { action, allow_outage } => plan_certificates(planning, action, *allow_outage)?,
         Intent::Restore { data, without } => {
-            let planned = plan_restore(request, cluster, evidence, data, without, remarks);
+            let planned = plan_restore(planning, data, without);
             vec![planned.map_err(|halt| advise_replacement_instead_of_restore(cluster, without, halt))?]
         }
     };

@@ -3,6 +3,7 @@
 use super::evidence::{Evidence, Halt};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::Request;
 use crate::tasks::{ControllerTaskKind, WriteKeys};
@@ -11,21 +12,16 @@ use model::cluster::Cluster;
 
 /// Plans writing the wanted keys of a backup into the running cluster, and tells the user what becomes of each key. Returns no
 /// pass if there is nothing to write. Refuses during an unfinished restore.
-pub(super) fn plan_put_back(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    wanted_keys: &Wanted,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
-    if let Some(unfinished_restore) = cluster.unfinished_restore() {
+pub(super) fn plan_put_back(planning: &mut Planning<'_>, wanted_keys: &Wanted) -> Result<Vec<Pass>, Halt> {
+    let request = planning.request;
+    if let Some(unfinished_restore) = planning.cluster.unfinished_restore() {
         return Err(unfinished_restore.into());
     }
     // `None` means that the backup has none of the wanted keys.
-    let Some(put_back) = evidence.ask_for_keys_to_put_back(wanted_keys, request.dry_run)? else {
+    let Some(put_back) = planning.evidence.ask_for_keys_to_put_back(wanted_keys, request.dry_run)? else {
         return Ok(Vec::new());
     };
-    remarks.push(Remark::PutBack(put_back.clone()));
+    planning.remarks.push(Remark::PutBack(put_back.clone()));
     if put_back.plan.transactions.is_empty() {
         return Ok(Vec::new());
     }

@@ -24,6 +24,7 @@ use self::undo::{plan_discarding_of_old_data, plan_undo};
 use super::evidence::{Evidence, Halt, Need, Origin, refused};
 use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Data, Request};
 use diagnosis::refusal::RestoreObstacle;
@@ -54,14 +55,8 @@ impl Origin {
 
 /// Plans the pass that gives all hosts of the inventory the requested data. `gone_hosts` are former members that the user has
 /// declared gone: they take no part, so they must not run or start again with the old data.
-pub(super) fn plan_restore(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    data: &Data,
-    gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
+pub(super) fn plan_restore(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     let inventory = &request.inventory;
     require_no_running_member(evidence, gone_hosts)?;
     let replaces_current_data = !matches!(data, Data::Current);
@@ -72,22 +67,22 @@ pub(super) fn plan_restore(
     if let Some(record) = find_recent_restore_without(cluster, gone_hosts)
         && has_restored_requested_data(evidence, record, data)?
     {
-        return Ok(plan_only_inventory_edit(inventory, record, gone_hosts, remarks));
+        return Ok(plan_only_inventory_edit(inventory, record, gone_hosts, planning.remarks));
     }
-    check_hosts_declared_gone(cluster, evidence, gone_hosts, remarks)?;
+    check_hosts_declared_gone(planning, gone_hosts)?;
 
-    let planned = plan_pass_for_data(request, cluster, evidence, data, gone_hosts, remarks);
+    let planned = plan_pass_for_data(planning, data, gone_hosts);
     if let Err(Halt::Needs(Need::Snapshot(origin @ (Origin::Survivor(..) | Origin::Before(..))))) = &planned {
-        announce_before_copy(request, cluster, evidence, origin, remarks)?;
+        announce_before_copy(planning, origin)?;
         if let Origin::Survivor(survivor, _) = origin {
-            remarks.extend(describe_traffic_of_recovery(cluster, survivor).map(Remark::Note));
+            planning.remarks.extend(describe_traffic_of_recovery(cluster, survivor).map(Remark::Note));
         }
     }
     let mut pass = planned?;
     if let Some(restore) = &mut pass.scope.restore {
         restore.keeps_backup_users = request.keeps_backup_users;
-        announce_and_record(request, cluster, evidence, &pass.scope.inventory, restore, remarks)?;
-        add_left_out_hosts(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
+        announce_and_record(planning, &pass.scope.inventory, restore)?;
+        add_left_out_hosts(planning, inventory, gone_hosts, restore)?;
         // An undo or a cancellation leaves the inventory's file as it is.
         if restore.action == Action::Restore {
             pass.edit = build_edit_without_hosts(inventory, gone_hosts);
@@ -98,22 +93,15 @@ pub(super) fn plan_restore(
 
 /// Plans the pass that leaves the cluster with the requested data: a backup, the data of a surviving member, the data from before
 /// the last restore, or only the current data.
-fn plan_pass_for_data(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    data: &Data,
-    gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
+fn plan_pass_for_data(planning: &mut Planning<'_>, data: &Data, gone_hosts: &[Host]) -> Result<Pass, Halt> {
     match data {
         Data::Backup { name, again, other_cluster } => {
             let wanted = RequestedBackup { name: name.as_deref(), again: *again, allows_other_cluster: *other_cluster };
-            plan_restore_of_backup(request, cluster, evidence, &wanted, gone_hosts, remarks)
+            plan_restore_of_backup(planning, &wanted, gone_hosts)
         }
-        Data::Survivor { from } => plan_recovery(request, cluster, evidence, from.as_deref(), gone_hosts, remarks),
-        Data::Before { allow_outage } => plan_undo(request, cluster, evidence, *allow_outage, gone_hosts, remarks),
-        Data::Current => plan_discarding_of_old_data(&request.inventory, cluster, evidence, remarks),
+        Data::Survivor { from } => plan_recovery(planning, from.as_deref(), gone_hosts),
+        Data::Before { allow_outage } => plan_undo(planning, *allow_outage, gone_hosts),
+        Data::Current => plan_discarding_of_old_data(planning, &planning.request.inventory),
     }
 }
 

@@ -15,6 +15,7 @@ use super::evidence::{Evidence, Halt, refused};
 use super::guards::client_effects::{check_client_effects, check_client_effects_of_deploy, list_offer_changes};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::{Playbook, Tasks};
 use crate::request::Request;
 use crate::tasks::HostTaskKind;
@@ -119,13 +120,8 @@ fn list_key_changes(inventory: &Inventory, members: &[Member<'_>], pass: &Pass) 
 
 /// Plans the return to the members' settings from before the last deploy.
 /// `last_applied` is the user's `--last-applied`, which skips deploys that failed before they changed a member.
-pub(super) fn plan_rollback(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    last_applied: bool,
-    remarks: &mut Vec<Remark>,
-) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_rollback(planning: &mut Planning<'_>, last_applied: bool) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     let scope = choose_rollback_scope(cluster, evidence, last_applied)?;
     let members = select_members(cluster, &request.limit, scope);
     // Refuses earlier files with which a member would listen on an address that its host has lost.
@@ -134,13 +130,13 @@ pub(super) fn plan_rollback(
     // A host normally still has its earlier files. If one cannot use them, they are written anew from its recorded settings.
     let needs_new_files = members.iter().any(|member| matches!(member.rollback, HostRollback::NewFiles(_)));
     let mut pass = if needs_new_files {
-        plan_rollback_with_new_files(request, cluster, evidence, &members, scope, remarks)?
+        plan_rollback_with_new_files(planning, &members, scope)?
     } else {
-        plan_rollback_to_kept_files(request, cluster, evidence, &members, scope, remarks)?
+        plan_rollback_to_kept_files(planning, &members, scope)?
     };
     pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(&Occasion::Rollback));
     pass.key_changes = list_key_changes(cluster.inventory, &members, &pass);
-    announce_rollback(request, cluster, &members, scope, &mut pass, remarks);
+    announce_rollback(planning, &members, scope, &mut pass);
 
     let mut passes = vec![pass];
     // If members return to earlier peer addresses, their certificates need those addresses first.
@@ -173,37 +169,24 @@ fn find_scope_of_last_applied_change(cluster: &Cluster<'_>) -> RollbackScope {
 }
 
 /// Tells the user what the rollback `pass` will do, and warns of silent hosts: those that do not answer.
-fn announce_rollback(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    members: &[Member<'_>],
-    scope: RollbackScope,
-    pass: &mut Pass,
-    remarks: &mut Vec<Remark>,
-) {
-    let silent_hosts = find_silent_hosts(cluster);
-    remarks.extend(silent_hosts.iter().map(|host| warn_of_silent_host(host)));
+fn announce_rollback(planning: &mut Planning<'_>, members: &[Member<'_>], scope: RollbackScope, pass: &mut Pass) {
+    let silent_hosts = find_silent_hosts(planning.cluster);
+    planning.remarks.extend(silent_hosts.iter().map(|host| warn_of_silent_host(host)));
     if silent_hosts.iter().any(|host| pass.find_planned_host(host).is_some()) {
         // The pass fails on the silent host before any change, so there is nothing to announce.
         pass.key_changes.clear();
         return;
     }
-    announce_what_is_undone(request, cluster, members, scope, pass, remarks);
+    announce_what_is_undone(planning, members, scope, pass);
 }
 
 /// Tells the user which deploy the rollback undoes, and which members keep a changed value. If the rollback only cleans up after
 /// a failed deploy, says so instead, and adds a closing note on how to undo the change before.
-fn announce_what_is_undone(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    members: &[Member<'_>],
-    scope: RollbackScope,
-    pass: &mut Pass,
-    remarks: &mut Vec<Remark>,
-) {
+fn announce_what_is_undone(planning: &mut Planning<'_>, members: &[Member<'_>], scope: RollbackScope, pass: &mut Pass) {
+    let Planning { request, cluster, .. } = *planning;
     let last_applied_deploy = cluster.deploy_to_undo();
     if scope == RollbackScope::CleanUp {
-        remarks.push(announce_clean_up());
+        planning.remarks.push(announce_clean_up());
         if can_undo_last_applied_change(cluster, &request.limit) {
             pass.closing_notes.push(offer_last_applied(request, last_applied_deploy));
         }
@@ -211,9 +194,9 @@ fn announce_what_is_undone(
     }
     let note_on_users = describe_kept_users(&request.inventory, &pass.key_changes);
     pass.key_changes.retain(|(_, change)| !change.is_about_users());
-    remarks.extend(announce_undo(last_applied_deploy, members, &pass.key_changes, request.dry_run));
-    remarks.extend(note_on_users.into_iter().map(|line| Remark::Note(report::visible(&line) + "\n")));
-    remarks.extend(members.iter().filter_map(|member| warn_of_kept_edit(member, members)));
+    planning.remarks.extend(announce_undo(last_applied_deploy, members, &pass.key_changes, request.dry_run));
+    planning.remarks.extend(note_on_users.into_iter().map(|line| Remark::Note(report::visible(&line) + "\n")));
+    planning.remarks.extend(members.iter().filter_map(|member| warn_of_kept_edit(member, members)));
 }
 
 /// Whether a host within the user's `--limit` can return to its state from before the last change that was applied.
@@ -224,14 +207,12 @@ fn can_undo_last_applied_change(cluster: &Cluster<'_>, limit: &[String]) -> bool
 
 /// Plans a rollback in which each host activates the earlier files that it has kept, and checks what clients lose by that.
 fn plan_rollback_to_kept_files(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     members: &[Member<'_>],
     scope: RollbackScope,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    let inventory = Arc::new(build_earlier_inventory(request, cluster, members, scope, remarks));
+    let request = planning.request;
+    let inventory = Arc::new(build_earlier_inventory(planning, members, scope));
     let mut playbook = choose_playbook_for_kept_files(&inventory, members, scope)?;
     tell_tasks_what_to_undo(&mut playbook, scope);
     // A host may have had another name in the earlier inventory.
@@ -239,10 +220,10 @@ fn plan_rollback_to_kept_files(
     let limit = list_host_names_in(&inventory, selected_hosts);
     let mut pass = Pass::new(Step::Play, playbook, &inventory).with_host_limit(&limit);
 
-    let changes_for_clients = list_offer_changes(cluster, &inventory, |host, present_facts| {
+    let changes_for_clients = list_offer_changes(planning.cluster, &inventory, |host, present_facts| {
         predict_offer_after_rollback(&pass, members, host, present_facts)
     });
-    pass.client_effects = check_client_effects(request, cluster, evidence, &changes_for_clients, remarks)?;
+    pass.client_effects = check_client_effects(planning, &changes_for_clients)?;
     Ok(pass)
 }
 
@@ -298,15 +279,12 @@ fn tell_tasks_what_to_undo(playbook: &mut Playbook, scope: RollbackScope) {
 /// Plans a rollback for which a host cannot use kept files. It is an ordinary deploy of the earlier settings, limited to the hosts
 /// that the last deploy has changed.
 fn plan_rollback_with_new_files(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     members: &[Member<'_>],
     scope: RollbackScope,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    cluster.require_valid_ca()?;
-    let inventory = Arc::new(build_inventory_for_new_files(request, cluster, members, scope, remarks));
+    planning.cluster.require_valid_ca()?;
+    let inventory = Arc::new(build_inventory_for_new_files(planning, members, scope));
 
     let mut playbook = Playbook::built_in("deploy")?;
     // The backup job stays as it is if the deploy has changed only the members' own files.
@@ -316,20 +294,18 @@ fn plan_rollback_with_new_files(
     let changed_hosts = members.iter().filter(|member| member.target.is_some()).map(|member| member.host);
     let limit = list_host_names_in(&inventory, changed_hosts);
     let mut pass = Pass::new(Step::Deploy, playbook, &inventory).with_host_limit(&limit);
-    pass.client_effects = check_client_effects_of_deploy(request, cluster, evidence, &pass, remarks)?;
+    pass.client_effects = check_client_effects_of_deploy(planning, &pass)?;
     Ok(pass)
 }
 
 /// Builds the inventory from which a rollback writes the members' files anew. It has their earlier settings, and the highest
 /// version of etcd that a changed member had before the last deploy.
 fn build_inventory_for_new_files(
-    request: &Request,
-    cluster: &Cluster<'_>,
+    planning: &mut Planning<'_>,
     members: &[Member<'_>],
     scope: RollbackScope,
-    remarks: &mut Vec<Remark>,
 ) -> Inventory {
-    let mut inventory = build_earlier_inventory(request, cluster, members, scope, remarks);
+    let mut inventory = build_earlier_inventory(planning, members, scope);
     // With certificates from elsewhere, this machine need not have the CA's key.
     inventory.pki.key_is_optional = inventory.hosts.iter().any(|host| !host.tls.is_issued());
     // A member's `target` is its record from before the last deploy. Only hosts that the deploy has changed have one.

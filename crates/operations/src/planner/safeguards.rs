@@ -12,6 +12,7 @@ use super::evidence::{Evidence, Halt};
 use super::guards::credentials::{ask_for_pki_folder, find_obstacle_to_signing};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::request::{Intent, Request};
 use crate::tasks::{Issued, require_tls_fit};
 use model::cluster::Cluster;
@@ -26,30 +27,25 @@ const RESTORE_OPENS_PEER_PORT: &str = "this machine cannot give all members a pe
     port for peers admits clients until a deploy with the CA key";
 
 /// Decides which safeguards the members have after each pass, and adds the passes that a deploy needs for new ones.
-pub(super) fn plan_safeguards(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    if request.inventory.has_pods() {
+pub(super) fn plan_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let cluster = planning.cluster;
+    if planning.request.inventory.has_pods() {
         return Ok(());
     }
     for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
-        let drops_name = must_restore_drop_peer_name(request, cluster, evidence, pass)?;
+        let drops_name = must_restore_drop_peer_name(planning, pass)?;
         if drops_name {
             pass.warnings.push(RESTORE_OPENS_PEER_PORT.to_owned());
         }
         give_new_members_safeguards_of_others(cluster, pass, drops_name);
     }
-    if deploys_own_members(request, cluster, evidence) {
-        if lift_peer_name(request, cluster, evidence, passes)? {
+    if deploys_own_members(planning) {
+        if lift_peer_name(planning, passes)? {
             return Ok(());
         }
-        refuse_access_for_whole_ca(cluster, evidence)?;
-        refuse_open_peer_port(request, cluster, evidence)?;
-        add_missing_safeguards(request, cluster, evidence, passes, remarks)?;
+        refuse_access_for_whole_ca(cluster, planning.evidence)?;
+        refuse_open_peer_port(planning)?;
+        add_missing_safeguards(planning, passes)?;
     }
     refuse_peers_without_name(cluster, passes)
 }
@@ -73,15 +69,16 @@ fn put_before_deploy(
 
 /// Whether the request is a deploy that activates files, and that takes no member over. A takeover, or the move from layout 1,
 /// keeps the members' options, so that `rollback` can return to the old unit.
-fn deploys_own_members(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> bool {
-    let Intent::Deploy { playbook, .. } = &request.intent else { return false };
+fn deploys_own_members(planning: &Planning<'_>) -> bool {
+    let evidence = planning.evidence;
+    let Intent::Deploy { playbook, .. } = &planning.request.intent else { return false };
     if !playbook.stages_config() || !playbook.has_rolling_play() {
         return false;
     }
     if evidence.done.iter().any(|step| matches!(step, Step::TakeOver | Step::StopOld)) {
         return false;
     }
-    for (_, facts) in cluster.observed() {
+    for (_, facts) in planning.cluster.observed() {
         let had_layout1 =
             facts.config.previous_environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK));
         let had_other_unit = had_layout1 || facts.config.previous.as_deref() == Some(FOUND);
@@ -94,12 +91,8 @@ fn deploys_own_members(request: &Request, cluster: &Cluster<'_>, evidence: &Evid
 
 /// Whether the pass is a restore that cannot give each member a peer certificate with the required name. Such members could not
 /// reach each other, and a rescue must not wait for the CA key.
-fn must_restore_drop_peer_name(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    pass: &Pass,
-) -> Result<bool, Halt> {
+fn must_restore_drop_peer_name(planning: &Planning<'_>, pass: &Pass) -> Result<bool, Halt> {
+    let cluster = planning.cluster;
     if pass.scope.restore.is_none() {
         return Ok(false);
     }
@@ -113,10 +106,10 @@ fn must_restore_drop_peer_name(
             None => needs_named_certificate |= read_peer_name(facts).as_ref() != Some(&required),
         }
     }
-    if !needs_named_certificate || ask_for_pki_folder(cluster, evidence)?.issue.is_empty() {
+    if !needs_named_certificate || ask_for_pki_folder(cluster, planning.evidence)?.issue.is_empty() {
         return Ok(false);
     }
-    Ok(find_obstacle_to_signing(request, cluster, evidence)?.is_some())
+    Ok(find_obstacle_to_signing(planning)?.is_some())
 }
 
 /// Gives the hosts of the pass that have no member the safeguards that the cluster's members have. With `drops_name`, all hosts get

@@ -3,6 +3,7 @@
 use super::evidence::{Evidence, Halt};
 use super::guards::clients::describe_clients;
 use super::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::Request;
 use model::cluster::Cluster;
@@ -19,15 +20,10 @@ pub(super) fn plan_stop(request: &Request) -> Result<Pass, Halt> {
 }
 
 /// Plans the removal of etcd from the hosts, which is always an outage.
-pub(super) fn plan_destroy(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    deletes_data: bool,
-) -> Result<Pass, Halt> {
+pub(super) fn plan_destroy(planning: &Planning<'_>, deletes_data: bool) -> Result<Pass, Halt> {
     let playbook_name = if deletes_data { "destroy-data" } else { "destroy" };
-    let mut pass = plan_playbook(request, Playbook::built_in(playbook_name)?);
+    let mut pass = plan_playbook(planning.request, Playbook::built_in(playbook_name)?);
     pass.outage = true;
-    pass.loss = describe_clients(cluster, evidence)?;
+    pass.loss = describe_clients(planning.cluster, planning.evidence)?;
     Ok(pass)
 }

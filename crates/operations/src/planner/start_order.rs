@@ -6,6 +6,7 @@
 use super::evidence::{Evidence, Halt, refused};
 use super::next_pass::Remark;
 use super::pass::Pass;
+use crate::planner::planning::Planning;
 use crate::playbook::{AdviceAfterFailure, Play, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::HostTaskKind;
@@ -91,20 +92,15 @@ fn starts_members(play: &Play) -> bool {
 }
 
 /// Has the first pass that starts members begin with the newest log, and with only as many others as the quorum lacks.
-pub(super) fn start_newest_log_first(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut [Pass],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(super) fn start_newest_log_first(planning: &mut Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+    let request = planning.request;
     let Some(pass) = passes.iter_mut().find(|pass| pass.playbook.plays.iter().any(starts_members)) else {
         return Ok(());
     };
     if pass.scope.restore.is_some() || pass.outage {
         return Ok(());
     }
-    let Some(logs) = DifferingLogs::find(cluster, evidence)? else { return Ok(()) };
+    let Some(logs) = DifferingLogs::find(planning.cluster, planning.evidence)? else { return Ok(()) };
     let hosts: Vec<String> = pass.hosts_within_limit().map(|host| host.name.clone()).collect();
     let mut to_start = logs.stopped.clone();
     to_start.retain(|name| hosts.contains(name));
@@ -112,7 +108,7 @@ pub(super) fn start_newest_log_first(
         // A repair has left the start of such members to the user.
         let starts_quorum = !to_start.is_empty() && to_start.len() >= logs.votes_needed;
         if starts_quorum && !matches!(request.intent, Intent::Repair) {
-            start_without_newest(pass, &logs, remarks);
+            start_without_newest(pass, &logs, planning.remarks);
         }
         return Ok(());
     }

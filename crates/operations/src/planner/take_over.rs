@@ -8,6 +8,7 @@ use super::guards::adopted::{find_adopted_hosts, require_hosts_fit_for_takeover}
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::repair::build_deployed_inventory;
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request, TakeOver};
 use diagnosis::refusal::AdoptionObstacle;
@@ -53,19 +54,15 @@ pub(super) fn require_takeover_outage_allowed(take_over: TakeOver, cluster: &Clu
 
 /// Plans the takeover, which gives etcd-ha's systemd unit to the members that still have another tool's.
 /// `None` if no takeover is due. An optional takeover that is refused also yields `None`, with a warning.
-pub(super) fn plan_remaining_takeover(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<Option<Pass>, Halt> {
-    if !is_takeover_due(request.take_over, cluster, evidence) {
+pub(super) fn plan_remaining_takeover(planning: &mut Planning<'_>) -> Result<Option<Pass>, Halt> {
+    let Planning { request, evidence, .. } = *planning;
+    if !is_takeover_due(request.take_over, planning.cluster, evidence) {
         return Ok(None);
     }
-    match plan_takeover(request, cluster, evidence, remarks) {
+    match plan_takeover(planning) {
         Ok(pass) => Ok(Some(pass)),
         Err(Halt::Refused(error)) if is_takeover_optional(&request.intent, evidence) => {
-            remarks.push(Remark::Warning(format!(
+            planning.remarks.push(Remark::Warning(format!(
                 "the other members are not taken over: {}",
                 format_error_with_hint(&error)
             )));
@@ -95,15 +92,11 @@ fn is_takeover_optional(intent: &Intent, evidence: &Evidence) -> bool {
 
 /// Plans the pass that replaces another tool's systemd unit with etcd-ha's on all adopted members. They keep their version and
 /// settings. Refuses if a host is unfit, if its etcd is too old, or if the restarts are an outage that the user has not allowed.
-fn plan_takeover(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
-    require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), remarks)?;
+fn plan_takeover(planning: &mut Planning<'_>) -> Result<Pass, Halt> {
+    let Planning { request, cluster, .. } = *planning;
+    require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), planning.remarks)?;
     require_rolling_changes_possible(&request.inventory, cluster)?;
-    warn_of_versions_in_takeover(&request.inventory.version, cluster, remarks);
+    warn_of_versions_in_takeover(&request.inventory.version, cluster, planning.remarks);
     let playbook = Playbook::built_in("deploy")?.without_backup_job();
     require_takeover_outage_allowed(request.take_over, cluster)?;
     let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
@@ -164,19 +157,13 @@ fn warn_of_hosts_with_other_version(cluster: &Cluster<'_>, kept_version: &Versio
 
 /// Tells the user if a takeover of adopted members will follow these passes. It is planned only after they have run, so the plan
 /// does not show it.
-pub(super) fn announce_following_takeover(
-    take_over: TakeOver,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &[Pass],
-    remarks: &mut Vec<Remark>,
-) {
+pub(super) fn announce_following_takeover(planning: &mut Planning<'_>, take_over: TakeOver, passes: &[Pass]) {
     let Some(last_pass) = passes.last() else { return };
     if !may_precede_takeover(last_pass) {
         return;
     }
-    if has_agreed_to_takeover(take_over, evidence) && !find_adopted_hosts(cluster).is_empty() {
-        remarks.push(Remark::Note(TAKEOVER_FOLLOWS_NOTE.to_owned()));
+    if has_agreed_to_takeover(take_over, planning.evidence) && !find_adopted_hosts(planning.cluster).is_empty() {
+        planning.remarks.push(Remark::Note(TAKEOVER_FOLLOWS_NOTE.to_owned()));
     }
 }
 

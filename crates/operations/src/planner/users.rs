@@ -6,6 +6,7 @@ use super::closing::{close_connections_after, leave_closing_to_last_pass};
 use super::evidence::{Evidence, Halt, Need, or_ask, refused};
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
 use crate::tasks::{ApplyUsers, ControllerTaskKind, HostTaskKind, require_rights_to_hold};
@@ -23,29 +24,24 @@ const APPLY_USERS: &str = "Apply users and rights";
 
 /// Adds a last pass to a deploy if etcd's users differ from the inventory's or cannot be read yet, or if the connections of clients
 /// have to be closed. What that pass would refuse is refused now, before the other passes change anything. A restore only gets a note.
-pub(super) fn add_pass_for_users(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(super) fn add_pass_for_users(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     note_users_of_restored_data(request, passes);
     if !is_deploy(request, passes) {
         return Ok(());
     }
     // This also concerns an inventory that has lost all of `clients`.
     if request.inventory.users.is_declared() || may_have_declared_users(cluster) {
-        let survey = or_ask(evidence.cluster.users.as_ref(), || Need::Users)?;
+        let survey = or_ask(planning.evidence.cluster.users.as_ref(), || Need::Users)?;
         require_rights_to_hold(cluster, survey.as_ref().map(|survey| &survey.table))?;
     }
     let mut pass = Pass::new(Step::Users, Playbook::new(APPLY_USERS, Vec::new()), &request.inventory);
     let mut takes_access = false;
     let mut blocking_hosts = Vec::new();
     if request.inventory.users.is_declared() {
-        let mut task = prepare_task(request, cluster, evidence)?;
+        let mut task = prepare_task(planning)?;
         blocking_hosts = skip_passes_that_unreached_hosts_block(cluster, &mut task, passes)?;
-        if review_changes(request, cluster, evidence, &mut task, passes, &mut pass, remarks)? {
+        if review_changes(planning, &mut task, passes, &mut pass)? {
             takes_access = task.closes_connections;
             pass.playbook = Playbook::of_task(APPLY_USERS, ControllerTaskKind::ApplyUsers(task));
         }
@@ -125,21 +121,19 @@ fn skip_passes_that_unreached_hosts_block(
 
 /// Checks what the task would change after the `earlier_passes`, and tells the user about it. Returns whether the task has to run.
 fn review_changes(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     task: &mut ApplyUsers,
     earlier_passes: &mut [Pass],
     own_pass: &mut Pass,
-    remarks: &mut Vec<Remark>,
 ) -> Result<bool, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let Some(survey) = &task.survey else {
         // The users cannot be read yet, so the task may take a right away.
         task.closes_connections = true;
         return Ok(true);
     };
     let plan = task.plan(cluster, survey)?;
-    warn_of_what_stays(request, &plan.table, remarks);
+    warn_of_what_stays(request, &plan.table, planning.remarks);
     if plan.actions.is_empty() {
         return Ok(false);
     }
@@ -149,9 +143,9 @@ fn review_changes(
         return Err(refusal.into());
     }
     if !is_new_cluster(cluster) {
-        protect_clients(request, cluster, evidence, survey, &plan, remarks)?;
-        announce_new_passwords(request, &plan, own_pass, remarks);
-        if is_deploy_of_its_own(cluster, evidence, survey)? {
+        protect_clients(planning, survey, &plan)?;
+        announce_new_passwords(request, &plan, own_pass, planning.remarks);
+        if is_deploy_of_its_own(cluster, planning.evidence, survey)? {
             record_deploy_on_hosts(earlier_passes);
         }
     }
@@ -173,9 +167,10 @@ fn announce_new_passwords(request: &Request, plan: &UserPlan, pass: &mut Pass, r
 }
 
 /// Returns the task that applies the users, with what is known of them now, and with what the user's flags allow.
-fn prepare_task(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<ApplyUsers, Halt> {
-    let mut survey = or_ask(evidence.cluster.users.clone(), || Need::Users)?;
-    if survey.is_none() && is_new_cluster(cluster) {
+fn prepare_task(planning: &Planning<'_>) -> Result<ApplyUsers, Halt> {
+    let request = planning.request;
+    let mut survey = or_ask(planning.evidence.cluster.users.clone(), || Need::Users)?;
+    if survey.is_none() && is_new_cluster(planning.cluster) {
         survey = Some(UserSurvey::default());
     }
     // Turning authentication on needs either a check for clients that it would cut off, or `--cut-off-clients`. The caller
@@ -273,30 +268,24 @@ fn list_known_clients(
 
 /// Refuses a plan that turns authentication on in a cluster that is in use. With `--cut-off-clients`, the signs of use are only a
 /// warning. Also warns of declared clients whose certificates name another user.
-fn protect_clients(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    survey: &UserSurvey,
-    plan: &UserPlan,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    remarks.extend(list_unfit_certificates(&request.inventory, survey).into_iter().map(Remark::Warning));
+fn protect_clients(planning: &mut Planning<'_>, survey: &UserSurvey, plan: &UserPlan) -> Result<(), Halt> {
+    let request = planning.request;
+    planning.remarks.extend(list_unfit_certificates(&request.inventory, survey).into_iter().map(Remark::Warning));
     if !plan.has_request(AuthRequest::EnableAuth) {
         return Ok(());
     }
-    let signs_of_use = list_signs_of_use(cluster, evidence, survey, &plan.table)?;
+    let signs_of_use = list_signs_of_use(planning.cluster, planning.evidence, survey, &plan.table)?;
     if signs_of_use.is_empty() {
         return Ok(());
     }
     let obstacle = ConnectionObstacle::AuthCutsOffClients { lines: format!("\n    {}", signs_of_use.join("\n    ")) };
     if request.cuts_off_clients {
-        remarks.push(Remark::Warning(obstacle.to_string()));
+        planning.remarks.push(Remark::Warning(obstacle.to_string()));
         return Ok(());
     }
     // A refused run prints no plan.
     let pending = report::visible(&plan.lines.join("\n  "));
-    remarks.push(Remark::Note(format!("pending for etcd's users:\n  {pending}\n")));
+    planning.remarks.push(Remark::Note(format!("pending for etcd's users:\n  {pending}\n")));
     Err(refused(obstacle))
 }
 
@@ -331,14 +320,15 @@ fn note_users_of_restored_data(request: &Request, passes: &mut [Pass]) {
 
 /// Tells how to change etcd-ha's own password if etcd refuses that of a deploy, but accepts the admin certificate. A deploy sets the
 /// passwords of clients, so its user may expect that here, too. But an old file must not lock the other controllers out.
-pub(super) fn explain_change_of_own_password(request: &Request, cluster: &Cluster<'_>, remarks: &mut Vec<Remark>) {
+pub(super) fn explain_change_of_own_password(planning: &mut Planning<'_>) {
+    let request = planning.request;
     let Some((user, _password)) = &request.inventory.auth else { return };
-    let Some(health) = &cluster.members else { return };
+    let Some(health) = &planning.cluster.members else { return };
     let applies_users = matches!(request.intent, Intent::Deploy { .. }) && request.inventory.users.is_declared();
     if applies_users && health.refuses_password() && health.denial().is_none() {
         let command =
             format!("etcd-ha etcdctl -i {} user passwd {}", request.inventory.shell_path(), common::shell::quote(user));
-        remarks.push(Remark::Warning(format!(
+        planning.remarks.push(Remark::Warning(format!(
             "a deploy does not change etcd-ha's own password; to set a new one, take the login out of `auth`, run `{command}`, and put the login back"
         )));
     }

@@ -3,6 +3,7 @@
 use super::checks::list_members_with_data;
 use crate::planner::evidence::{Halt, refused};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::request::{CertificateAction, Request};
 use diagnosis::refusal::{CertificateObstacle, Refusal};
 use model::cluster::Cluster;
@@ -32,11 +33,10 @@ pub(super) fn explain_incomplete_revocation(
 
 /// Names the recorded clients that would get no new files in a rotation. `--finish` cuts them off only if the user allows that.
 pub(super) fn protect_clients_of_other_folders(
-    request: &Request,
-    cluster: &Cluster<'_>,
+    planning: &mut Planning<'_>,
     action: &CertificateAction,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let begins = matches!(action, CertificateAction::Rotate | CertificateAction::Supersede);
     let ends_pause = *action == CertificateAction::Finish && cluster.local.rotation == Some(Stage::Clients);
     if !begins && !ends_pause {
@@ -45,7 +45,7 @@ pub(super) fn protect_clients_of_other_folders(
     if find_gap(cluster) == Some(RecordGap::LostHosts) {
         let warning = "the hosts from before a restore may have known certificates that no backup has, so `--finish` may cut off \
                        clients that this PKI folder lacks";
-        remarks.push(Remark::Warning(warning.to_owned()));
+        planning.remarks.push(Remark::Warning(warning.to_owned()));
     }
     let names = list_clients_missing_in_folder(cluster);
     if names.is_empty() {
@@ -55,7 +55,7 @@ pub(super) fn protect_clients_of_other_folders(
     if ends_pause && !request.cuts_off_clients {
         return Err(refused(obstacle));
     }
-    remarks.push(Remark::Warning(obstacle.to_string()));
+    planning.remarks.push(Remark::Warning(obstacle.to_string()));
     Ok(())
 }
 

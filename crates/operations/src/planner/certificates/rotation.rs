@@ -13,6 +13,7 @@ use super::{has_external_certificates, plan_pki_folder_change};
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Edit, Pass};
+use crate::planner::planning::Planning;
 use crate::tasks::ChangePki;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{CertificateObstacle, REMOVE_CERTIFICATES};
@@ -47,34 +48,32 @@ pub(super) fn plan_start_of_rotation(
 /// Plans `certs rotate-ca --finish`, in which the members change to the new CA and drop the old one. Refuses while the clients' new
 /// files are not written yet, and during an abort.
 pub(super) fn plan_finish_of_rotation(
+    planning: &mut Planning<'_>,
     inventory: &Inventory,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
     rollout: Rollout,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
+    let cluster = planning.cluster;
     match cluster.local.rotation {
         None => {
-            remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
+            planning.remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
             Ok(Vec::new())
         }
         Some(Stage::Abort) => Err(Obstacle::Aborting.into()),
         Some(Stage::Trust) => Err(Obstacle::ClientFilesMissing.into()),
-        Some(stage) => plan_next_rotation_stage(inventory, cluster, evidence, rollout, stage),
+        Some(stage) => plan_next_rotation_stage(inventory, cluster, planning.evidence, rollout, stage),
     }
 }
 
 /// Plans `certs rotate-ca --abort`, after which the members trust only the old CA again. Refuses once they have begun to switch to
 /// certificates of the new CA.
 pub(super) fn plan_abort_of_rotation(
+    planning: &mut Planning<'_>,
     inventory: &Inventory,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
     rollout: Rollout,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Pass>, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let Some(stage) = cluster.local.rotation else {
-        remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
+        planning.remarks.push(Remark::Note(NO_ROTATION_NOTE.to_owned()));
         return Ok(Vec::new());
     };
     if matches!(stage, Stage::Switch | Stage::Drop) {

@@ -5,6 +5,7 @@ use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::client_effects::check_client_effects_of_deploy;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
+use crate::planner::planning::Planning;
 use crate::playbook::{Playbook, Tasks};
 use crate::request::{Intent, Request};
 use crate::tasks::{ControllerTaskKind, HostTaskKind};
@@ -19,19 +20,14 @@ use model::inventory::{Host, Inventory, Treatment};
 /// - the deploy that the tasks belong to, for a later rollback;
 /// - passes for checks and certificates, if members get new peer addresses;
 /// - flags that tell tasks whether this run may write the user's files, or removes surplus members ("pruning").
-pub(crate) fn complete_deploy_passes(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn complete_deploy_passes(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     if !matches!(request.intent, Intent::Deploy { .. } | Intent::Playbook(_)) {
         return Ok(());
     }
-    attach_client_effects(request, cluster, evidence, passes, remarks)?;
+    attach_client_effects(planning, passes)?;
     attach_deploy_and_key_changes(cluster, passes);
-    insert_peer_address_passes(&request.inventory, cluster, &evidence.done, passes)?;
+    insert_peer_address_passes(&request.inventory, cluster, &planning.evidence.done, passes)?;
     tell_preflight_of_user_tasks(passes);
     if matches!(request.intent, Intent::Deploy { prune: true, .. }) {
         tell_tasks_of_pruning(passes);
@@ -41,15 +37,9 @@ pub(crate) fn complete_deploy_passes(
 
 /// Checks what the passes together take away from clients. The last pass that applies an inventory defines the end state; the
 /// first one gets the list of effects, so that the user sees them before any change.
-fn attach_client_effects(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut [Pass],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn attach_client_effects(planning: &mut Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
     let Some(last_pass) = passes.iter().rfind(|pass| pass.applies_inventory()) else { return Ok(()) };
-    let effects = check_client_effects_of_deploy(request, cluster, evidence, last_pass, remarks)?;
+    let effects = check_client_effects_of_deploy(planning, last_pass)?;
     if let Some(first_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) {
         first_pass.client_effects = effects;
     }

@@ -4,6 +4,7 @@ use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::planner::restore::build_restore_pass;
 use crate::planner::restore::record::{NewRestore, prepare_new_restore, require_installable_version};
 use crate::playbook::Playbook;
@@ -23,14 +24,10 @@ const OUTAGE: &str = "This stops all members until their data is moved.";
 
 /// Plans the next pass of the migration from etcd 3.1 or 3.2, which cannot be upgraded member by member. First all members stop,
 /// then the newest data is restored into new members. `None` if the cluster needs no migration, or this run has completed it.
-pub(super) fn plan_migration_of_old_etcd(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<Option<Pass>, Halt> {
+pub(super) fn plan_migration_of_old_etcd(planning: &mut Planning<'_>) -> Result<Option<Pass>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let inventory = &request.inventory;
-    let has_this_run_migrated = evidence.done.iter().any(|step| matches!(step, Step::Restore { .. }));
+    let has_this_run_migrated = planning.evidence.done.iter().any(|step| matches!(step, Step::Restore { .. }));
     if has_this_run_migrated {
         return Ok(None);
     }
@@ -42,41 +39,32 @@ pub(super) fn plan_migration_of_old_etcd(
         require_installable_version(&inventory.version)?;
         return Ok(None);
     };
-    require_migration_possible(request, cluster, evidence, &old_version)?;
-    plan_stop_or_restore(request, cluster, evidence, &old_version, remarks).map(Some)
+    require_migration_possible(planning, &old_version)?;
+    plan_stop_or_restore(planning, &old_version).map(Some)
 }
 
 /// Plans the next of a migration's two passes. The first stops all members of `old_version`. The second restores their data.
-fn plan_stop_or_restore(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    old_version: &Version,
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
-    let is_stop_done = evidence.done.contains(&Step::StopOld) || are_old_members_stopped(cluster);
+fn plan_stop_or_restore(planning: &mut Planning<'_>, old_version: &Version) -> Result<Pass, Halt> {
+    let Planning { request, evidence, .. } = *planning;
+    let is_stop_done = evidence.done.contains(&Step::StopOld) || are_old_members_stopped(planning.cluster);
     if !is_stop_done {
         return plan_stop_of_old_members(&request.inventory, evidence, old_version);
     }
-    let restore = prepare_restore_of_old_data(request, cluster, evidence, remarks)?;
+    let restore = prepare_restore_of_old_data(planning)?;
     build_migration_pass(restore, &request.inventory)
 }
 
 /// Checks what a migration from `old_version` needs: the user's consent to stop all members, a target version that etcd-ha can
 /// install, access to every member, and no loss of v2 keys that are still wanted.
-fn require_migration_possible(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    old_version: &Version,
-) -> Result<(), Halt> {
+fn require_migration_possible(planning: &Planning<'_>, old_version: &Version) -> Result<(), Halt> {
+    let request = planning.request;
     let inventory = &request.inventory;
     let allows_full_outage = request.take_over == TakeOver::WithOutage && request.limit.is_empty();
     if !allows_full_outage || version::is_old(&inventory.version) {
         return Err(advise_migration(inventory, old_version.clone()).into());
     }
-    require_all_old_members(inventory, cluster)?;
-    refuse_loss_of_wanted_v2_keys(inventory, evidence)
+    require_all_old_members(inventory, planning.cluster)?;
+    refuse_loss_of_wanted_v2_keys(inventory, planning.evidence)
 }
 
 /// Refuses a change that restarts members one by one if an adopted member runs etcd 3.1 or 3.2, which cannot take part in that.
@@ -184,14 +172,10 @@ fn plan_stop_of_old_members(
 }
 
 /// Prepares the restore that moves the newest data of the stopped old members into new members.
-fn prepare_restore_of_old_data(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<Restore, Halt> {
+fn prepare_restore_of_old_data(planning: &mut Planning<'_>) -> Result<Restore, Halt> {
+    let Planning { request, evidence, .. } = *planning;
     let inventory = &request.inventory;
-    let source_host = find_host_with_newest_log(inventory, cluster, evidence)?;
+    let source_host = find_host_with_newest_log(inventory, planning.cluster, evidence)?;
     let snapshot = evidence.ask_for_snapshot(Origin::Survivor(source_host.clone().into(), Download::BeforeStaging))?;
     // The restore counts as a recovery, since its data comes from a member.
     let new_restore = NewRestore {
@@ -202,7 +186,7 @@ fn prepare_restore_of_old_data(
         gone_hosts: &[],
         nonce: request.nonce,
     };
-    let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    let mut restore = prepare_new_restore(planning, &new_restore)?;
     // All members count as having served, so that an undo brings them all back.
     restore.record.serving = inventory.hosts.len();
     Ok(restore)

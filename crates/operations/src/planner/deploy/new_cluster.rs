@@ -4,6 +4,7 @@ use crate::planner::copies::{ask_for_backup_search, describe_backups_beside_new_
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
+use crate::planner::planning::Planning;
 use crate::request::Request;
 use common::text::some_of;
 use diagnosis::refusal::ChangeObstacle;
@@ -14,13 +15,8 @@ use model::host::OtherHost;
 use pki::Connected;
 
 /// Says that the passes create a cluster, if they do, and refuses that if the cluster has had data: other members, or backups.
-pub(crate) fn announce_new_cluster(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut [Pass],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let has_no_cluster = matches!(cluster.membership, Some(Ok(Membership::Founding(_))));
     // The engine refuses to create a cluster on some of its hosts.
     if !has_no_cluster || !request.limit.is_empty() {
@@ -28,7 +24,7 @@ pub(crate) fn announce_new_cluster(
     }
     let Some(founding_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) else { return Ok(()) };
     if !request.new_cluster {
-        refuse_empty_twin(cluster, evidence)?;
+        refuse_empty_twin(cluster, planning.evidence)?;
         let search = ask_for_backup_search(cluster)?;
         founding_pass.warnings.extend(describe_backups_beside_new_cluster(search, cluster.inventory));
     }
@@ -39,7 +35,7 @@ pub(crate) fn announce_new_cluster(
     if request.dry_run {
         founding_pass.closing_notes.push(announcement);
     } else {
-        remarks.push(Remark::Note(format!("{announcement}\n")));
+        planning.remarks.push(Remark::Note(format!("{announcement}\n")));
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 use super::DeployOptions;
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::planner::take_over::any_member_awaits_takeover;
 use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
@@ -56,12 +57,8 @@ impl Transition {
 /// Plans the transitions: passes that prepare the members for a deploy, at the version that they run now. One gives members of
 /// another tool etcd-ha's systemd unit, and one hands out peer certificates before the peers change to TLS. Most deploys need
 /// neither. In any case, this first refuses changes of protocol that would break connections.
-pub(super) fn plan_transitions(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    options: &DeployOptions<'_>,
-) -> Result<Vec<Pass>, Halt> {
+pub(super) fn plan_transitions(planning: &Planning<'_>, options: &DeployOptions<'_>) -> Result<Vec<Pass>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let desired = &request.inventory;
     let members = list_member_protocols(desired, cluster);
     members.iter().try_for_each(require_compatible_protocols)?;
@@ -77,7 +74,7 @@ pub(super) fn plan_transitions(
             continue;
         }
         // A transition that is still due after its pass has run would repeat forever.
-        if evidence.done.contains(&transition.step()) {
+        if planning.evidence.done.contains(&transition.step()) {
             return Err(transition.refuse_as_incomplete());
         }
         let mut pass =

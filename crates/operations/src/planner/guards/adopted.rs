@@ -2,6 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::planner::take_over::{
     ask_consent_to_takeover, require_takeover_outage_allowed, warn_of_versions_in_takeover,
 };
@@ -63,12 +64,8 @@ fn list_hosts_by_installation(cluster: &Cluster<'_>, is_wanted: fn(Installation)
 /// - Returns `Some` if the request can run under that restriction. The engine then enforces it on each change.
 /// - Returns `None` if the request runs unrestricted: the cluster has no restriction, or the request may take members over.
 /// - Refuses any other request.
-pub(crate) fn check_request_on_adopted_cluster(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<Option<Restriction>, Halt> {
+pub(crate) fn check_request_on_adopted_cluster(planning: &mut Planning<'_>) -> Result<Option<Restriction>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     if request.inventory.has_pods() {
         super::kubeadm::check_request_on_pods(request, cluster)?;
     }
@@ -81,7 +78,7 @@ pub(crate) fn check_request_on_adopted_cluster(
     if restriction == Restriction::ReadOnly {
         return Err(restriction.into());
     }
-    check_takeover_by_intent(request, cluster, evidence, restriction, remarks)?;
+    check_takeover_by_intent(planning, restriction)?;
     Ok(None)
 }
 
@@ -127,30 +124,25 @@ fn is_allowed_on_every_host(change: Change, restriction: &Restriction) -> bool {
 /// Checks whether the request may take adopted members over, that is, replace another tool's systemd unit with etcd-ha's.
 ///
 /// `restriction` says why the takeover is needed. It becomes the error if this kind of request cannot do one.
-fn check_takeover_by_intent(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    restriction: Restriction,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn check_takeover_by_intent(planning: &mut Planning<'_>, restriction: Restriction) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let is_first_takeover = matches!(restriction, Restriction::NotTakenOver { .. });
     let has_take_over_flag = request.take_over != TakeOver::No;
     match &request.intent {
         // The user agreed to the takeover when the earlier restore began.
         Intent::Restore { data, .. } if resumes_or_undoes_restore(data) => Ok(()),
         Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {
-            check_takeover_of_hosts(request, cluster, evidence, &find_adopted_hosts(cluster), remarks)
+            check_takeover_of_hosts(planning, &find_adopted_hosts(cluster))
         }
         // These are checked later, when their plan shows which hosts they change.
         Intent::Repair | Intent::Replace { .. } | Intent::Remove { .. } => Ok(()),
         // A `certs` command can do a first takeover, but not repeat one after another tool has rewritten the unit.
         Intent::Certificates { .. } if is_first_takeover => {
-            check_takeover_by_certs(request.take_over, cluster, evidence)
+            check_takeover_by_certs(request.take_over, cluster, planning.evidence)
         }
         // A deploy never asks for consent: it needs `--take-over`, except in a dry run.
         Intent::Deploy { upgrade, .. } if has_take_over_flag || request.dry_run => {
-            check_takeover_by_deploy(request, cluster, upgrade, remarks)
+            check_takeover_by_deploy(planning, upgrade)
         }
         _ => Err(restriction.into()),
     }
@@ -178,12 +170,8 @@ fn check_takeover_by_certs(take_over: TakeOver, cluster: &Cluster<'_>, evidence:
 
 /// Checks a deploy that takes adopted members over: it replaces another tool's systemd unit with etcd-ha's. Refuses an upgrade
 /// that the user may not intend, hosts that are unfit for the new unit, and an outage that the user has not allowed.
-fn check_takeover_by_deploy(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    upgrade: &Choice,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn check_takeover_by_deploy(planning: &mut Planning<'_>, upgrade: &Choice) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let is_version_on_command_line = upgrade.is_requested;
     if !is_version_on_command_line {
         refuse_unintended_upgrade(&request.inventory.version, cluster)?;
@@ -191,9 +179,9 @@ fn check_takeover_by_deploy(
     // Only a dry run gets here without `--take-over`. Tell the user that the real run needs the flag.
     if request.take_over == TakeOver::No {
         let file = request.inventory.shell_path();
-        remarks.push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
+        planning.remarks.push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
     }
-    require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), remarks)?;
+    require_hosts_fit_for_takeover(cluster, &find_adopted_hosts(cluster), planning.remarks)?;
     require_takeover_outage_allowed(request.take_over, cluster)
 }
 
@@ -266,22 +254,17 @@ fn list_cluster_ids_of_adopted_hosts(cluster: &Cluster<'_>) -> Vec<ClusterIds> {
 }
 
 /// Requires that the user allows etcd-ha's unit to replace another tool's on these hosts, and that the hosts are fit for it.
-pub(crate) fn check_takeover_of_hosts(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    hosts: &[(&Host, &HostFacts)],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn check_takeover_of_hosts(planning: &mut Planning<'_>, hosts: &[(&Host, &HostFacts)]) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     if hosts.is_empty() {
         return Ok(());
     }
-    require_consent_to_takeover(request.take_over, cluster, evidence)?;
+    require_consent_to_takeover(request.take_over, cluster, planning.evidence)?;
     // `replace` and `restore` have version warnings of their own.
     if matches!(request.intent, Intent::Repair) {
-        warn_of_versions_in_takeover(&request.inventory.version, cluster, remarks);
+        warn_of_versions_in_takeover(&request.inventory.version, cluster, planning.remarks);
     }
-    require_hosts_fit_for_takeover(cluster, hosts, remarks)
+    require_hosts_fit_for_takeover(cluster, hosts, planning.remarks)
 }
 
 /// Requires that the user agrees to a takeover, by `--take-over` or when asked.

@@ -3,6 +3,7 @@
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;
@@ -13,18 +14,15 @@ use model::inventory::{Host, Inventory};
 
 /// Checks and announces what clients lose or gain once the members have the inventory of `final_pass`, and returns those effects.
 pub(crate) fn check_client_effects_of_deploy(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     final_pass: &Pass,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<ClientEffect>, Halt> {
     let final_inventory = &final_pass.scope.inventory;
-    let changes = list_offer_changes(cluster, final_inventory, |host, facts| {
+    let changes = list_offer_changes(planning.cluster, final_inventory, |host, facts| {
         let final_entry = final_pass.find_planned_host(host)?;
         Some(Offer::desired(final_inventory, final_entry, facts))
     });
-    check_client_effects(request, cluster, evidence, &changes, remarks)
+    check_client_effects(planning, &changes)
 }
 
 /// Returns each member's offer (the addresses, protocols and logins that clients can use) before and after a change.
@@ -60,19 +58,17 @@ fn find_present_offer(host: &Host, facts: &HostFacts) -> Option<Offer> {
 /// Works out what clients lose or gain by these changes of the members, announces those effects, and returns them. Refuses the
 /// changes if they lock etcd-ha out, or cut a known client off without the user's consent.
 pub(crate) fn check_client_effects(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     changes: &[MemberChange],
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<ClientEffect>, Halt> {
+    let Planning { request, evidence, .. } = *planning;
     let clients = ask_for_affected_clients(evidence, changes)?;
     let mut effects = compare(changes, &clients);
     // A rotation of the CA has its own steps for the clients' certificates.
-    if cluster.local.rotation.is_some() {
+    if planning.cluster.local.rotation.is_some() {
         effects.retain(|entry| !matches!(entry.effect, Effect::Loss(Feature::ClientCas | Feature::Issuer(_))));
     }
-    announce_effects_once(&effects, &evidence.done, remarks);
+    announce_effects_once(&effects, &evidence.done, planning.remarks);
     refuse_loss_of_own_login(&request.inventory, &effects, &clients)?;
     let user_accepts_cut_off = request.cuts_off_clients;
     if !user_accepts_cut_off {

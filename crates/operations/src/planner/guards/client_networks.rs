@@ -2,6 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::pass::Pass;
+use crate::planner::planning::Planning;
 use crate::playbook::Tasks;
 use crate::request::{Intent, Request};
 use crate::tasks::{ControllerTaskKind, Firewall, are_clients_limited};
@@ -10,14 +11,10 @@ use model::cluster::Cluster;
 
 /// Requires that the firewall of each observed host can limit the clients, also outside of `--limit`: all members serve the same
 /// keys. This concerns a deploy, and a playbook that opens ports. A rescue or a rollback only warns.
-pub(crate) fn require_limit_of_clients(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut [Pass],
-) -> Result<(), Halt> {
+pub(crate) fn require_limit_of_clients(planning: &Planning<'_>, passes: &mut [Pass]) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     let mut firewall_tasks = list_firewall_tasks(passes);
-    let applies_inventory = match request.intent {
+    let applies_inventory = match planning.request.intent {
         Intent::Deploy { .. } => true,
         Intent::Playbook(_) => firewall_tasks.iter().any(|task| task.close.is_none()),
         _ => false,
@@ -25,7 +22,7 @@ pub(crate) fn require_limit_of_clients(
     if !applies_inventory || !are_clients_limited(cluster) {
         return Ok(());
     }
-    let inspections = evidence.ask_for_firewall_rules()?;
+    let inspections = planning.evidence.ask_for_firewall_rules()?;
     let obstacles: Vec<FirewallObstacle> =
         cluster.observed().filter_map(|(host, facts)| inspections.find_obstacle(cluster, host, facts)).collect();
     if !obstacles.is_empty() {

@@ -3,6 +3,7 @@
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::request::{Intent, Request};
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
@@ -18,13 +19,8 @@ use std::net::IpAddr;
 
 /// Refuses to remove the last endpoint of a known client, and warns of clients that are connected only to a leaving member.
 /// All passes are checked before the first one runs, so that a replacement is not refused after its new member has joined.
-pub(crate) fn protect_clients_of_leaving_members(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &[Pass],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn protect_clients_of_leaving_members(planning: &mut Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     if !matches!(request.intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
         return Ok(());
     }
@@ -40,7 +36,7 @@ pub(crate) fn protect_clients_of_leaving_members(
         // The removal of the last member is refused later, for its own reason.
         return Ok(());
     }
-    let recorded_clients = evidence.ask_for_recorded_clients()?;
+    let recorded_clients = planning.evidence.ask_for_recorded_clients()?;
     let serving_hosts: Vec<Host> =
         leaving_hosts.iter().filter(|host| has_serving_member(health, host)).cloned().collect();
     for client in recorded_clients.iter().filter(|client| loses_last_endpoint(client, &leaving_hosts, &staying_hosts)) {
@@ -54,31 +50,29 @@ pub(crate) fn protect_clients_of_leaving_members(
         if has_endpoint_among(client, &serving_hosts) && !request.cuts_off_clients {
             return Err(refused(obstacle));
         }
-        remarks.push(Remark::Warning(obstacle.to_string()));
+        planning.remarks.push(Remark::Warning(obstacle.to_string()));
     }
     let keeps_old_endpoint = staying_hosts.iter().any(|host| is_in_member_list(health, host));
-    protect_connected_clients(request, evidence, &serving_hosts, keeps_old_endpoint, remarks)
+    protect_connected_clients(planning, &serving_hosts, keeps_old_endpoint)
 }
 
 /// Warns of clients that are connected only to one of the `leaving_hosts`. Refuses if all remaining members are new.
 fn protect_connected_clients(
-    request: &Request,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     leaving_hosts: &[Host],
     keeps_old_endpoint: bool,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
     if leaving_hosts.is_empty() {
         return Ok(());
     }
-    let connections_by_host = evidence.ask_for_client_connections(leaving_hosts)?;
+    let connections_by_host = planning.evidence.ask_for_client_connections(leaving_hosts)?;
     for (member, addresses) in list_clients_with_one_member(connections_by_host, leaving_hosts) {
         let obstacle = ConnectionObstacle::ConnectedToLeavingMember { addresses, member };
         // A client may know other members than the one that it uses, as Patroni does. But it cannot know a new one.
-        if !keeps_old_endpoint && !request.cuts_off_clients {
+        if !keeps_old_endpoint && !planning.request.cuts_off_clients {
             return Err(refused(obstacle));
         }
-        remarks.push(Remark::Warning(format!("{obstacle}; check that they know another endpoint")));
+        planning.remarks.push(Remark::Warning(format!("{obstacle}; check that they know another endpoint")));
     }
     Ok(())
 }
@@ -195,24 +189,20 @@ fn list_clients_of_staying_hosts(
 }
 
 /// Warns if a deploy upgrades a cluster with a Patroni client to an etcd with which older releases of Patroni can fail.
-pub(crate) fn warn_of_patroni_before_upgrade(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn warn_of_patroni_before_upgrade(planning: &mut Planning<'_>) -> Result<(), Halt> {
+    let request = planning.request;
     if !matches!(request.intent, Intent::Deploy { .. }) {
         return Ok(());
     }
     let mut warnings = BTreeSet::new();
-    for running_version in cluster.answering() {
+    for running_version in planning.cluster.answering() {
         warnings.extend(version::list_patroni_upgrade_warnings(&running_version, &request.inventory.version));
     }
     if warnings.is_empty() {
         return Ok(());
     }
-    if evidence.ask_for_recorded_clients()?.iter().any(|client| client.kind == "patroni") {
-        remarks.extend(warnings.into_iter().map(Remark::Warning));
+    if planning.evidence.ask_for_recorded_clients()?.iter().any(|client| client.kind == "patroni") {
+        planning.remarks.extend(warnings.into_iter().map(Remark::Warning));
     }
     Ok(())
 }

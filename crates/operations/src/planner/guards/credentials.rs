@@ -5,6 +5,7 @@ use crate::planner::as_running::has_mixed_versions;
 use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::request::{Intent, Request};
 use crate::tasks::require_unfrozen;
 use diagnosis::refusal::{CertificateObstacle, RestoreObstacle};
@@ -48,11 +49,8 @@ pub(crate) fn ask_for_pki_folder<'c>(cluster: &'c Cluster<'_>, evidence: &Eviden
 
 /// Returns why this machine cannot sign with the members' CA, or `None` if it can. A dry run does not try the key, since a plan holds
 /// for all machines.
-pub(crate) fn find_obstacle_to_signing(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-) -> Result<Option<String>, Halt> {
+pub(crate) fn find_obstacle_to_signing(planning: &Planning<'_>) -> Result<Option<String>, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     if let Some(unfit_pki) = cluster.unfit_folder() {
         return Ok(Some(describe_unfit_pki(&request.inventory, unfit_pki)));
     }
@@ -62,7 +60,7 @@ pub(crate) fn find_obstacle_to_signing(
     if request.dry_run {
         return Ok(None);
     }
-    Ok(or_ask(evidence.ca_key.clone(), || Need::CaKey)?.err())
+    Ok(or_ask(planning.evidence.ca_key.clone(), || Need::CaKey)?.err())
 }
 
 /// Refuses a deploy, replacement, repair or restore while a member runs with an expired CA. No new connection would succeed.
@@ -111,11 +109,8 @@ pub(crate) fn require_etcd_login(intent: &Intent, cluster: &Cluster<'_>, done_st
 
 /// Refuses a deploy and its plan if etcd's authentication keeps this machine out, and no admin certificate could be signed.
 /// Tells the user the changed keys first, which the hosts' files show without a login.
-pub(crate) fn refuse_deploy_without_login(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn refuse_deploy_without_login(planning: &mut Planning<'_>) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let denial = cluster.members.as_ref().and_then(|health| health.denial());
     let is_denied_deploy = matches!(request.intent, Intent::Deploy { .. }) && denial == Some(AccessDenial::Rights);
     // The checks of the CA have a more precise refusal for a wrong PKI folder.
@@ -128,7 +123,7 @@ pub(crate) fn refuse_deploy_without_login(
     for (host, facts) in cluster.observed() {
         let Some(state) = facts.spec_state() else { continue };
         for change in state.deployed.spec.changes_to(&MemberSpec::of(cluster.inventory, host)) {
-            remarks.push(Remark::Note(format!("{}: {change}\n", host.name)));
+            planning.remarks.push(Remark::Note(format!("{}: {change}\n", host.name)));
         }
     }
     Err(refused(CertificateObstacle::PlanNeedsLogin))
@@ -176,12 +171,11 @@ pub(crate) fn withhold_refused_password(cluster: &Cluster<'_>, passes: &mut [Pas
 /// If the PKI folder on this machine is lost or outdated, makes the passes keep the members' present certificates, with a warning.
 /// The members would otherwise get certificates of a CA that their peers do not trust.
 pub(crate) fn keep_certificates_if_pki_is_unfit(
-    request: &Request,
-    cluster: &Cluster<'_>,
+    planning: &mut Planning<'_>,
     done_steps: &[Step],
     passes: &mut [Pass],
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let Some(unfit_pki) = cluster.unfit_folder() else { return Ok(()) };
     // An intent that needs the folder is left to the checks of its own tasks.
     if !can_do_without_pki_folder(&request.intent, cluster, done_steps) {
@@ -192,7 +186,7 @@ pub(crate) fn keep_certificates_if_pki_is_unfit(
     for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
         require_certificates_to_keep(request, cluster, pass, &why_unfit)?;
         keep_certificates_in_pass(pass, &revocation_list);
-        remarks.push(Remark::Warning(format!("the members keep their certificates, since {why_unfit}")));
+        planning.remarks.push(Remark::Warning(format!("the members keep their certificates, since {why_unfit}")));
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::planner::repair::{diagnose_own_writes, find_own_writes, find_reason_to_compare_data, is_left_out};
 use crate::request::{Data, Intent, Request};
 use crate::tasks::HostTaskKind;
@@ -48,23 +49,17 @@ pub(crate) fn require_one_cluster(intent: &Intent, cluster: &Cluster<'_>) -> Res
 
 /// Refuses passes that could drop a member's own writes: those that the other members lack. If the user has given those writes
 /// up, this only requires that they were saved, and warns.
-pub(crate) fn protect_own_writes(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &[Pass],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn protect_own_writes(planning: &mut Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
     // These intents have checks of their own.
-    if matches!(request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
+    if matches!(planning.request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
         return Ok(());
     }
     let mut hosts_at_risk = Vec::new();
     for pass in passes {
-        hosts_at_risk.extend(find_hosts_with_data_at_risk(cluster, evidence, pass)?);
+        hosts_at_risk.extend(find_hosts_with_data_at_risk(planning.cluster, planning.evidence, pass)?);
     }
     for host in &hosts_at_risk {
-        require_own_writes_given_up(request, cluster, evidence, host, remarks)?;
+        require_own_writes_given_up(planning, host)?;
     }
     Ok(())
 }
@@ -74,21 +69,17 @@ pub(crate) fn protect_own_writes(
 /// - Refuses if the user has not given those writes up.
 /// - Refuses if the attempt to back them up has failed.
 /// - Warns of them if both checks pass.
-fn require_own_writes_given_up(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    host: &Host,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    let Some(PossibleOwnWrites { finding, comparison }) = compare_data_and_explain(cluster, evidence, host)? else {
+fn require_own_writes_given_up(planning: &mut Planning<'_>, host: &Host) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
+    let Some(PossibleOwnWrites { finding, comparison }) = compare_data_and_explain(cluster, planning.evidence, host)?
+    else {
         return Ok(());
     };
     if !has_user_given_up_own_writes(request, cluster, host, &comparison) {
         return Err(refuse_to_drop_own_writes(request, host, finding));
     }
     require_own_writes_saved(host, &comparison)?;
-    warn_with_figures(finding.headline(), &finding.evidence, remarks);
+    warn_with_figures(finding.headline(), &finding.evidence, planning.remarks);
     Ok(())
 }
 
@@ -204,12 +195,8 @@ fn append_advice_to_discard_writes(refusal: Refusal, intent: &Intent, host: &Hos
 
 /// Warns of writes that only one member has, before a restore or a destroy. Both commands first take a safety snapshot, but that
 /// snapshot lacks such writes. A destroy is also refused if the writes could not be saved.
-pub(crate) fn report_own_writes_before_data_loss(
-    intent: &Intent,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn report_own_writes_before_data_loss(planning: &mut Planning<'_>, intent: &Intent) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     let user_wants_no_snapshot = *cluster.local.snapshots == SnapshotPlace::Unwanted;
     // An unfinished restore has done this already, and the engine refuses every other command until it ends.
     if user_wants_no_snapshot || cluster.unfinished_restore().is_some() {
@@ -217,28 +204,24 @@ pub(crate) fn report_own_writes_before_data_loss(
     }
     match intent {
         Intent::Restore { data: Data::Survivor { from }, .. } => {
-            warn_of_own_writes_before_restore(cluster, evidence, from.as_deref(), remarks)
+            warn_of_own_writes_before_restore(planning, from.as_deref())
         }
         Intent::Restore { data: Data::Backup { .. } | Data::Before { .. }, .. } => {
             let no_source_host = None;
-            warn_of_own_writes_before_restore(cluster, evidence, no_source_host, remarks)
+            warn_of_own_writes_before_restore(planning, no_source_host)
         }
-        Intent::Destroy { data: true } => require_own_writes_saved_before_destroy(cluster, evidence, remarks),
+        Intent::Destroy { data: true } => require_own_writes_saved_before_destroy(planning),
         _ => Ok(()),
     }
 }
 
 /// Warns of each member that may have writes that the others lack, except for `source_host`, whose data the restore uses.
 /// A warning is enough, since a restore keeps the old data on the hosts.
-fn warn_of_own_writes_before_restore(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    source_host: Option<&str>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn warn_of_own_writes_before_restore(planning: &mut Planning<'_>, source_host: Option<&str>) -> Result<(), Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     // If a host has not sent its raft log, no comparison is possible. That must not block the restore.
     if let Some(error) = evidence.cluster.withheld_log.as_deref() {
-        remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(error))));
+        planning.remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(error))));
         return Ok(());
     }
     for host in &cluster.inventory.hosts {
@@ -246,7 +229,7 @@ fn warn_of_own_writes_before_restore(
             continue;
         }
         if let Some(own_writes_finding) = diagnose_own_writes(cluster, evidence, host)? {
-            warn_with_figures(own_writes_finding.headline(), &own_writes_finding.evidence, remarks);
+            warn_with_figures(own_writes_finding.headline(), &own_writes_finding.evidence, planning.remarks);
         }
     }
     Ok(())
@@ -254,11 +237,8 @@ fn warn_of_own_writes_before_restore(
 
 /// Warns of each member that may have writes that the others lack. A destroy deletes the data for good, so this refuses if such
 /// a member's data could not be compared or saved.
-fn require_own_writes_saved_before_destroy(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn require_own_writes_saved_before_destroy(planning: &mut Planning<'_>) -> Result<(), Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     evidence.require_hashes()?;
     for host in &cluster.inventory.hosts {
         let Some(PossibleOwnWrites { finding, comparison }) = compare_data_and_explain(cluster, evidence, host)? else {
@@ -269,7 +249,7 @@ fn require_own_writes_saved_before_destroy(
             return Err(refused(RestoreObstacle::OwnWritesUnknown { dispute: headline, why: why.to_string() }));
         }
         require_own_writes_saved(host, &comparison)?;
-        warn_with_figures(headline, &finding.evidence, remarks);
+        warn_with_figures(headline, &finding.evidence, planning.remarks);
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::credentials::find_obstacle_to_signing;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request};
 use crate::tasks::{ChangePki, HostTaskKind};
@@ -18,25 +19,20 @@ use std::slice;
 use std::sync::Arc;
 
 /// Completes the passes in which members leave for good. Once all other passes have run, adds those that revoke their certificates.
-pub(crate) fn end_keys_of_former_members(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn end_keys_of_former_members(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let request = planning.request;
     let may_remove_members =
         matches!(request.intent, Intent::Remove { .. } | Intent::Replace { .. } | Intent::Deploy { .. });
     if !may_remove_members || request.inventory.has_pods() || !request.limit.is_empty() {
         return Ok(());
     }
     if passes.is_empty() {
-        return plan_revocation(request, cluster, evidence, passes, remarks);
+        return plan_revocation(planning, passes);
     }
-    let mut has_keys_to_revoke = list_working_keys(cluster).values().any(|keys| !keys.serials.is_empty());
+    let mut has_keys_to_revoke = list_working_keys(planning.cluster).values().any(|keys| !keys.serials.is_empty());
     for index in 0..passes.len() {
         let Some(host) = find_host_that_leaves_for_good(&passes[index], &passes[index + 1..]) else { continue };
-        if may_delete_keys(request, cluster, evidence, &host)? {
+        if may_delete_keys(planning, &host)? {
             delete_keys_with_retirement(&mut passes[index].playbook);
         }
         if host.tls.is_issued() {
@@ -59,16 +55,17 @@ fn find_host_that_leaves_for_good(pass: &Pass, later: &[Pass]) -> Option<Host> {
 }
 
 /// Whether our copies of the keys on a leaving host can go: nothing needs them, and this machine could issue new ones.
-fn may_delete_keys(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence, host: &Host) -> Result<bool, Halt> {
+fn may_delete_keys(planning: &Planning<'_>, host: &Host) -> Result<bool, Halt> {
+    let cluster = planning.cluster;
     let facts = match cluster.inventory.hosts.iter().find(|known| known.is_at_place_of(host)) {
         Some(known) => cluster.node(known).facts().required().ok(),
-        None => evidence.ask_for_reachable_hosts(slice::from_ref(host))?.first().map(|(_, facts)| *facts),
+        None => planning.evidence.ask_for_reachable_hosts(slice::from_ref(host))?.first().map(|(_, facts)| *facts),
     };
     // The removal of a dead host does not wait for the CA key.
     if facts.is_none() || may_undo_restore_onto(cluster, &host.name) {
         return Ok(false);
     }
-    Ok(find_obstacle_to_signing(request, cluster, evidence)?.is_none())
+    Ok(find_obstacle_to_signing(planning)?.is_none())
 }
 
 /// Whether the last restore can be undone, and the cluster from before it may have had a member with this name. Only a member that
@@ -90,18 +87,13 @@ fn delete_keys_with_retirement(playbook: &mut Playbook) {
 }
 
 /// Adds the passes that revoke the certificates of the members that have left, or says why their keys still work.
-fn plan_revocation(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn plan_revocation(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     let mut names = BTreeSet::new();
-    let file = request.inventory.shell_path();
+    let file = planning.request.inventory.shell_path();
     for (name, keys) in list_working_keys(cluster) {
         if keys.has_unknown {
-            remarks.push(Remark::Warning(format!(
+            planning.remarks.push(Remark::Warning(format!(
                 "`{name}` may have certificates that no record knows, so its keys work until `etcd-ha certs rotate-ca -i {file}` has finished"
             )));
         }
@@ -111,7 +103,7 @@ fn plan_revocation(
     }
     // In a preview, the hosts have not recorded the removals of this run.
     if cluster.inventory.hosts.iter().any(|host| host.tls.is_issued()) {
-        names.extend(list_unrecorded_removals(cluster, &evidence.done));
+        names.extend(list_unrecorded_removals(cluster, &planning.evidence.done));
     }
     if names.is_empty() {
         return Ok(());
@@ -123,8 +115,8 @@ fn plan_revocation(
     }
     let names = Vec::from_iter(names);
     let consequence = format!("the keys of {} work until {}", names.join(", "), commands.join(" and "));
-    if let Some(obstacle) = find_obstacle_to_revocation(request, cluster, evidence, &names)? {
-        remarks.push(Remark::Warning(format!("{consequence}: {obstacle}")));
+    if let Some(obstacle) = find_obstacle_to_revocation(planning, &names)? {
+        planning.remarks.push(Remark::Warning(format!("{consequence}: {obstacle}")));
         return Ok(());
     }
     let inventory = Arc::new(build_inventory_as_deployed(cluster));
@@ -154,17 +146,13 @@ fn list_unrecorded_removals(cluster: &Cluster<'_>, done: &[Step]) -> Vec<String>
 }
 
 /// Returns why the certificates of the former members with these `names` cannot be revoked now.
-fn find_obstacle_to_revocation(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    names: &[String],
-) -> Result<Option<String>, Halt> {
+fn find_obstacle_to_revocation(planning: &Planning<'_>, names: &[String]) -> Result<Option<String>, Halt> {
+    let cluster = planning.cluster;
     if names.iter().any(|name| may_undo_restore_onto(cluster, name)) {
         return Ok(Some("the undo of the last restore may need them".to_owned()));
     }
     if !do_all_members_read_list(cluster) {
         return Ok(Some("the members have to restart for their first revocation".to_owned()));
     }
-    find_obstacle_to_signing(request, cluster, evidence)
+    find_obstacle_to_signing(planning)
 }

@@ -14,6 +14,7 @@ use crate::planner::guards::adopted::{check_takeover_of_hosts, find_adopted_host
 use crate::planner::membership::plan_leave;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::planner::take_over::{ask_consent_to_takeover, has_agreed_to_takeover, plan_remaining_takeover};
 use crate::playbook::Playbook;
 use crate::request::{NamedHost, Request};
@@ -34,15 +35,9 @@ use std::sync::Arc;
 /// - If all is well, the pass ends the repair.
 ///
 /// Unless it halts with choices, it puts the diagnosis into `announced_findings`.
-pub(crate) fn plan_repair(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    announced_findings: &mut Vec<Finding>,
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
-    let RepairDiagnosis { findings, is_stuck_without_takeover } =
-        diagnose_with_allowed_remedies(request, cluster, evidence)?;
+pub(crate) fn plan_repair(planning: &mut Planning<'_>, announced_findings: &mut Vec<Finding>) -> Result<Pass, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
+    let RepairDiagnosis { findings, is_stuck_without_takeover } = diagnose_with_allowed_remedies(planning)?;
     let most_urgent_fix = choose_most_urgent_fix(cluster, &findings);
     if most_urgent_fix.is_none() && findings.iter().any(|finding| blocks_success(cluster, finding)) {
         // The missing takeover is the headline only if it has kept the repair from doing anything.
@@ -50,9 +45,9 @@ pub(crate) fn plan_repair(
         return Err(Halt::LeftToUser(Box::new(RepairChoices::new(cluster, findings, lacks_takeover))));
     }
     announced_findings.clone_from(&findings);
-    let Some(fix) = most_urgent_fix else { return plan_end_of_repair(request, cluster, evidence, &findings, remarks) };
+    let Some(fix) = most_urgent_fix else { return plan_end_of_repair(planning, &findings) };
     let pass = plan_fix(cluster, &findings, fix, select_hosts_for_fix(cluster, evidence, &findings, fix)?)?;
-    check_adopted_hosts_in_fix(request, cluster, evidence, fix, &pass.limit, remarks)?;
+    check_adopted_hosts_in_fix(planning, fix, &pass.limit)?;
     Ok(pass)
 }
 
@@ -85,14 +80,11 @@ struct RepairDiagnosis {
 /// Diagnoses the cluster, and keeps only the remedies that may run.
 ///
 /// Some fixes need a takeover, which replaces another tool's systemd unit. They stay automatic only if the user agrees.
-fn diagnose_with_allowed_remedies(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-) -> Result<RepairDiagnosis, Halt> {
+fn diagnose_with_allowed_remedies(planning: &Planning<'_>) -> Result<RepairDiagnosis, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let mut findings = diagnose_for_repair(cluster, evidence)?;
-    let is_stuck_without_takeover = does_user_decline_needed_takeover(request, cluster, evidence, &findings)?;
-    if !has_agreed_to_takeover(request.take_over, evidence) {
+    let is_stuck_without_takeover = does_user_decline_needed_takeover(planning, &findings)?;
+    if !has_agreed_to_takeover(planning.request.take_over, evidence) {
         leave_takeover_to_user(cluster, &mut findings, is_stuck_without_takeover);
     }
     Ok(RepairDiagnosis { findings, is_stuck_without_takeover })
@@ -107,16 +99,11 @@ fn diagnose_for_repair(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec
 
 /// Asks the user for a takeover (the replacement of another tool's systemd unit) if no other fix helps. Returns `true` if the
 /// takeover is needed and the user declines it.
-fn does_user_decline_needed_takeover(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    findings: &[Finding],
-) -> Result<bool, Halt> {
-    if !does_every_fix_need_takeover(cluster, findings) {
+fn does_user_decline_needed_takeover(planning: &Planning<'_>, findings: &[Finding]) -> Result<bool, Halt> {
+    if !does_every_fix_need_takeover(planning.cluster, findings) {
         return Ok(false);
     }
-    let user_agrees = ask_consent_to_takeover(request.take_over, evidence)?;
+    let user_agrees = ask_consent_to_takeover(planning.request.take_over, planning.evidence)?;
     Ok(!user_agrees)
 }
 
@@ -145,17 +132,12 @@ fn leave_takeover_to_user(cluster: &Cluster<'_>, findings: &mut [Finding], is_st
 }
 
 /// Plans what follows the last fix of a repair: the takeover of adopted members if the user wants it, or else a final health check.
-fn plan_end_of_repair(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    findings: &[Finding],
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
-    if let Some(takeover) = plan_remaining_takeover(request, cluster, evidence, remarks)? {
+fn plan_end_of_repair(planning: &mut Planning<'_>, findings: &[Finding]) -> Result<Pass, Halt> {
+    let cluster = planning.cluster;
+    if let Some(takeover) = plan_remaining_takeover(planning)? {
         return Ok(takeover);
     }
-    warn_of_hosts_without_member(cluster, findings, remarks);
+    warn_of_hosts_without_member(cluster, findings, planning.remarks);
     let deployed_inventory = Arc::new(build_deployed_inventory(cluster));
     Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &deployed_inventory))
 }
@@ -178,22 +160,16 @@ fn warn_of_hosts_without_member(cluster: &Cluster<'_>, findings: &[Finding], rem
 ///
 /// A fix that changes the files of such a host takes the host over from that tool. This needs the user's consent, a suitable
 /// host, and a version of etcd that allows rolling changes. Other fixes need no check.
-fn check_adopted_hosts_in_fix(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    fix: Fix,
-    host_names: &[String],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn check_adopted_hosts_in_fix(planning: &mut Planning<'_>, fix: Fix, host_names: &[String]) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     let changes_files = matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Move | Fix::Rebuild);
     if !changes_files {
         return Ok(());
     }
-    require_rolling_changes_possible(&request.inventory, cluster)?;
+    require_rolling_changes_possible(&planning.request.inventory, cluster)?;
     let mut hosts_to_take_over = find_adopted_hosts(cluster);
     hosts_to_take_over.retain(|(host, _)| host_names.contains(&host.name));
-    check_takeover_of_hosts(request, cluster, evidence, &hosts_to_take_over, remarks)
+    check_takeover_of_hosts(planning, &hosts_to_take_over)
 }
 
 /// Returns the names of the hosts that need `fix`, as far as one pass can treat them together. The others follow in later passes.

@@ -9,6 +9,7 @@ use super::version::{adopt_version_of_backup, with_implied_version};
 use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
+use crate::planner::planning::Planning;
 use crate::request::Request;
 use backup::LATEST;
 use diagnosis::cause::Obstacle;
@@ -36,25 +37,23 @@ pub(super) struct RequestedBackup<'a> {
 /// Plans the pass that restores a backup, or that finishes an interrupted restore of it. The pass has the text on what will be
 /// lost, which the user confirms.
 pub(super) fn plan_restore_of_backup(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     wanted: &RequestedBackup<'_>,
     gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let restore = match find_restore_to_resume(cluster, evidence, wanted)? {
         Some(interrupted_restore) => interrupted_restore,
-        None => prepare_restore_of_backup(request, cluster, evidence, wanted, gone_hosts, remarks)?,
+        None => prepare_restore_of_backup(planning, wanted, gone_hosts)?,
     };
-    let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
+    let inventory = choose_inventory_for_restore(planning, &restore);
     let inventory = with_implied_version(inventory, &restore.record.version)?;
     // The run has stored this comparison when it checked the backup against the members. A resumed restore may have none.
     let comparison_with_cluster = evidence.of_snapshot.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
     let figures = comparison_with_cluster + &describe_traffic_of_restore(cluster, &restore);
     // A dry run asks for no confirmation, so it shows the figures as a note.
-    if request.dry_run && !figures.is_empty() {
-        remarks.push(Remark::Note(figures.clone()));
+    if planning.request.dry_run && !figures.is_empty() {
+        planning.remarks.push(Remark::Note(figures.clone()));
     }
     let loss = describe_loss(&figures, &restore.record);
     build_restore_pass(restore, &inventory, &loss)
@@ -135,28 +134,26 @@ fn find_restore_to_give_up<'c>(
 
 /// Checks that the wanted backup may replace the cluster's data, and prepares a new restore of it.
 fn prepare_restore_of_backup(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     wanted: &RequestedBackup<'_>,
     gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
 ) -> Result<Restore, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let given_up_restore = find_restore_to_give_up(cluster, wanted)?;
     if let Some(record) = given_up_restore {
-        remarks.push(Remark::Warning(format!("this gives up {record}, which cannot be undone afterwards")));
+        planning.remarks.push(Remark::Warning(format!("this gives up {record}, which cannot be undone afterwards")));
     }
     // Without a name, the user wants to resume a restore, and the caller has found none.
     let Some(backup_name) = wanted.name else { return Err(Obstacle::NothingToContinue.into()) };
-    let snapshot = evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
-    check_backup_may_be_restored(cluster, evidence, wanted, snapshot, remarks)?;
+    let snapshot = planning.evidence.ask_for_snapshot(Origin::Backup(backup_name.to_owned()))?;
+    check_backup_may_be_restored(planning, wanted, snapshot)?;
 
-    let inventory = choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
+    let inventory = choose_inventory_for_data(planning, Some(snapshot));
     let inventory = &adopt_version_of_backup(inventory, cluster, snapshot)?;
     let restricts_users = !request.keeps_backup_users;
     let new_restore =
         NewRestore { snapshot, inventory, is_recovery: false, restricts_users, gone_hosts, nonce: request.nonce };
-    let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    let mut restore = prepare_new_restore(planning, &new_restore)?;
     restore.supersedes = given_up_restore.is_some();
     if !restore.supersedes {
         restore.old_cluster = describe_serving_cluster(cluster, &restore.record);
@@ -166,21 +163,20 @@ fn prepare_restore_of_backup(
 
 /// Refuses a backup that is probably not the one that the user means. `snapshot` is the content of the `wanted` backup.
 fn check_backup_may_be_restored(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     wanted: &RequestedBackup<'_>,
     snapshot: &Snapshot,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     refuse_changed_latest_backup(cluster, wanted, snapshot)?;
     refuse_repeat_of_completed_restore(cluster, wanted, snapshot)?;
     if !wanted.allows_other_cluster {
         require_backup_of_this_cluster(snapshot)?;
         refuse_return_to_replaced_ca(cluster, snapshot)?;
     }
-    warn_of_retired_hosts(cluster, remarks);
+    warn_of_retired_hosts(cluster, planning.remarks);
     // No member may contradict the snapshot.
-    evidence.require_proof()
+    planning.evidence.require_proof()
 }
 
 /// Refuses `restore latest` if an interrupted or failed restore was of another backup than `latest` means now. The old members

@@ -4,6 +4,7 @@ use super::side_effects;
 use crate::planner::as_running::{RunningInventory, derive_running_inventory};
 use crate::planner::evidence::{Evidence, Snapshot};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::request::{Data, Intent, Request};
 use backup::{LATEST, check_version};
 use model::cluster::Cluster;
@@ -16,14 +17,9 @@ use std::sync::Arc;
 
 /// Chooses the version and the settings for a restore whose record exists, perhaps from an interrupted run. If the record has
 /// another version than the cluster runs, the restore was begun with the user's inventory, and has to go on with that.
-pub(super) fn choose_inventory_for_restore(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    restore: &Restore,
-    remarks: &mut Vec<Remark>,
-) -> Arc<Inventory> {
-    let running = describe_running_cluster(&request.inventory, cluster);
+pub(super) fn choose_inventory_for_restore(planning: &mut Planning<'_>, restore: &Restore) -> Arc<Inventory> {
+    let request = planning.request;
+    let running = describe_running_cluster(&request.inventory, planning.cluster);
     let began_with_user_inventory = running.inventory.version != restore.record.version;
     if began_with_user_inventory && request.inventory.has_pods() {
         return Arc::new(running.inventory.at(restore.record.version.clone()));
@@ -32,21 +28,17 @@ pub(super) fn choose_inventory_for_restore(
         return adapt_user_inventory(request, running.inventory);
     }
     // A resumed restore has no snapshot on this machine.
-    let snapshot = match &evidence.snapshot {
+    let snapshot = match &planning.evidence.snapshot {
         Some((_origin, snapshot)) if restore.file.is_some() => Some(snapshot),
         _ => None,
     };
-    choose_inventory_for_data(request, cluster, snapshot, remarks)
+    choose_inventory_for_data(planning, snapshot)
 }
 
 /// Chooses the version and the settings of the restored members. Normally they keep what the cluster runs, since the user's
 /// inventory may be an old copy. A warning then names the differences. `snapshot` is `None` if the data is not on this machine.
-pub(super) fn choose_inventory_for_data(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    snapshot: Option<&Snapshot>,
-    remarks: &mut Vec<Remark>,
-) -> Arc<Inventory> {
+pub(super) fn choose_inventory_for_data(planning: &mut Planning<'_>, snapshot: Option<&Snapshot>) -> Arc<Inventory> {
+    let Planning { request, cluster, .. } = *planning;
     let RunningInventory { inventory: running, warning: differences } =
         describe_running_cluster(&request.inventory, cluster);
     if must_use_user_inventory(request, cluster, &running, snapshot) {
@@ -61,7 +53,7 @@ pub(super) fn choose_inventory_for_data(
         if raises_quota(&request.inventory, &running) {
             warning += ". The inventory also applies if the data exceeds the cluster's quota";
         }
-        remarks.push(Remark::Warning(warning));
+        planning.remarks.push(Remark::Warning(warning));
     }
     Arc::new(running)
 }

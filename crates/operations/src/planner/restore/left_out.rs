@@ -2,6 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::api::Report;
 use etcd::identity::ClusterId;
@@ -32,21 +33,17 @@ pub(super) fn require_no_running_member(evidence: &Evidence, left_out_hosts: &[H
 ///
 /// - Refuses the restore if a member still answers on one of them.
 /// - Warns of those that cannot be reached. This cannot wait for the plan, since a recovery asks the user before it has one.
-pub(super) fn check_hosts_declared_gone(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(super) fn check_hosts_declared_gone(planning: &mut Planning<'_>, gone_hosts: &[Host]) -> Result<(), Halt> {
+    let evidence = planning.evidence;
     // An `OtherHost` identifies a host without an entry in the inventory.
     let gone_hosts: Vec<OtherHost> = gone_hosts.iter().map(OtherHost::of).collect();
-    if let Some(host) = find_answering_member(cluster.members.as_deref(), evidence, &gone_hosts)? {
+    if let Some(host) = find_answering_member(planning.cluster.members.as_deref(), evidence, &gone_hosts)? {
         // This selects the hint for a host that was declared gone, rather than deleted from the inventory.
         let is_named_on_command_line = true;
         let obstacle = RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named: is_named_on_command_line };
         return Err(refused(obstacle));
     }
-    warn_of_unreachable_hosts(evidence, &gone_hosts, remarks);
+    warn_of_unreachable_hosts(evidence, &gone_hosts, planning.remarks);
     Ok(())
 }
 
@@ -88,15 +85,13 @@ fn find_own_host_in_member_list(report: &Report) -> Option<OtherHost> {
 /// Notes in `restore` which former members take no part in it, so that it disables their etcd where it can. The user has either
 /// declared those hosts gone (`gone_hosts`), or deleted them from the inventory.
 pub(super) fn add_left_out_hosts(
+    planning: &mut Planning<'_>,
     inventory: &Inventory,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
     gone_hosts: &[Host],
     restore: &mut Restore,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    let deleted_members =
-        check_hosts_deleted_from_inventory(inventory, cluster, evidence, gone_hosts, restore, remarks)?;
+    let evidence = planning.evidence;
+    let deleted_members = check_hosts_deleted_from_inventory(planning, inventory, gone_hosts, restore)?;
     let former_members = [gone_hosts, &deleted_members].concat();
     restore.to_disable = find_hosts_to_disable(&inventory.cluster, evidence, &former_members)?;
     restore.left_out.extend(gone_hosts.iter().map(OtherHost::of));
@@ -110,19 +105,19 @@ pub(super) fn add_left_out_hosts(
 /// Checks the hosts that a restore leaves out because the user has deleted them from the inventory. Returns those that still have
 /// data of the cluster, and refuses if one of these runs etcd. Skips `gone_hosts`, which have been checked already.
 fn check_hosts_deleted_from_inventory(
+    planning: &mut Planning<'_>,
     inventory: &Inventory,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
     gone_hosts: &[Host],
     restore: &Restore,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<Host>, Halt> {
+    let evidence = planning.evidence;
     let mut deleted_hosts = restore.left_out.clone();
     deleted_hosts.retain(|deleted| gone_hosts.iter().all(|gone| gone.address != deleted.address));
     let former_cluster_id = restore.record.former.cluster_id.map(ClusterId);
-    let deleted_members = find_former_members(inventory, cluster, evidence, &deleted_hosts, former_cluster_id)?;
+    let deleted_members =
+        find_former_members(inventory, planning.cluster, evidence, &deleted_hosts, former_cluster_id)?;
     require_no_running_member(evidence, &deleted_members)?;
-    warn_of_unreachable_hosts(evidence, &deleted_hosts, remarks);
+    warn_of_unreachable_hosts(evidence, &deleted_hosts, planning.remarks);
     Ok(deleted_members)
 }
 

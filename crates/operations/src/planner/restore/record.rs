@@ -8,6 +8,7 @@ use super::users::{decide_about_users, predict_auth_of_restored_cluster};
 use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use backup::check_version;
 use diagnosis::refusal::{ChangeObstacle, RestoreObstacle};
 use etcd::api::MemberUrl;
@@ -60,12 +61,8 @@ pub(crate) struct NewRestore<'a> {
 
 /// Checks that the hosts can take the snapshot, and warns of side effects. Returns the restore with its record, which each host
 /// stores so that a later run can finish or undo it.
-pub(crate) fn prepare_new_restore(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    new_restore: &NewRestore<'_>,
-    remarks: &mut Vec<Remark>,
-) -> Result<Restore, Halt> {
+pub(crate) fn prepare_new_restore(planning: &mut Planning<'_>, new_restore: &NewRestore<'_>) -> Result<Restore, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let NewRestore { snapshot, inventory, .. } = new_restore;
     require_installable_version(&inventory.version)?;
     check_version(&snapshot.name, snapshot.version.as_ref(), &inventory.version)?;
@@ -78,11 +75,11 @@ pub(crate) fn prepare_new_restore(
         }
         return Err(refused(RestoreObstacle::AboveQuota { size: snapshot.size }));
     }
-    warn_of_upgrade_by_restore(snapshot, &inventory.version, remarks);
+    warn_of_upgrade_by_restore(snapshot, &inventory.version, planning.remarks);
     let former_cluster = describe_former_cluster(cluster, evidence, new_restore)?;
     let users = decide_about_users(cluster, evidence, new_restore)?;
-    warn_of_side_effects(cluster, evidence, new_restore, &users, remarks)?;
-    let bumped_revision = choose_bumped_revision(cluster, evidence, snapshot, &inventory.version, remarks)?;
+    warn_of_side_effects(planning, new_restore, &users)?;
+    let bumped_revision = choose_bumped_revision(planning, snapshot, &inventory.version)?;
     let mut new_record = build_restore_record(cluster, evidence, new_restore, former_cluster, bumped_revision)?;
     if let Some(logins) = find_logins(inventory, evidence, snapshot.auth.is_enabled || users.need_auth)? {
         new_record.former.remembered.logins = Some(logins);
@@ -130,12 +127,11 @@ fn warn_of_upgrade_by_restore(snapshot: &Snapshot, version: &Version, remarks: &
 
 /// Passes on the snapshot's own warning, and warns of what its restore changes besides the keys: settings, users, roles and the CA.
 fn warn_of_side_effects(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     new_restore: &NewRestore<'_>,
     users: &RestoredUsers,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let NewRestore { snapshot, inventory, .. } = new_restore;
     let mut warnings = Vec::new();
     if let Some(warning) = &snapshot.warning {
@@ -152,7 +148,7 @@ fn warn_of_side_effects(
     if creates_ca(cluster, evidence, inventory)? {
         warnings.push(NEW_CA_WARNING.to_owned());
     }
-    remarks.extend(warnings.into_iter().map(Remark::Warning));
+    planning.remarks.extend(warnings.into_iter().map(Remark::Warning));
     Ok(())
 }
 
@@ -172,15 +168,14 @@ fn creates_ca(cluster: &Cluster<'_>, evidence: &Evidence, inventory: &Inventory)
 /// Chooses the revision at which the restored cluster begins. It lies above all that clients may have seen, so that their watches
 /// miss no change. `None`, with a warning, if this `version` of etcd cannot bump the revision.
 fn choose_bumped_revision(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     snapshot: &Snapshot,
     version: &Version,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Option<i64>, Halt> {
-    let revision_of_members = evidence.ask_for_highest_revision()?;
+    let cluster = planning.cluster;
+    let revision_of_members = planning.evidence.ask_for_highest_revision()?;
     if !can_bump_revision(version) {
-        remarks.push(Remark::Warning(format!(
+        planning.remarks.push(Remark::Warning(format!(
             "etcd {version} cannot bump the revision, so clients that watch keys miss changes until they are restarted"
         )));
         return Ok(None);

@@ -7,6 +7,7 @@ use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::guards::own_writes::warn_with_figures;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
+use crate::planner::planning::Planning;
 use crate::planner::repair::find_own_writes;
 use crate::request::Request;
 use diagnosis::cause::Obstacle;
@@ -35,46 +36,42 @@ struct RecoverySource<'a> {
 /// Plans `etcd-ha recover`, which rebuilds the cluster from the data of one surviving member: `from_host`, or else the best one.
 /// An interrupted recovery goes on instead.
 pub(super) fn plan_recovery(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     from_host: Option<&str>,
     gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
-    let restore = match find_recovery_to_resume(cluster)? {
+    let restore = match find_recovery_to_resume(planning.cluster)? {
         Some(record) => Restore::of(Action::Restore, record.clone()),
-        None => prepare_recovery(request, cluster, evidence, from_host, gone_hosts, remarks)?,
+        None => prepare_recovery(planning, from_host, gone_hosts)?,
     };
-    let inventory = choose_inventory_for_restore(request, cluster, evidence, &restore, remarks);
+    let inventory = choose_inventory_for_restore(planning, &restore);
     build_restore_pass(restore, &inventory, LOSS_BY_RECOVERY)
 }
 
 /// Chooses the surviving member whose data the cluster gets, has that data copied, and prepares its restore.
 fn prepare_recovery(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     from_host: Option<&str>,
     gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
 ) -> Result<Restore, Halt> {
-    let source = choose_recovery_source(&request.inventory, cluster, evidence, from_host, gone_hosts, remarks)?;
+    let Planning { request, cluster, evidence, .. } = *planning;
+    let source =
+        choose_recovery_source(&request.inventory, cluster, evidence, from_host, gone_hosts, planning.remarks)?;
     // The user confirms before the data is copied, and has to know the changes by then.
     let no_snapshot_yet = None;
-    let expected_inventory = choose_inventory_for_data(request, cluster, no_snapshot_yet, remarks);
-    warn_of_changed_settings(cluster, &expected_inventory, remarks);
+    let expected_inventory = choose_inventory_for_data(planning, no_snapshot_yet);
+    warn_of_changed_settings(cluster, &expected_inventory, planning.remarks);
 
     let is_chosen_by_user = from_host.is_some();
     let download = choose_time_of_download(cluster, &expected_inventory, &source);
-    let snapshot = ask_for_copy_of_source(evidence, &source, download, is_chosen_by_user, remarks)?;
+    let snapshot = ask_for_copy_of_source(evidence, &source, download, is_chosen_by_user, planning.remarks)?;
     // The size or the version of the copy may call for other settings.
-    let inventory = &choose_inventory_for_data(request, cluster, Some(snapshot), remarks);
-    warn_of_changed_settings(cluster, inventory, remarks);
+    let inventory = &choose_inventory_for_data(planning, Some(snapshot));
+    warn_of_changed_settings(cluster, inventory, planning.remarks);
 
     let new_restore =
         NewRestore { snapshot, inventory, is_recovery: true, restricts_users: false, gone_hosts, nonce: request.nonce };
-    let mut restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    let mut restore = prepare_new_restore(planning, &new_restore)?;
     // A recovery takes the place of any unfinished restore.
     restore.supersedes = true;
     let is_staged = cluster.last_restore().is_some_and(|last| *last.record == restore.record);

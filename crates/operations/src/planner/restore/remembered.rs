@@ -4,6 +4,7 @@ use super::logins::find_logins_of_swap_back;
 use super::v2_keys::{find_v2_keys, require_consent_to_lose_v2_keys};
 use crate::planner::evidence::{Evidence, Halt, Origin};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::request::Request;
 use model::cluster::Cluster;
 use model::cluster::restore::{Action, Restore};
@@ -11,37 +12,26 @@ use model::host::{RESTORE_DATA, Stage, has_lost_certificates};
 use model::inventory::Inventory;
 
 /// Checks and announces what is known before a member's data is copied, since the user confirms a recovery and an undo at that point.
-pub(super) fn announce_before_copy(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    origin: &Origin,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
-    require_consent_to_lose_v2_keys(request, cluster, evidence, Some(origin), remarks)?;
+pub(super) fn announce_before_copy(planning: &mut Planning<'_>, origin: &Origin) -> Result<(), Halt> {
+    require_consent_to_lose_v2_keys(planning, Some(origin))?;
     // The folder's name follows from the ID of the restored cluster, which is not chosen yet.
     let any_folder = format!("{RESTORE_DATA}*");
-    for keys in find_v2_keys(cluster, evidence, origin, &any_folder, remarks)? {
-        remarks.push(Remark::Warning(keys.to_string()));
+    for keys in find_v2_keys(planning, origin, &any_folder)? {
+        planning.remarks.push(Remark::Warning(keys.to_string()));
     }
     Ok(())
 }
 
 /// Checks and announces what an undo leaves behind that only swaps the data back.
-fn announce_swap_back(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    undo: &mut Restore,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+fn announce_swap_back(planning: &mut Planning<'_>, undo: &mut Restore) -> Result<(), Halt> {
+    let cluster = planning.cluster;
     let Some(last_restore) = cluster.last_restore() else { return Ok(()) };
     if last_restore.was_open_to_clients() {
-        require_consent_to_lose_v2_keys(request, cluster, evidence, None, remarks)?;
+        require_consent_to_lose_v2_keys(planning, None)?;
     }
     if !last_restore.is_at(Stage::Undone) {
         undo.hanging_logins = find_logins_of_swap_back(cluster.inventory, &last_restore);
-        remarks.extend(undo.hanging_logins.as_ref().map(|logins| Remark::Warning(logins.to_string())));
+        planning.remarks.extend(undo.hanging_logins.as_ref().map(|logins| Remark::Warning(logins.to_string())));
     }
     Ok(())
 }
@@ -49,27 +39,25 @@ fn announce_swap_back(
 /// Warns of all that the user has not been told yet, and puts all findings into the record of a new restore. `inventory` is that
 /// of the restored members.
 pub(super) fn announce_and_record(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     inventory: &Inventory,
     restore: &mut Restore,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     match restore.action {
         Action::Cancel => return Ok(()),
-        Action::Undo => return announce_swap_back(request, cluster, evidence, restore, remarks),
+        Action::Undo => return announce_swap_back(planning, restore),
         Action::Restore => {}
     }
     let record = &mut restore.record;
     let on_hosts = cluster.last_restore().filter(|last| last.record == record);
     if let Some((origin, snapshot)) = &evidence.snapshot {
         if on_hosts.as_ref().is_none_or(|last| last.is_only_staged()) {
-            require_consent_to_lose_v2_keys(request, cluster, evidence, Some(origin), remarks)?;
+            require_consent_to_lose_v2_keys(planning, Some(origin))?;
         }
         // The hosts compare records, so that of an interrupted run has to stay as it is.
         if on_hosts.is_none() {
-            record.former.remembered.v2_keys = find_v2_keys(cluster, evidence, origin, &record.folder(), remarks)?;
+            record.former.remembered.v2_keys = find_v2_keys(planning, origin, &record.folder())?;
             record.former.remembered.lost_certificates = is_record_of_certificates_lost(cluster, evidence, inventory);
         }
         if record.former.remembered.lost_certificates {
@@ -83,7 +71,7 @@ pub(super) fn announce_and_record(
     if let Some((Origin::Survivor(..) | Origin::Before(..), _)) = &evidence.snapshot {
         news.v2_keys.clear();
     }
-    remarks.extend(news.describe().into_iter().map(Remark::Warning));
+    planning.remarks.extend(news.describe().into_iter().map(Remark::Warning));
     Ok(())
 }
 

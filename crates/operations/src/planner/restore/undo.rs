@@ -6,6 +6,7 @@ use super::{LOSS_SINCE_RESTORE, build_empty_pass, build_restore_pass};
 use crate::planner::evidence::{Evidence, Halt, Need, Origin, or_ask, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::{Play, Playbook, Tasks};
 use crate::request::Request;
 use crate::tasks::{ControllerTaskKind, DiscardOldData};
@@ -25,17 +26,11 @@ const AUTH_AND_VERSION_NOTE: &str =
 
 /// Plans `restore --undo`, which returns to the data from before the last restore. How it does that depends on how far that restore
 /// has come. With `allow_outage`, the cluster may be down afterwards.
-pub(super) fn plan_undo(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    allow_outage: bool,
-    gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
+pub(super) fn plan_undo(planning: &mut Planning<'_>, allow_outage: bool, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+    let cluster = planning.cluster;
     let undo_method = undo(cluster, allow_outage)?;
-    let mut pass = plan_pass_for_undo(request, cluster, evidence, undo_method, gone_hosts, remarks)?;
-    skip_snapshot_without_login(cluster, &mut pass, remarks);
+    let mut pass = plan_pass_for_undo(planning, undo_method, gone_hosts)?;
+    skip_snapshot_without_login(cluster, &mut pass, planning.remarks);
     Ok(pass)
 }
 
@@ -54,14 +49,8 @@ fn skip_snapshot_without_login(cluster: &Cluster<'_>, pass: &mut Pass, remarks: 
     remarks.push(Remark::Warning(warning.to_owned()));
 }
 
-fn plan_pass_for_undo(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    undo_method: Undo,
-    gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
-) -> Result<Pass, Halt> {
+fn plan_pass_for_undo(planning: &mut Planning<'_>, undo_method: Undo, gone_hosts: &[Host]) -> Result<Pass, Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let has_restore_failed = cluster.last_restore().is_some_and(|restore| restore.has_failed);
     match undo_method {
         // Nothing is left to undo.
@@ -86,16 +75,16 @@ fn plan_pass_for_undo(
         }
         // Each host uses its old data folder again.
         Undo::SwapBack { record, lowers: lowers_revision } => {
-            remarks.push(Remark::Note(AUTH_AND_VERSION_NOTE.to_owned()));
+            planning.remarks.push(Remark::Note(AUTH_AND_VERSION_NOTE.to_owned()));
             if lowers_revision {
-                remarks.push(Remark::Warning(LOWER_REVISION_WARNING.to_owned()));
+                planning.remarks.push(Remark::Warning(LOWER_REVISION_WARNING.to_owned()));
             }
             build_restore_pass(Restore::of(Action::Undo, record), &request.inventory, LOSS_SINCE_RESTORE)
         }
         // One host's old data is restored like a backup.
         Undo::Restore { record, inventory, holders } => {
             let old_data = DataBeforeRestore { replaced_by: record, inventory: Arc::from(inventory), holders };
-            plan_restore_of_replaced_data(request, cluster, evidence, old_data, gone_hosts, remarks)
+            plan_restore_of_replaced_data(planning, old_data, gone_hosts)
         }
     }
 }
@@ -129,26 +118,23 @@ struct DataBeforeRestore {
 
 /// Undoes a restore by planning a second one, whose snapshot is a copy of the data that the first has put aside.
 fn plan_restore_of_replaced_data(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     old_data: DataBeforeRestore,
     gone_hosts: &[Host],
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
     let DataBeforeRestore { replaced_by: first_restore, inventory, holders } = old_data;
-    announce_restore_of_old_data(cluster, &inventory, remarks);
+    announce_restore_of_old_data(planning.cluster, &inventory, planning.remarks);
     let description_of_first_restore = first_restore.to_string();
-    let snapshot = evidence.ask_for_snapshot(Origin::Before(first_restore.into(), holders))?;
+    let snapshot = planning.evidence.ask_for_snapshot(Origin::Before(first_restore.into(), holders))?;
     let new_restore = NewRestore {
         snapshot,
         inventory: &inventory,
         is_recovery: false,
         restricts_users: false,
         gone_hosts,
-        nonce: request.nonce,
+        nonce: planning.request.nonce,
     };
-    let mut second_restore = prepare_new_restore(cluster, evidence, &new_restore, remarks)?;
+    let mut second_restore = prepare_new_restore(planning, &new_restore)?;
     second_restore.record.undoes = true;
     second_restore.record.source = description_of_first_restore;
     build_restore_pass(second_restore, &inventory, LOSS_SINCE_RESTORE)
@@ -165,11 +151,10 @@ fn announce_restore_of_old_data(cluster: &Cluster<'_>, former_inventory: &Invent
 /// Plans the deletion of the data that earlier restores have put aside. All hosts delete at the same time, so this refuses in
 /// advance if any of them still needs its old data.
 pub(super) fn plan_discarding_of_old_data(
+    planning: &mut Planning<'_>,
     inventory: &Arc<Inventory>,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Pass, Halt> {
+    let cluster = planning.cluster;
     if let Some(unfinished_restore) = cluster.unfinished_restore() {
         return Err(unfinished_restore.into());
     }
@@ -182,10 +167,12 @@ pub(super) fn plan_discarding_of_old_data(
     }
     let mut pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, inventory);
     pass.loss = Some("This deletes the old data permanently.".to_owned());
-    let unsaved_folders = or_ask(evidence.cluster.unsaved_old_data.as_ref(), || Need::UnsavedOldData)?;
+    let unsaved_folders = or_ask(planning.evidence.cluster.unsaved_old_data.as_ref(), || Need::UnsavedOldData)?;
     if !unsaved_folders.is_empty() {
         let folders = unsaved_folders.join(", ");
-        remarks.push(Remark::Warning(format!("{folders} may have writes that no snapshot on this machine has")));
+        planning
+            .remarks
+            .push(Remark::Warning(format!("{folders} may have writes that no snapshot on this machine has")));
         pass.loss = Some("This deletes the old data permanently, and so the only copy of those writes.".to_owned());
     }
     Ok(pass)

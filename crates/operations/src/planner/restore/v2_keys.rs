@@ -2,6 +2,7 @@
 
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::request::{Intent, Request};
 use common::error::line;
 use diagnosis::refusal::{BackupObstacle, RestoreObstacle};
@@ -16,16 +17,13 @@ const MINOR_WITHOUT_V2: u64 = 6;
 
 /// Refuses to replace data that has v2 keys, unless the user gives them up.
 pub(super) fn require_consent_to_lose_v2_keys(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     origin: Option<&Origin>,
-    remarks: &mut Vec<Remark>,
 ) -> Result<(), Halt> {
-    if request.discards_v2_keys {
+    if planning.request.discards_v2_keys {
         return Ok(());
     }
-    match search(evidence, list_hosts_to_search(cluster, origin), None, remarks)? {
+    match search(planning.evidence, list_hosts_to_search(planning.cluster, origin), None, planning.remarks)? {
         Some((host, keys)) => Err(refused(RestoreObstacle::V2KeysWouldBeLost { host: host.name.clone(), keys })),
         None => Ok(()),
     }
@@ -33,12 +31,8 @@ pub(super) fn require_consent_to_lose_v2_keys(
 
 /// Refuses a deploy to a healthy cluster whose backups would lack v2 keys, unless the inventory accepts that. A deploy to any other
 /// cluster may be its rescue.
-pub(crate) fn refuse_backups_without_v2_keys(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(crate) fn refuse_backups_without_v2_keys(planning: &mut Planning<'_>) -> Result<(), Halt> {
+    let Planning { request, cluster, .. } = *planning;
     let is_healthy = cluster.members.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
     let is_deploy = matches!(request.intent, Intent::Deploy { .. });
     if !is_deploy || !is_healthy || request.inventory.backup.may_lack_v2_keys {
@@ -48,7 +42,7 @@ pub(crate) fn refuse_backups_without_v2_keys(
     hosts.retain(|host| host.may_serve_v2_api() || cluster.node(host).facts().is_known_and(serves_v2_api));
     // All members have the same keys.
     hosts.truncate(1);
-    match search(evidence, hosts, None, remarks)? {
+    match search(planning.evidence, hosts, None, planning.remarks)? {
         Some((_, keys)) => Err(refused(BackupObstacle::LacksV2Keys { keys })),
         None => Ok(()),
     }
@@ -60,22 +54,21 @@ fn serves_v2_api(facts: &model::host::HostFacts) -> bool {
 
 /// Finds the v2 keys that the members have now, which the restore puts aside in `folder`. For an undo, also finds those from before.
 pub(super) fn find_v2_keys(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
+    planning: &mut Planning<'_>,
     origin: &Origin,
     folder: &str,
-    remarks: &mut Vec<Remark>,
 ) -> Result<Vec<LeftV2Keys>, Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let mut found = Vec::new();
     if let Origin::Before(record, holders) = origin {
         let may_have_keys = |release: &String| may_have_v2_keys(release.parse().ok());
         let hosts = cluster.inventory.hosts.iter().filter(|host| holders.get(&host.name).is_some_and(may_have_keys));
         let old_folder = record.folder();
-        if let Some((host, keys)) = search(evidence, hosts.collect(), Some(&old_folder), remarks)? {
+        if let Some((host, keys)) = search(evidence, hosts.collect(), Some(&old_folder), planning.remarks)? {
             found.push(describe_left_keys(host, keys, &old_folder, true));
         }
     }
-    if let Some((host, keys)) = search(evidence, list_hosts_to_search(cluster, Some(origin)), None, remarks)? {
+    if let Some((host, keys)) = search(evidence, list_hosts_to_search(cluster, Some(origin)), None, planning.remarks)? {
         found.push(describe_left_keys(host, keys, folder, false));
     }
     Ok(found)

@@ -2,6 +2,7 @@
 
 use super::{Member, differ_in_shared_keys};
 use crate::planner::next_pass::Remark;
+use crate::planner::planning::Planning;
 use crate::request::Request;
 use model::cluster::last_deploy::RollbackScope;
 use model::cluster::{Cluster, Fact};
@@ -11,12 +12,11 @@ use model::inventory::{ClientNetworks, Host, Inventory};
 
 /// Builds the inventory to which a rollback leads. `members` get their earlier settings, and all others stay as deployed.
 pub(super) fn build_earlier_inventory(
-    request: &Request,
-    cluster: &Cluster<'_>,
+    planning: &mut Planning<'_>,
     members: &[Member<'_>],
     scope: RollbackScope,
-    remarks: &mut Vec<Remark>,
 ) -> Inventory {
+    let Planning { request, cluster, .. } = *planning;
     let mut inventory = Inventory::clone(&request.inventory);
     // A pending host has no member yet. It stays only if the user's `--limit` names it.
     inventory.hosts.retain(|host| !cluster.is_pending(host) || request.limit.contains(&host.name));
@@ -25,7 +25,7 @@ pub(super) fn build_earlier_inventory(
             *host = entry;
         }
     }
-    apply_earlier_shared_keys(&mut inventory, members, scope, remarks);
+    apply_earlier_shared_keys(&mut inventory, members, scope, planning.remarks);
     inventory
 }
 

@@ -10,6 +10,7 @@ use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::credentials::find_obstacle_to_signing;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Intent, Request, TakeOver};
 use diagnosis::differs_in_start;
@@ -33,13 +34,8 @@ enum Timing {
 }
 
 /// Adds the safeguards that members lack to the passes of a deploy, or says why they stay pending.
-pub(super) fn add_missing_safeguards(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-    remarks: &mut Vec<Remark>,
-) -> Result<(), Halt> {
+pub(super) fn add_missing_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let safeguards = choose_safeguards(cluster);
     if !has_data(cluster) {
         give_safeguards_to_new_cluster(cluster, &safeguards, passes);
@@ -54,7 +50,7 @@ pub(super) fn add_missing_safeguards(
     let issues_certificates = cluster.inventory.hosts.iter().any(|host| host.tls.is_issued());
     let needs_ca_key = (needs_new_names && issues_certificates) || (missing.revocation_list && !has_any_list);
 
-    let mut timing = choose_timing(request, cluster, passes);
+    let mut timing = choose_timing(planning.request, cluster, passes);
     let waits_for_settings = needs_new_names && do_members_refuse_our_name(cluster);
     if timing == Timing::Now && waits_for_settings {
         timing = Timing::AfterPasses;
@@ -68,12 +64,14 @@ pub(super) fn add_missing_safeguards(
     let is_pending = matches!(timing, Timing::Pending(_));
     if needs_ca_key
         && !is_pending
-        && let Some(obstacle) = find_obstacle_to_signing(request, cluster, evidence)?
+        && let Some(obstacle) = find_obstacle_to_signing(planning)?
     {
         timing = Timing::Pending(obstacle);
     }
     match timing {
-        Timing::Pending(reason) => remarks.push(Remark::Warning(format!("after this deploy, {missing}: {reason}"))),
+        Timing::Pending(reason) => {
+            planning.remarks.push(Remark::Warning(format!("after this deploy, {missing}: {reason}")))
+        }
         Timing::AfterPasses => decide_again_after(passes, needs_new_names && !waits_for_settings),
         // A single member has no peer that would check its certificate.
         Timing::Now if needs_new_names && cluster.inventory.hosts.len() > 1 => {
@@ -81,10 +79,10 @@ pub(super) fn add_missing_safeguards(
         }
         Timing::Now if missing.compaction && !does_any_member_run(cluster) => {
             // The snapshot of the history needs a member that runs.
-            require_safeguards(request, cluster, evidence, &Safeguards { compaction: false, ..safeguards }, passes)?;
+            require_safeguards(planning, &Safeguards { compaction: false, ..safeguards }, passes)?;
             decide_again_after(passes, false);
         }
-        Timing::Now => require_safeguards(request, cluster, evidence, &safeguards, passes)?,
+        Timing::Now => require_safeguards(planning, &safeguards, passes)?,
     }
     Ok(())
 }
@@ -210,20 +208,15 @@ fn plan_names_first(cluster: &Cluster<'_>, evidence: &Evidence, passes: &mut Vec
 }
 
 /// Has the passes give the members their safeguards, with the restarts of any other change. If the deploy has run, adds a pass for that.
-fn require_safeguards(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    safeguards: &Safeguards,
-    passes: &mut Vec<Pass>,
-) -> Result<(), Halt> {
-    if passes.is_empty() && !evidence.done.contains(&Step::Safeguards) {
+fn require_safeguards(planning: &Planning<'_>, safeguards: &Safeguards, passes: &mut Vec<Pass>) -> Result<(), Halt> {
+    let cluster = planning.cluster;
+    if passes.is_empty() && !planning.evidence.done.contains(&Step::Safeguards) {
         let inventory = Arc::new(build_inventory_as_deployed(cluster));
         passes.push(Pass::new(Step::Safeguards, Playbook::built_in("certs")?.without_backup_job(), &inventory));
     }
     let begins_compaction = safeguards.compaction && MissingSafeguards::of(cluster).compaction && has_data(cluster);
     let cannot_spare_member = cluster.members.as_ref().is_some_and(|health| health.voters() == 2);
-    let is_outage = cannot_spare_member && request.take_over == TakeOver::WithOutage;
+    let is_outage = cannot_spare_member && planning.request.take_over == TakeOver::WithOutage;
     // The pass for new addresses restarts no member.
     for pass in passes.iter_mut().filter(|pass| pass.applies_inventory() && pass.step != Step::PeerAddresses) {
         set_safeguards(cluster, safeguards, pass);

@@ -4,6 +4,7 @@ use super::{find_fixed_peer_name, put_before_deploy};
 use crate::planner::certificates::build_inventory_as_deployed;
 use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::pass::{Pass, Step};
+use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::{Request, TakeOver};
 use diagnosis::refusal::{AuthEdit, CertificateObstacle, ConnectionObstacle};
@@ -15,8 +16,9 @@ use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme, Safeguar
 use std::sync::Arc;
 
 /// Refuses a deploy after which a client could use the peer port to get around etcd's authentication.
-pub(super) fn refuse_open_peer_port(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
-    let inventory = &request.inventory;
+pub(super) fn refuse_open_peer_port(planning: &Planning<'_>) -> Result<(), Halt> {
+    let cluster = planning.cluster;
+    let inventory = &planning.request.inventory;
     if inventory.accepts_open_peer_port || inventory.hosts.iter().all(|host| host.tls.files.is_none()) {
         return Ok(());
     }
@@ -30,7 +32,7 @@ pub(super) fn refuse_open_peer_port(request: &Request, cluster: &Cluster<'_>, ev
     if !has_open_port || choose_safeguards(cluster).peer_name.is_some() {
         return Ok(());
     }
-    if will_have_authentication(inventory, evidence)? {
+    if will_have_authentication(inventory, planning.evidence)? {
         Err(refused(CertificateObstacle::OpenPeerPort))
     } else {
         Ok(())
@@ -111,12 +113,8 @@ pub(super) fn refuse_peers_without_name(cluster: &Cluster<'_>, passes: &[Pass]) 
 
 /// If the inventory accepts an open peer port and members require a name, puts a pass first in which they stop doing so. They keep
 /// their certificates in that pass, since the next ones may have other names. Returns whether there is such a pass.
-pub(super) fn lift_peer_name(
-    request: &Request,
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    passes: &mut Vec<Pass>,
-) -> Result<bool, Halt> {
+pub(super) fn lift_peer_name(planning: &Planning<'_>, passes: &mut Vec<Pass>) -> Result<bool, Halt> {
+    let Planning { request, cluster, evidence, .. } = *planning;
     let is_name_unwanted = find_required_peer_name(cluster).is_some() && choose_safeguards(cluster).peer_name.is_none();
     if !is_name_unwanted || !request.limit.is_empty() || evidence.done.contains(&Step::AnyPeerName) {
         return Ok(false);
