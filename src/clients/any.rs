@@ -1,7 +1,7 @@
 //! The configuration of a client that has no subcommand of its own.
 
 use super::files::{ClientTest, copies};
-use model::desired::config::client_url;
+use model::desired::addresses::client_url;
 use model::inventory::Inventory;
 use operations::files::ca_without_client_certificate;
 use pki::ClientName;

@@ -2,7 +2,7 @@
 
 use super::files::{ClientTest, copies};
 use model::cluster::space::{RETENTION, enables_auto_compaction};
-use model::desired::config::client_url;
+use model::desired::addresses::client_url;
 use model::inventory::Inventory;
 use pki::ClientName;
 use semver::Version;

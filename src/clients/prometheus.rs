@@ -2,7 +2,7 @@
 
 use super::files::{ClientTest, copies};
 use etcd::api::url_host;
-use model::desired::config::client_url;
+use model::desired::addresses::client_url;
 use model::inventory::{Host, Inventory};
 use pki::ClientName;
 

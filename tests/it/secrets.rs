@@ -5,7 +5,7 @@
 use common::error::{Error, Explain};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
-use model::desired::config::client_address;
+use model::desired::addresses::client_address;
 use model::desired::{CertificateFile, Desired};
 use operations::files::parse_inventory;
 use pki::{KeyAlgorithm, Member, Pki, PkiError, SecretPem, Settings, Subject};

@@ -4,7 +4,7 @@ use crate::found::as_found;
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd::identity::WalHead;
-use model::desired::config::fence_address;
+use model::desired::addresses::fence_address;
 use model::host::facts::{ConfigFolder, Login, Mounts, Restores, Retirement, Service, Suspension, System, TlsFiles};
 use model::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,

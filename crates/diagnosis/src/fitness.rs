@@ -1,11 +1,13 @@
 //! Why a host cannot run a member, or may cause problems. The task `preflight` refuses such hosts, and `check` reports them.
 
+mod data;
 mod edited_paths;
 pub mod foreign;
 pub mod kept_files;
 pub mod objection;
 pub mod overrides;
 pub mod pods;
+mod quota;
 pub mod setting_files;
 mod shared_host;
 pub mod surroundings;
@@ -17,21 +19,19 @@ use crate::refusal::Refusal;
 use common::error::Explain as _;
 use common::release::Arch;
 use common::text::human_bytes;
+pub use data::{data_problems, unusable_data};
 pub(crate) use edited_paths::take_edits_back;
 pub use edited_paths::{find_spec_with_other_config, list_edited_paths};
-use etcd::identity::ClusterId;
 use foreign::{foreign, later_package, occupant};
-use model::cluster::bootstrap::misplaced::list_misplaced_data;
-use model::cluster::bootstrap::strays::forced_by;
-use model::cluster::bootstrap::{BootstrapError, DataProblem, Found};
-use model::cluster::health::{ClusterHealth, MemberHealth};
-use model::cluster::space::{quota_in_file, quota_in_settings, quota_in_use, setting_for};
-use model::cluster::{Cluster, HostNode, MemberState};
-use model::desired::config::listening;
-use model::desired::{Membership, upgrade};
+use model::cluster::health::MemberHealth;
+use model::cluster::space::quota_in_settings;
+use model::cluster::{Cluster, HostNode};
+use model::desired::addresses::listening;
+use model::desired::upgrade;
 use model::host::{HostFacts, Space, install_hint};
 use model::inventory::{Hardening, Host};
 pub use objection::{Objection, Subject, Weight};
+pub use quota::quota_below_database;
 use semver::Version;
 use std::iter;
 use std::net::IpAddr;
@@ -51,65 +51,6 @@ pub const WAL_SPACE: u64 = 256 << 20;
 pub const MAX_SKEW: f64 = 1800.0;
 /// The difference between the clocks, in seconds, from which journals of several members are hard to compare.
 pub const NOTED_SKEW: f64 = 2.0;
-
-/// The problems with the data on the host.
-pub fn data_problems(node: &HostNode<'_>) -> Vec<BootstrapError> {
-    let cluster = node.cluster;
-    let problems = match &cluster.membership {
-        None => Vec::new(),
-        Some(Err(errors)) => errors.clone(),
-        Some(Ok(Membership::Founding(_))) => find_misplaced_data(node).into_iter().collect(),
-        // A member that is down may need its files to start, and the others may need it for a quorum.
-        Some(Ok(Membership::Standing(id))) if !node.facts.unit.ready() => Vec::from_iter(unusable_data(node, *id)),
-        Some(Ok(Membership::Standing(id))) => {
-            unusable_data(node, *id).or_else(|| find_misplaced_data(node)).into_iter().collect()
-        }
-    };
-    problems.into_iter().filter(|error| error.concerns(&node.host.name)).collect()
-}
-
-/// Returns the problem if the host has another member's data, or else if another host has the data of this host's member.
-pub(crate) fn find_misplaced_data(node: &HostNode<'_>) -> Option<BootstrapError> {
-    let name = &node.host.name;
-    let problems = list_misplaced_data(&node.cluster.found(), node.cluster.members.as_deref());
-    let own_problem = problems.iter().find(|problem| problem.host == *name);
-    own_problem.or_else(|| problems.iter().find(|problem| problem.concerns(name))).cloned()
-}
-
-/// Whether the problem is only that another host has this member's data, and runs no etcd with it. The member may start then.
-fn is_unused_copy_elsewhere(node: &HostNode<'_>, error: &BootstrapError) -> bool {
-    if error.host == node.host.name || !matches!(error.problem, DataProblem::OtherMember { .. }) {
-        return false;
-    }
-    node.cluster.found().iter().any(|holder| holder.host == error.host && !holder.may_write())
-}
-
-/// Why the member on the host must not start with what is there: its data is gone, or was given up when the member was
-/// removed from the cluster.
-pub fn unusable_data(node: &HostNode<'_>, cluster: ClusterId) -> Option<BootstrapError> {
-    let found = Found::on(node.host, node.facts);
-    let quorum = node.cluster.members.as_deref().is_some_and(ClusterHealth::can_elect);
-    if let Some(wal) = found.wal.filter(|wal| wal.cluster != cluster) {
-        return Some(found.error(DataProblem::Stray { cluster: wal.cluster, live: cluster }));
-    }
-    if let Some(error) = find_misplaced_data(node)
-        && !is_unused_copy_elsewhere(node, &error)
-    {
-        return Some(error);
-    }
-    let problem = match node.member_state() {
-        MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum, damage: found.damage },
-        MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false, damage: found.damage },
-        MemberState::Removed(member) => {
-            let forced_by =
-                node.cluster.members.as_deref().and_then(|members| forced_by(&node.cluster.found(), members));
-            DataProblem::Removed { member, cluster, forced_by }
-        }
-        _ if node.has_rest() => DataProblem::NotEtcd,
-        _ => return None,
-    };
-    Some(found.error(problem))
-}
 
 /// All problems of a host that the task `preflight` can find.
 #[must_use]
@@ -149,57 +90,6 @@ pub fn behind(cluster: &Cluster<'_>) -> Option<String> {
     let needed = desired.minor.saturating_sub(1);
     let behind = (agreed.major, agreed.minor) < (desired.major, needed);
     behind.then(|| format!("the members have agreed on etcd {}.{}, not on 3.{needed} yet", agreed.major, agreed.minor))
-}
-
-/// The size of the largest database in bytes. Members that are down count, too.
-fn largest_database(cluster: &Cluster<'_>) -> u64 {
-    let of_running = cluster.members.as_deref().map_or(0, ClusterHealth::largest_database);
-    let of_stopped = cluster.observed().map(|(_, facts)| facts.data_files.database_size);
-    of_stopped.fold(of_running, u64::max)
-}
-
-/// The quota with which the member runs, or would start. `None` on a host without a member.
-fn own_quota(node: &HostNode<'_>) -> Option<u64> {
-    let report = node.member().and_then(|member| member.probe.report.as_ref().ok());
-    match node.facts.process_variables() {
-        Some(variables) => Some(quota_in_use(report, Some(variables))),
-        None => node.facts.config.environment.as_deref().map(quota_in_file),
-    }
-}
-
-/// The quota with which a new one is compared: the member's own or, for a host that joins, the lowest of the others.
-fn present_quota(node: &HostNode<'_>) -> Option<u64> {
-    if let Some(quota) = own_quota(node) {
-        return Some(quota);
-    }
-    let others = node.cluster.observed().map(|(host, facts)| HostNode { host, facts, ..*node });
-    others.filter_map(|other| own_quota(&other)).min()
-}
-
-/// The size of the largest database, if `next_quota` is lower than the member's present one, and that database has reached it.
-/// One member with such a quota makes the whole cluster refuse writes.
-fn database_above_lowered_quota(node: &HostNode<'_>, next_quota: u64) -> Option<u64> {
-    let size = largest_database(node.cluster);
-    if size < next_quota || next_quota >= present_quota(node)? {
-        return None;
-    }
-    Some(size)
-}
-
-/// Why the host must not get the inventory's quota.
-pub fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
-    let quota = quota_in_settings(&node.host.settings);
-    let size = database_above_lowered_quota(node, quota)?;
-    let message = format!(
-        "the inventory lowers its quota to {}, and the database has {} already: no more writes would be accepted",
-        human_bytes(quota),
-        human_bytes(size)
-    );
-    let hint = format!(
-        "if this is an older copy of the inventory, get the current one; else write `{}` into its `etcd.settings`",
-        setting_for(size)
-    );
-    Some(Objection::failed(Subject::Quota, message).hint(hint))
 }
 
 /// Problems that do not stop a deploy.

@@ -12,7 +12,7 @@ use futures::future::{OptionFuture, join_all};
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use hosts::fleet::{Fleet, TaskError, credentials_input, leader_url};
 use hosts::host::Stream;
-use model::desired::config::{advertised_url, own_address};
+use model::desired::addresses::{advertised_url, own_address};
 use model::desired::deployed::as_deployed;
 use model::host::{Generation, HostFacts, OPEN_ETCDCTL, Undo};
 use model::inventory::{ClientSchemes, Host};

@@ -2,7 +2,7 @@
 
 use crate::Hosts;
 use common::error;
-use model::desired::config::LOOPBACK;
+use model::desired::addresses::LOOPBACK;
 use model::inventory::Host;
 use ssh::{Connector, ErrorKind, Session, SshError};
 use std::sync::{Arc, OnceLock};

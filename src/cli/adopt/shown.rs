@@ -3,7 +3,7 @@
 use crate::cli::context::Context;
 use diagnosis::explain::Explanation;
 use etcd::version;
-use model::desired::config::{advertised_url, peer_url};
+use model::desired::addresses::{advertised_url, peer_url};
 use model::inventory::Host;
 use query::adopt::{Adoption, Described, ListSource, Source};
 use report::{Style, count, json, one_line, table_within};

@@ -12,7 +12,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::units::duration;
 use etcd_ha::clients::{ClientTest, test_command};
-use model::desired::config::{client_url, endpoints};
+use model::desired::addresses::{client_url, endpoints};
 use model::inventory::Inventory;
 use pki::{self, ClientName, ClientRequest, Connected, IssuedClient, Passphrase, PkiError, format_time};
 use report::table;

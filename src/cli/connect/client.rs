@@ -12,7 +12,7 @@ use diagnosis::refusal::CertificateObstacle;
 use etcd::options::GATEWAY_OPTION;
 use etcd_ha::clients::prometheus::scrape_url;
 use hosts::fleet::TaskError;
-use model::desired::config::client_url;
+use model::desired::addresses::client_url;
 use model::inventory::Inventory;
 use pki::{ClientName, ClientRequest, Connected, Fingerprint, PkiError};
 use std::cell::Cell;

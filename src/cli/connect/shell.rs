@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
 use common::shell::quote;
 use hosts::fleet::TaskError;
-use model::desired::config::endpoints;
+use model::desired::addresses::endpoints;
 use model::inventory::Inventory;
 use operations::files::ca_without_client_certificate;
 use pki::{self, ClientFiles, ClientName};

@@ -8,7 +8,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::Forward;
 use futures::future::join_all;
-use model::desired::config::client_url;
+use model::desired::addresses::client_url;
 use model::inventory::{Host, Inventory};
 use report::{json, table};
 use serde_json::json;

@@ -4,7 +4,7 @@ use crate::cli::operation::run_options::RunOptions;
 use common::error::{ExitStatus, line};
 use model::cluster::health::quorum;
 use model::cluster::problem::Problem;
-use model::desired::config::endpoints;
+use model::desired::addresses::endpoints;
 use model::inventory::Inventory;
 use operations::Intent;
 use operations::engine::{Run, Turns};

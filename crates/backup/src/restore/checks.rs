@@ -15,7 +15,7 @@ use etcd::snapshot::manifest::{Manifest, Proof};
 use hosts::fleet::{Connections, FactsCache, Fleet, MemberClients, MemberCredentials, TaskError};
 use model::cluster::bootstrap::Found;
 use model::cluster::health::MemberHealth;
-use model::desired::config::{has_place_of, peer_url};
+use model::desired::addresses::{has_place_of, peer_url};
 use model::inventory::{Host, Inventory};
 use std::collections::BTreeSet;
 

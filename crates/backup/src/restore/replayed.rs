@@ -2,7 +2,8 @@
 
 use super::survivor::store_copy_of_survivor;
 use crate::snapshot::Opened;
-use crate::take::salvage::{MemberFiles, Replay, download_database_file, make_unconfirmed_manifest};
+use crate::take::replay::Replay;
+use crate::take::salvage::{MemberFiles, download_database_file, make_unconfirmed_manifest};
 use crate::workspace::Workspace;
 use common::boxed;
 use etcd::identity::ClusterId;

@@ -3,9 +3,9 @@
 use super::replayed::{RestoreSource, describe_replayed_copy};
 use crate::catalog::Catalog;
 use crate::snapshot::Opened;
+use crate::take::replay::{apply_log_to_copy, download_replayed_copy, replay_current_log};
 use crate::take::salvage::{
-    MemberFiles, apply_log_to_copy, delete_working_copy, download_database_file, download_replayed_copy,
-    fetch_database, make_unconfirmed_manifest, replay_current_log,
+    MemberFiles, delete_working_copy, download_database_file, fetch_database, make_unconfirmed_manifest,
 };
 use crate::take::store_backup;
 use crate::workspace::{Notifier, Workspace};

@@ -5,6 +5,7 @@ mod controller_and_job_tests;
 mod encode;
 pub(crate) mod keep;
 mod receive;
+pub(crate) mod replay;
 pub(crate) mod rescue;
 pub(crate) mod salvage;
 mod sources;

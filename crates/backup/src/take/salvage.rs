@@ -3,6 +3,7 @@
 use super::download_snapshot;
 use super::keep::make_manifest;
 use super::receive::{RemoteDatabase, receive_database};
+use super::replay::apply_current_log;
 use crate::live::clock::HostsClock;
 use crate::scripts::SalvageScript;
 use crate::snapshot::Opened;
@@ -27,11 +28,11 @@ use model::inventory::Host;
 use std::time::Duration;
 
 /// The time limit for copying the data, and again for applying the log. No database is much larger than its quota.
-fn salvage_time_limit(host: &Host) -> Duration {
+pub(super) fn salvage_time_limit(host: &Host) -> Duration {
     Duration::from_secs(300) + 2 * disk_time(quota_in_settings(&host.settings))
 }
 
-fn copy_folder(host: &Host) -> String {
+pub(super) fn copy_folder(host: &Host) -> String {
     format!("{}/{RESTORE_DATA}salvage", host.paths.data)
 }
 
@@ -119,7 +120,7 @@ impl<'a> MemberFiles<'a> {
 
 /// Builds a shell script that defines the functions of `salvage.sh` for a member's `files`, and then runs `call`: the name of one
 /// of those functions, with its arguments.
-fn script(files: &MemberFiles<'_>, call: &str) -> String {
+pub(super) fn script(files: &MemberFiles<'_>, call: &str) -> String {
     let host = files.host;
     let layout = HostLayout::of(host);
     // An etcd that other tools have installed may be too old for `--logger`. An empty value omits the option.
@@ -238,7 +239,7 @@ fn parse_number<T: std::str::FromStr>(output: &[u8]) -> Option<T> {
 }
 
 /// Runs a function of `salvage.sh` that prints a database of `size` bytes, and opens that output as a snapshot.
-async fn download_by_function(
+pub(super) async fn download_by_function(
     connections: &Connections,
     workspace: &Workspace<'_>,
     files: &MemberFiles<'_>,
@@ -285,153 +286,4 @@ pub(crate) async fn delete_working_copy(connections: &Connections, files: &Membe
     let connection = connections.get(files.host).await?;
     connection.run(Script::new("delete the copy", &script(files, "discard"))).await?;
     Ok(())
-}
-
-/// Makes a snapshot with all writes in the log of a host's present member, by running the host's etcd on a copy of the data.
-/// Refuses if that etcd is newer than the data, and would upgrade it, or if the log is cut.
-pub(crate) async fn apply_current_log(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-    facts: &HostFacts,
-) -> Result<Opened, TaskError> {
-    let replay = replay_current_log(connections, workspace, files, facts).await?;
-    download_replayed_copy(connections, workspace, files, &replay).await
-}
-
-/// Applies the log of a host's present member to a copy on that host. Refuses if the log is cut, or the data would be upgraded.
-pub(crate) async fn replay_current_log(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-    facts: &HostFacts,
-) -> Result<Replay, TaskError> {
-    refuse_upgrade_of_data(connections, files.host, facts).await?;
-    refuse_cut_log(connections, files.host, facts).await?;
-    replay_log(connections, workspace, files).await
-}
-
-/// Fails if etcd has cut the member's log at a damaged record. The database is ahead of such a log, and etcd would not become
-/// ready with both.
-async fn refuse_cut_log(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
-    if facts.data_files.damaged() != Some(DataFile::Log) {
-        return Ok(());
-    }
-    let log = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
-    if log.is_some_and(|log| is_log_cut(&log, facts)) {
-        let problem = format!("etcd has cut the write-ahead log of {} at a damaged record", host.name);
-        return Err(TaskError::problem(ExitStatus::Failed, problem, "only its database can be used"));
-    }
-    Ok(())
-}
-
-/// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
-/// Running that program would raise the version of the data. Unknown versions pass.
-async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
-    let is_installed_by_others = facts.installation().is_foreign();
-    if !is_installed_by_others {
-        return Ok(());
-    }
-    let Some(program_version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) else {
-        return Ok(());
-    };
-    let connection = connections.get(host).await?;
-    let Some(stored) = read_cluster_from_database(&connection, &host.paths.data).await? else { return Ok(()) };
-    let Some(data_version) = stored.version else { return Ok(()) };
-    if !would_upgrade_data(program_version.minor, data_version.minor) {
-        return Ok(());
-    }
-    Err(TaskError::refused(RestoreObstacle::WouldUpgradeData {
-        program: program_version.to_string(),
-        host: host.name.clone(),
-        minor: data_version.minor,
-    }))
-}
-
-/// Whether etcd 3.`program_minor` is known to raise the version of data that has version 3.`data_minor`.
-fn would_upgrade_data(program_minor: u64, data_minor: u64) -> bool {
-    // Version 3.0 is a placeholder, which a cluster has until its members have agreed on a version.
-    let is_placeholder = data_minor == 0;
-    if is_placeholder {
-        return false;
-    }
-    program_minor > data_minor
-}
-
-/// Copies a member's data on its host, has etcd apply the whole write-ahead log to the copy, and downloads the result.
-/// The member's own files stay as they are. The caller deletes the copy.
-pub(crate) async fn apply_log_to_copy(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-) -> Result<Opened, TaskError> {
-    let replay = replay_log(connections, workspace, files).await?;
-    download_replayed_copy(connections, workspace, files, &replay).await
-}
-
-pub(crate) async fn download_replayed_copy(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-    replay: &Replay,
-) -> Result<Opened, TaskError> {
-    let shell_function = "send";
-    download_by_function(connections, workspace, files, shell_function, replay.database_size).await
-}
-
-/// What a host has found while it applied the log to its working copy.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Replay {
-    /// In bytes. 0 if it is unknown, so that the download fails as too large.
-    pub database_size: u64,
-    /// A revision, and the number of keys at that revision.
-    pub key_count: Option<(i64, u64)>,
-}
-
-impl Replay {
-    fn parse(output: &[u8]) -> Self {
-        let text = String::from_utf8_lossy(output);
-        let lines: Vec<&str> = text.lines().collect();
-        let database_size = lines.last().and_then(|size| size.parse().ok()).unwrap_or_default();
-        let key_count = match lines[..] {
-            [revision, keys, _size] => revision.parse().ok().zip(keys.parse().ok()),
-            _ => None,
-        };
-        Self { database_size, key_count }
-    }
-}
-
-async fn replay_log(
-    connections: &Connections,
-    workspace: &Workspace<'_>,
-    files: &MemberFiles<'_>,
-) -> Result<Replay, TaskError> {
-    let host = files.host;
-    let time_limit = salvage_time_limit(host);
-    workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
-    let connection = connections.get(host).await?;
-    let mut copy_script = script(files, "copy");
-    if files.host.is_pod() {
-        copy_script += &model::host::build_pod_program_functions(&HostLayout::of(files.host));
-        copy_script += "copy_pod_programs\n";
-    }
-    connection.run(Script::new("copy the member's data", &copy_script).extend_limit(time_limit)).await?;
-
-    let replay = build_replay_script(connections, files).await?;
-    let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
-    Ok(Replay::parse(&answer))
-}
-
-/// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.
-/// etcd applies only committed entries. So the script cuts the log after its intact records, and appends one that commits all.
-async fn build_replay_script(connections: &Connections, files: &MemberFiles<'_>) -> Result<String, TaskError> {
-    let host = files.host;
-    let log_folder = format!("{}/member/wal", copy_folder(host));
-    let Some(log) = read_wal_in_folder(connections, host, &log_folder).await? else {
-        return Err(TaskError::unobserved(host));
-    };
-    let intact_length = log.end.length;
-    let commit_record = BASE64.encode(&log.end.commit_record());
-    let query = if files.counts_keys { " count_keys" } else { "" };
-    Ok(script(files, &format!("replay {intact_length} {commit_record}{query}")))
 }

@@ -3,8 +3,9 @@
 
 use super::objection::{Objection, Subject};
 use super::overrides::object_to_new_overrides;
+use super::quota::database_above_lowered_quota;
 use super::setting_files::unusable_files;
-use super::{database_above_lowered_quota, taken_ports};
+use super::taken_ports;
 use common::text::human_bytes;
 use etcd::options::Options;
 use model::cluster::HostNode;

@@ -9,7 +9,8 @@ use crate::observation::Observation;
 use crate::remedy::{APPLIES_CHANGES, Fix, Remedy};
 use model::cluster::HostNode;
 use model::cluster::bootstrap::{Found, moved};
-use model::desired::config::{has_place_of, peer_url, value_of};
+use model::desired::addresses::{has_place_of, peer_url};
+use model::desired::config::value_of;
 use model::inventory::Host;
 use std::net::IpAddr;
 

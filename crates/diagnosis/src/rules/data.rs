@@ -20,7 +20,7 @@ use model::cluster::gate::find_voter_that_blocks_join;
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::problem::Problem;
 use model::cluster::{Fact, HostNode, MemberState};
-use model::desired::config::{has_place_of, peer_url};
+use model::desired::addresses::{has_place_of, peer_url};
 use model::host::DataFile;
 use model::inventory::Host;
 

@@ -13,7 +13,8 @@ use model::cluster::health::{ClusterHealth, UnknownHost};
 use model::cluster::left_out::{KEEP_RIVAL, retirement};
 use model::cluster::problem::Problem;
 use model::cluster::{HostNode, bootstrap};
-use model::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
+use model::desired::addresses::{former_address, has_place_of, peer_url};
+use model::desired::config::peer_url_in;
 use model::inventory::Host;
 use std::slice;
 

@@ -12,7 +12,8 @@ use model::cluster::HostNode;
 use model::cluster::bootstrap::misplaced::{can_stop_misplaced_member, find_misplaced_member, find_original_of_clone};
 use model::cluster::bootstrap::{Found, wal_head};
 use model::cluster::health::{ClusterHealth, Verdict};
-use model::desired::config::{advertised_url, has_place_of, value_of};
+use model::desired::addresses::{advertised_url, has_place_of};
+use model::desired::config::value_of;
 
 /// Returns the finding if the host has the data of a member that belongs on another host, the owner.
 pub(super) fn diagnose_misplaced_data(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {

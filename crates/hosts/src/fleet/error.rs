@@ -1,13 +1,15 @@
 //! Why a task failed.
 
+mod turn;
+
+use self::turn::quote;
+pub use self::turn::{LONGEST, TurnError};
 use crate::host::{HostError, access_after};
 use common::error::{ExitStatus, Explain};
 use common::words::ValueProblem;
 use diagnosis::cause::{Cause, Obstacle};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
-use diagnosis::why::Why;
 use etcd::api::CallError;
-use etcd::signature::known;
 use etcd::snapshot::SnapshotError;
 use model::cluster::Reason;
 use model::cluster::bootstrap::BootstrapError;
@@ -15,13 +17,8 @@ use model::host::{HostAccess, HostFailure};
 use model::inventory::Host;
 use pki::PkiError;
 use release::ReleaseError;
-use semver::Version;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::StorageError;
-
-/// The maximum duration of a start that makes progress, as a multiple of `--health-timeout`.
-pub const LONGEST: u32 = 10;
 
 /// Why a task failed. The engine adds the host and the task.
 #[derive(Debug, thiserror::Error)]
@@ -46,69 +43,14 @@ pub enum TaskError {
         #[source]
         source: CallError,
     },
-    /// etcd was started, and has exited.
-    #[error("etcd does not stay up: {state}{}", quote(.last_message.as_deref()))]
-    Crashed { state: String, last_message: Option<String>, unit: String },
-    /// The changed member takes another one for removed, which therefore exits.
-    #[error("since this member was changed, etcd on `{host}` exits: it is taken for a removed member")]
-    TurnsAway { host: String },
-    /// Connections that could be opened before a change are refused with it.
-    #[error("with this change, {}", .0.join("; "))]
-    Handshakes(Vec<String>),
-    /// The task completed, but its check still finds these changes.
-    #[error("the task completed, but the host still needs: {}", .0.join(", "))]
-    DidNotTake(Vec<String>),
-    /// `limit` is how long the wait took, including the time that it got for its progress.
-    #[error("timed out after {} s: {waited_for}{}", limit.as_secs(), explanation(.why.as_deref()))]
-    TimedOut { waited_for: String, limit: Duration, exit: ExitStatus, why: Option<Box<Why>> },
-    /// The start makes progress, but takes longer than [`LONGEST`] allows.
-    #[error("etcd is still starting after {} s: {waited_for}", limit.as_secs())]
-    StartsTooLong { waited_for: String, limit: Duration },
+    #[error(transparent)]
+    Turn(TurnError),
     /// The state of the cluster does not allow the request.
     #[error(transparent)]
     Refused(Box<Refusal>),
-    #[error("the member was not changed, because an earlier step failed")]
-    Untouched {
-        #[source]
-        cause: Box<TaskError>,
-    },
     /// A command on the controller failed. `how` describes the exit status.
     #[error("`{command}` on the controller {how}{}", quote(.last_message.as_deref()))]
     Command { command: String, how: String, last_message: Option<String> },
-    #[error("the change was rolled back, and the member is healthy again")]
-    RolledBack {
-        #[source]
-        cause: Box<TaskError>,
-    },
-    /// Without a quorum, the members were changed together, and are rolled back together.
-    #[error("the change of `{host}` failed, which was made together with this one because there was no quorum")]
-    Together { host: String },
-    #[error("the change was rolled back, but the member is still not healthy ({after})")]
-    RollbackFailed {
-        #[source]
-        cause: Box<TaskError>,
-        after: Box<TaskError>,
-    },
-    #[error("the change cannot be rolled back: {}", below_cluster_version(version, cluster))]
-    NoWayBack {
-        #[source]
-        cause: Box<TaskError>,
-        version: Version,
-        cluster: Version,
-    },
-    #[error("the change was not rolled back, because the cluster needs this member now: {reason}")]
-    NotSpared {
-        #[source]
-        cause: Box<TaskError>,
-        reason: String,
-    },
-    /// The host is on its own with its change. `within` is counted from the change.
-    #[error("the connection to the host was lost; it rolls the change back within {} s, unless the member becomes healthy", within.as_secs())]
-    OutOfReach {
-        #[source]
-        cause: Box<TaskError>,
-        within: Duration,
-    },
     /// A file of the controller cannot be read.
     #[error("cannot read `{path}`")]
     Local {
@@ -179,7 +121,7 @@ impl TaskError {
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Self::Refused(refusal) => Some(refusal),
-            Self::RolledBack { cause } | Self::Untouched { cause } => cause.refusal(),
+            Self::Turn(TurnError::RolledBack { cause } | TurnError::Untouched { cause }) => cause.refusal(),
             _ => None,
         }
     }
@@ -187,7 +129,7 @@ impl TaskError {
     pub fn refusal_mut(&mut self) -> Option<&mut Refusal> {
         match self {
             Self::Refused(refusal) => Some(refusal),
-            Self::RolledBack { cause } | Self::Untouched { cause } => cause.refusal_mut(),
+            Self::Turn(TurnError::RolledBack { cause } | TurnError::Untouched { cause }) => cause.refusal_mut(),
             _ => None,
         }
     }
@@ -201,7 +143,11 @@ impl TaskError {
     pub fn is_unhealthy(&self) -> bool {
         matches!(
             self,
-            Self::Crashed { .. } | Self::StartsTooLong { .. } | Self::TimedOut { exit: ExitStatus::Unhealthy, .. }
+            Self::Turn(
+                TurnError::Crashed { .. }
+                    | TurnError::StartsTooLong { .. }
+                    | TurnError::TimedOut { exit: ExitStatus::Unhealthy, .. }
+            )
         )
     }
 
@@ -305,23 +251,6 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     tokio::task::spawn_blocking(work).await.map_err(|_| TaskError::Interrupted)
 }
 
-/// Why the host cannot return to `version`.
-fn below_cluster_version(version: &Version, cluster: &Version) -> String {
-    Obstacle::BelowClusterVersion { old: version.clone(), cluster: cluster.clone(), can_downgrade: false }.to_string()
-}
-
-fn quote(last_message: Option<&str>) -> String {
-    let Some(message) = last_message else { return String::new() };
-    let cause = known(message).map_or_else(String::new, |known| format!("; cause: {}", known.cause));
-    format!("; last message: {message}{cause}")
-}
-
-fn explanation(why: Option<&Why>) -> String {
-    why.map_or_else(String::new, |why| {
-        format!("; `{}` logged: {}; cause: {}", why.said_by, why.told.summary, why.told.signature.cause)
-    })
-}
-
 impl From<common::error::NewerFormat> for TaskError {
     fn from(newer: common::error::NewerFormat) -> Self {
         Self::Problems { problems: vec![newer.to_string()], hint: None, exit: newer.exit() }
@@ -330,58 +259,20 @@ impl From<common::error::NewerFormat> for TaskError {
 
 impl Explain for TaskError {
     fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::Host(error) => return error.hint(),
-            Self::Pki(error) => return error.hint(),
-            Self::Passphrase(error) => return error.hint(),
-            Self::Release(error) => return error.hint(),
-            Self::Storage(error) => return error.hint(),
-            Self::BadBackup { .. } => "`etcd-ha backup list` shows the other backups".into(),
-            Self::Snapshot { source, .. } => return source.hint(),
-            Self::Member { source, .. } => source.hint()?.to_owned(),
-            Self::RolledBack { cause } | Self::Untouched { cause } => return cause.hint(),
-            Self::RollbackFailed { after, cause } => return after.hint().or_else(|| cause.hint()),
-            Self::Problems { hint, .. } => return hint.clone(),
-            Self::Crashed { last_message, unit, .. } => {
-                let known = last_message.as_deref().and_then(known);
-                let cure = known.map_or_else(String::new, |known| format!("{}; ", known.next));
-                format!("{cure}`journalctl -u {unit} -n 50` on that host shows all messages")
-            }
-            Self::Handshakes(_) => {
-                "check the certificates, the TLS settings and `unit`; `etcd-ha logs` has etcd's reason".to_owned()
-            }
-            Self::TurnsAway { host } => {
-                format!(
-                    "the same command with `--dry-run` finds such members, and says how `{host}` joins the cluster again"
-                )
-            }
-            Self::Refused(refusal) => return refusal.hint(),
-            Self::TimedOut { why: Some(why), .. } => {
-                format!("{}; `etcd-ha explain` checks all members", why.told.signature.next)
-            }
-            Self::TimedOut { exit: ExitStatus::Unhealthy, .. } => {
-                "`etcd-ha explain` checks all members and their journals, and names the cause".into()
-            }
-            Self::StartsTooLong { .. } => format!(
-                "increase `--health-timeout` (a start that makes progress may take {LONGEST} times as long), or check the \
-                 host's disk"
-            ),
-            Self::NoWayBack { cause, .. } => format!(
-                "fix the cause and run the same command again; the other members have a quorum{}",
-                cause.hint().map(|hint| format!("; {hint}")).unwrap_or_default()
-            ),
-            Self::NotSpared { .. } => {
-                "repair the other members, then run the same command again; if this member does not serve when the \
-                 rollback timer expires, its host rolls the change back"
-                    .into()
-            }
-            Self::OutOfReach { .. } => {
-                "check the host and the network, then run the same command again: it continues from the member's \
-                 state"
-                    .into()
-            }
-            _ => return None,
-        })
+        match self {
+            Self::Host(error) => error.hint(),
+            Self::Pki(error) => error.hint(),
+            Self::Passphrase(error) => error.hint(),
+            Self::Release(error) => error.hint(),
+            Self::Storage(error) => error.hint(),
+            Self::Turn(error) => error.hint(),
+            Self::BadBackup { .. } => Some("`etcd-ha backup list` shows the other backups".into()),
+            Self::Snapshot { source, .. } => source.hint(),
+            Self::Member { source, .. } => Some(source.hint()?.to_owned()),
+            Self::Problems { hint, .. } => hint.clone(),
+            Self::Refused(refusal) => refusal.hint(),
+            _ => None,
+        }
     }
 
     fn exit(&self) -> ExitStatus {
@@ -390,17 +281,10 @@ impl Explain for TaskError {
             Self::Pki(error) => error.exit(),
             Self::Passphrase(error) => error.exit(),
             Self::Release(error) => error.exit(),
-            Self::Problems { exit, .. } | Self::TimedOut { exit, .. } => *exit,
-            Self::Untouched { cause } => cause.exit(),
-            // The change itself did not fail: the others could not spare the member any more, or the user stopped the run
-            // before the restart.
-            Self::RolledBack { cause } => match cause.exit() {
-                exit @ (ExitStatus::Refused | ExitStatus::Interrupted) => exit,
-                _ => ExitStatus::RolledBack,
-            },
+            Self::Problems { exit, .. } => *exit,
+            Self::Turn(error) => error.exit(),
             Self::Refused(refusal) => refusal.exit,
-            Self::NotSpared { .. } | Self::BadBackup { .. } => ExitStatus::Refused,
-            Self::RollbackFailed { .. } | Self::StartsTooLong { .. } => ExitStatus::Unhealthy,
+            Self::BadBackup { .. } => ExitStatus::Refused,
             Self::Interrupted => ExitStatus::Interrupted,
             Self::Storage(error) => error.exit(),
             _ => ExitStatus::Failed,

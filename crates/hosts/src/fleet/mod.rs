@@ -44,7 +44,7 @@ pub use data::snapshot::{Taken, download_snapshot, find_cluster_with_most_answer
 pub use data::survivors::survivors;
 pub use data::v2_keys::{V2Keys, find_old_v2_keys, find_v2_keys};
 pub use data::wals::{MemberWals, read_all_wals, read_member_wal, read_wal_in_folder};
-pub use error::{LONGEST, TaskError, blocking};
+pub use error::{LONGEST, TaskError, TurnError, blocking};
 pub use facts::cache::{FactsCache, make_observer, ports};
 pub use health::cache::HealthCache;
 pub use health::left_out::write_left_out_hosts;

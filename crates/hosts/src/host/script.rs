@@ -5,7 +5,7 @@ use super::scripts::{
     RollbackScript,
 };
 use common::script::ScriptSection;
-use model::desired::config::own_address;
+use model::desired::addresses::own_address;
 use model::host::{HostLayout, LAYOUT1_MARK, MARK, run_own};
 use model::inventory::{Host, Supervisor};
 use std::sync::LazyLock;

@@ -14,7 +14,7 @@ use common::error::line;
 use diagnosis::probes::{BrokenLink, Latency, Port, PortProbe, PortState};
 use etcd::api::MemberUrl;
 use futures::future::join_all;
-use model::desired::config::listening_for_peers;
+use model::desired::addresses::listening_for_peers;
 use model::desired::served::{present_options, urls};
 use model::host::HostFacts;
 use model::inventory::Host;

@@ -10,7 +10,7 @@ use diagnosis::probes::{
     LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, firewall_commands,
     peer_port_hint,
 };
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::inventory::{Firewall, Host};
 use std::net::IpAddr;
 

@@ -1,6 +1,6 @@
 //! The files with which a member takes backups by itself.
 
-use super::config::own_address;
+use super::addresses::own_address;
 use super::sha256;
 use crate::host::{BackupTimer, HostLayout, MARK, build_pod_program_functions, run_own};
 use crate::inventory::{Host, Inventory};

@@ -1,6 +1,7 @@
 //! The cluster that members form or belong to.
 
-use super::config::{TOKEN, peer_url, value_of};
+use super::addresses::peer_url;
+use super::config::{TOKEN, value_of};
 use crate::host::MARK;
 use crate::inventory::{Host, Inventory};
 use etcd::api::Listed;

@@ -1,5 +1,6 @@
 //! What the hosts should have: their files, and the versions on the upgrade path.
 
+pub mod addresses;
 mod backup_job;
 mod certificates;
 pub mod config;

@@ -1,6 +1,7 @@
 //! Reads a host's entry from its files, if an earlier release has written them and stored no spec. A new key needs no line here.
 
-use super::config::{listening, settings_in, values};
+use super::addresses::listening;
+use super::config::{settings_in, values};
 use super::served::{is_local, served, urls};
 use super::unit::{extra_lines, hardening_of};
 use crate::host::{HostFacts, Installation, is_ours};

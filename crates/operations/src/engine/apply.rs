@@ -4,7 +4,7 @@ use super::step::Steps;
 use super::world::World;
 use crate::tasks::{Applied, Decision, HostTaskKind, STEADY, SaveOpenFiles, Summary};
 use common::boxed;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::gate::RECENT;
 use model::cluster::{Change, HostNode, Outdated};
 use model::inventory::Host;
@@ -90,5 +90,5 @@ impl<W: World> Steps<'_, W> {
 
 /// The error for a task after which there are still changes to make.
 pub(super) fn did_not_take(left: &[Summary]) -> TaskError {
-    TaskError::DidNotTake(left.iter().map(|part| part.text.clone()).collect())
+    TaskError::Turn(TurnError::DidNotTake(left.iter().map(|part| part.text.clone()).collect()))
 }

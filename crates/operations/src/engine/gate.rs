@@ -18,7 +18,7 @@ use model::cluster::gate::{Gate, GateInput, Margin, Process, RECENT, why_not_pau
 use model::cluster::health::{Verdict, quorum};
 use model::cluster::space::{quota_in_file, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::host::{HostFacts, UnitState};
 use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,10 +4,11 @@ use super::World;
 use super::endpoints::{ClientCall, find_broken_client_calls, find_working_client_calls};
 use super::failure::Failure;
 use super::record::Record;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::handshakes::{Handshakes, Refusals};
 use model::cluster::{Change, HostNode};
-use model::desired::config::{option_changes, peer_url, peer_url_in};
+use model::desired::addresses::peer_url;
+use model::desired::config::{option_changes, peer_url_in};
 use model::inventory::Host;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -130,7 +131,7 @@ impl ConnectionChecks {
         if broken_connections.is_empty() {
             return Ok(());
         }
-        Err(record.failed(&host.name, "wait_healthy", TaskError::Handshakes(broken_connections)))
+        Err(record.failed(&host.name, "wait_healthy", TaskError::Turn(TurnError::Handshakes(broken_connections))))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::world::World;
 use crate::tasks::was_turned_away;
 use futures::future::join_all;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::Cluster;
 use model::cluster::health::ClusterHealth;
 use model::inventory::Host;
@@ -53,7 +53,7 @@ pub(super) async fn is_any_member_starting(
         // A host that cannot be observed has a problem that does not come from etcd.
         let Ok(facts) = observation else { continue };
         if was_turned_away(&facts) {
-            return Err(TaskError::TurnsAway { host: host.name.clone() });
+            return Err(TaskError::Turn(TurnError::TurnsAway { host: host.name.clone() }));
         }
         if facts.unit.comes_up() {
             is_any_starting = true;

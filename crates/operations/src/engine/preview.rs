@@ -5,7 +5,7 @@ use crate::tasks::{Applied, ControllerTaskKind, Decision, HostTaskKind};
 use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::inventory::Host;
 use report::{Event, Outcome};
 use std::cell::RefCell;

@@ -6,7 +6,7 @@ use super::step::Steps;
 use super::world::World;
 use crate::tasks::{Decision, GRACE, HostTaskKind, Summary};
 use common::error::line;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::gate::{Gate, GateInput};
 use model::cluster::{Change, Needs, Outdated};
 use model::host::{HostFacts, digest_of};
@@ -74,7 +74,7 @@ impl<W: World> Steps<'_, W> {
                 // The change is already confirmed, or the host has rolled it back by itself.
                 None if !self.is_unconfirmed(host).await => continue,
                 None => {
-                    let source = TaskError::Together { host: with.clone() };
+                    let source = TaskError::Turn(TurnError::Together { host: with.clone() });
                     Failure { host: host.name.clone(), task: STEP.to_owned(), raised_by: RaisedBy::Engine, source }
                 }
             };
@@ -112,14 +112,21 @@ impl<W: World> Steps<'_, W> {
             Ok(facts) => facts,
             Err(_) if self.armed.get() => {
                 let within = self.patience() + GRACE;
-                return Err(stays(failure, &|cause| TaskError::OutOfReach { cause, within }));
+                return Err(stays(failure, &|cause| TaskError::Turn(TurnError::OutOfReach { cause, within })));
             }
             // This turn has set no timer on the host, and the run ends with the failure that came first.
             Err(_) => return Err(failure),
         };
         let Some(before) = facts.unconfirmed() else { return Err(failure) };
-        let turned_away = if let TaskError::TurnsAway { host } = &failure.source { Some(host.as_str()) } else { None };
-        let seems_healthy = matches!(failure.source, TaskError::TurnsAway { .. } | TaskError::Handshakes(_));
+        let turned_away = if let TaskError::Turn(TurnError::TurnsAway { host }) = &failure.source {
+            Some(host.as_str())
+        } else {
+            None
+        };
+        let seems_healthy = matches!(
+            failure.source,
+            TaskError::Turn(TurnError::TurnsAway { .. }) | TaskError::Turn(TurnError::Handshakes(_))
+        );
         if !seems_healthy && facts.runs_active() && self.is_healthy(host).await {
             return Err(failure);
         }
@@ -130,10 +137,8 @@ impl<W: World> Steps<'_, W> {
             // The host must not try it by itself, either.
             let confirmed = self.verify_after(host, &HostTaskKind::confirm(true)).await;
             let source = confirmed.err().unwrap_or(failure.source);
-            return Err(stays(Failure { source, ..failure }, &|cause| TaskError::NoWayBack {
-                cause,
-                version: version.clone(),
-                cluster: cluster.clone(),
+            return Err(stays(Failure { source, ..failure }, &|cause| {
+                TaskError::Turn(TurnError::NoWayBack { cause, version: version.clone(), cluster: cluster.clone() })
             }));
         }
         // A process that was not restarted keeps running, so the others do not need to spare the member.
@@ -142,7 +147,9 @@ impl<W: World> Steps<'_, W> {
             && facts.unit.ready()
             && let Some(reason) = self.cannot_spare(host, turned_away).await
         {
-            return Err(stays(failure, &|cause| TaskError::NotSpared { cause, reason: reason.clone() }));
+            return Err(stays(failure, &|cause| {
+                TaskError::Turn(TurnError::NotSpared { cause, reason: reason.clone() })
+            }));
         }
         let begun = self.record.started(&host.name, STEP);
         self.record.progress(&host.name, STEP, "rolling the change back");
@@ -178,12 +185,12 @@ impl<W: World> Steps<'_, W> {
         let cause = Box::new(failure.source);
         let source = match (before.filter(|_| stays), facts.active_version(), result) {
             (Some(version), Some(now), _) if now.minor > version.minor => {
-                TaskError::NoWayBack { cause, version, cluster: Version::new(now.major, now.minor, 0) }
+                TaskError::Turn(TurnError::NoWayBack { cause, version, cluster: Version::new(now.major, now.minor, 0) })
             }
-            (_, _, Ok(())) => TaskError::RolledBack { cause },
-            (_, _, Err(after)) => TaskError::RollbackFailed { cause, after: Box::new(after) },
+            (_, _, Ok(())) => TaskError::Turn(TurnError::RolledBack { cause }),
+            (_, _, Err(after)) => TaskError::Turn(TurnError::RollbackFailed { cause, after: Box::new(after) }),
         };
-        if let TaskError::RolledBack { .. } = source {
+        if let TaskError::Turn(TurnError::RolledBack { .. }) = source {
             self.record.finished(&host.name, STEP, begun, Ok(&[Summary::new("return to the previous files")]));
             self.record.rolled_back(&host.name, begun);
         } else {
@@ -266,7 +273,9 @@ impl<W: World> Steps<'_, W> {
             };
             match result {
                 // systemd may still show how the previous processes ended.
-                Err(TaskError::Crashed { .. } | TaskError::TurnsAway { .. }) if begun.elapsed() < SETTLES => {
+                Err(TaskError::Turn(TurnError::Crashed { .. }) | TaskError::Turn(TurnError::TurnsAway { .. }))
+                    if begun.elapsed() < SETTLES =>
+                {
                     if self.skip_wait().await {
                         return result;
                     }

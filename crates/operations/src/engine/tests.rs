@@ -6,7 +6,7 @@ use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use common::error::{ExitStatus, Explain as _};
 use diagnosis::why::Why;
 use etcd::api::CallError;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::gate::gate;
 use model::cluster::health::ClusterHealth;
 use model::cluster::scene::{Scene, crash, starting, stop};
@@ -402,7 +402,9 @@ async fn a_member_has_time_as_long_as_its_snapshot_grows() {
         assert!(begun.elapsed() > Duration::from_secs(700), "{:?}", run.failures);
         assert_eq!(run.failures.len(), usize::from(stalls), "{:?}", run.failures);
         for failure in &run.failures {
-            let TaskError::TimedOut { waited_for, limit, .. } = &failure.source else { panic!("{failure:?}") };
+            let TaskError::Turn(TurnError::TimedOut { waited_for, limit, .. }) = &failure.source else {
+                panic!("{failure:?}")
+            };
             assert_eq!(waited_for, "the leader's snapshot stopped arriving after 500 bytes");
             assert!(begun.elapsed().abs_diff(*limit) < Duration::from_secs(5), "{limit:?}");
         }

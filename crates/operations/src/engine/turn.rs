@@ -11,7 +11,7 @@ use super::world::World;
 use crate::engine::step::RollingPlay;
 use crate::playbook::NamedTask;
 use crate::tasks::HostTaskKind;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::bootstrap::find_lost_address;
 use model::cluster::gate::{LATELY, Margin, Process};
 use model::cluster::health::quorum;
@@ -174,7 +174,9 @@ impl<W: World> Steps<'_, W> {
         }
         self.disrupted.set(None);
         self.armed.set(false);
-        let healthy = failure.as_ref().is_none_or(|failure| matches!(failure.source, TaskError::RolledBack { .. }));
+        let healthy = failure
+            .as_ref()
+            .is_none_or(|failure| matches!(failure.source, TaskError::Turn(TurnError::RolledBack { .. })));
         if !healthy {
             return failure;
         }
@@ -186,7 +188,7 @@ impl<W: World> Steps<'_, W> {
     /// Runs the tasks of a turn.
     pub(super) async fn change(&self, play: &RollingPlay<'_, '_>, host: &Host) -> Option<Failure> {
         if let Some(Failure { source, .. }) = self.host(host, &play.hooks.before).await {
-            let untouched = TaskError::Untouched { cause: Box::new(source) };
+            let untouched = TaskError::Turn(TurnError::Untouched { cause: Box::new(source) });
             return Some(self.record.failed(&host.name, "before", untouched));
         }
         self.host(host, play.tasks).await

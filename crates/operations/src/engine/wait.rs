@@ -7,7 +7,7 @@ use super::transfer::{Transfer, Transfers, estimate_snapshot_size, report_wait};
 use super::world::World;
 use crate::tasks::{ControllerTaskKind, Decision, HostTaskKind, ObservedIn, Waiting};
 use common::error::ExitStatus;
-use hosts::fleet::{LONGEST, TaskError};
+use hosts::fleet::{LONGEST, TaskError, TurnError};
 use model::cluster::{Cluster, HostNode, Needs};
 use model::inventory::Host;
 use report::Event;
@@ -31,7 +31,7 @@ const USUAL_DELAY: Duration = Duration::from_secs(5);
 
 /// Adds to a timeout the time by which progress has extended the wait.
 fn extended_by(mut error: TaskError, extension: Duration) -> TaskError {
-    if let TaskError::TimedOut { limit, .. } = &mut error {
+    if let TaskError::Turn(TurnError::TimedOut { limit, .. }) = &mut error {
         *limit += extension;
     }
     error
@@ -90,11 +90,13 @@ impl<W: World> Steps<'_, W> {
             if let Err(error) = self.pause(pause, limit, &waiting).await {
                 return Err(match (extended_by(error, limit.duration_since(first_limit)), transfer.problem()) {
                     // The journals only show what follows from the missing data.
-                    (TaskError::TimedOut { limit: waited, exit, .. }, Some(problem)) => {
-                        TaskError::TimedOut { waited_for: problem, limit: waited, exit, why: None }
+                    (TaskError::Turn(TurnError::TimedOut { limit: waited, exit, .. }), Some(problem)) => {
+                        TaskError::Turn(TurnError::TimedOut { waited_for: problem, limit: waited, exit, why: None })
                     }
-                    (TaskError::TimedOut { waited_for, limit: waited, .. }, None) if limit >= longest => {
-                        TaskError::StartsTooLong { waited_for, limit: waited }
+                    (TaskError::Turn(TurnError::TimedOut { waited_for, limit: waited, .. }), None)
+                        if limit >= longest =>
+                    {
+                        TaskError::Turn(TurnError::StartsTooLong { waited_for, limit: waited })
                     }
                     (error, _) => self.with_why(host, error).await,
                 });
@@ -157,7 +159,7 @@ impl<W: World> Steps<'_, W> {
             self.record.progress(host, task, &format!("waiting {reason}"));
             let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Failed };
             match self.pause(REPEAT, limit, &waiting).await {
-                Err(TaskError::TimedOut { .. }) => return Err(refused),
+                Err(TaskError::Turn(TurnError::TimedOut { .. })) => return Err(refused),
                 paused => paused?,
             }
             for host in &self.engine.inventory.hosts {
@@ -169,9 +171,9 @@ impl<W: World> Steps<'_, W> {
     /// Adds the reason for a timeout, as found in the journals of the member and its peers.
     async fn with_why(&self, host: &Host, error: TaskError) -> TaskError {
         match error {
-            TaskError::TimedOut { waited_for, limit, exit: ExitStatus::Unhealthy, why: None } => {
+            TaskError::Turn(TurnError::TimedOut { waited_for, limit, exit: ExitStatus::Unhealthy, why: None }) => {
                 let why = self.engine.world.why(host).await.map(Box::new);
-                TaskError::TimedOut { waited_for, limit, exit: ExitStatus::Unhealthy, why }
+                TaskError::Turn(TurnError::TimedOut { waited_for, limit, exit: ExitStatus::Unhealthy, why })
             }
             error => error,
         }
@@ -287,12 +289,12 @@ impl<W: World> Steps<'_, W> {
             if limit.elapsed() > USUAL_DELAY {
                 waited += limit.elapsed();
             }
-            return Err(TaskError::TimedOut {
+            return Err(TaskError::Turn(TurnError::TimedOut {
                 waited_for: waiting.reason.clone(),
                 limit: waited,
                 exit: waiting.exit,
                 why: None,
-            });
+            }));
         }
         if to_the_end {
             tokio::time::sleep(pause).await;

@@ -18,7 +18,7 @@ use hosts::fleet::{Fleet, TaskError, blocking};
 use hosts::host::Connection;
 use model::cluster::bootstrap::wal_head;
 use model::cluster::health::ClusterHealth;
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::inventory::{Host, Inventory, with_cluster_id, with_entry, with_version};
 use semver::Version;
 use std::collections::BTreeSet;

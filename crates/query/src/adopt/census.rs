@@ -14,7 +14,7 @@ use etcd::identity::{ClusterId, MemberId};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError, read_cluster_from_database};
 use hosts::host::Connection;
-use model::desired::config::has_place_of;
+use model::desired::addresses::has_place_of;
 use semver::Version;
 use std::collections::BTreeMap;
 use std::sync::Arc;

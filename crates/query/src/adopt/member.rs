@@ -5,7 +5,7 @@ use super::unit::UnitLines;
 use etcd::api::{Listed, MemberAddress, MemberUrl};
 use etcd::options::{Options, Started, managed, resolve};
 use model::cluster::adopted::options_of;
-use model::desired::config::LOOPBACK;
+use model::desired::addresses::LOOPBACK;
 use model::desired::served::{is_local, is_on, served, urls};
 use model::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name};
 use semver::Version;

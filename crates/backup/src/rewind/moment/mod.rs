@@ -17,7 +17,7 @@ use common::boxed;
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Rewound};
 use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest};
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 

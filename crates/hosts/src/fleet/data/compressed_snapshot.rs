@@ -6,7 +6,7 @@ use crate::host::{Connection, Stream};
 use common::script::ScriptSection;
 use etcd::snapshot::NewSnapshot;
 use flate2::write::GzDecoder;
-use model::desired::config::{own_address, ways_to};
+use model::desired::addresses::{own_address, ways_to};
 use model::host::HostLayout;
 use model::inventory::Host;
 use rpc::Access;

@@ -12,7 +12,7 @@ use model::cluster::bootstrap::misplaced::set_apart_misplaced;
 use model::cluster::bootstrap::strays::{set_apart, strays};
 use model::cluster::health::{ClusterHealth, Findings, MemberProbe};
 use model::cluster::problem::Problem;
-use model::desired::config::{has_place_of, peer_url};
+use model::desired::addresses::{has_place_of, peer_url};
 use model::inventory::{Host, Inventory};
 use rpc::Access;
 use semver::Version;

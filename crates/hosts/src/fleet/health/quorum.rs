@@ -5,7 +5,7 @@ use crate::fleet::{Connections, FactsCache};
 use crate::host::Script;
 use etcd::api::CallError;
 use futures::future::join_all;
-use model::desired::config::own_address;
+use model::desired::addresses::own_address;
 use model::desired::deployed::as_deployed;
 use model::host::{HostFacts, OtherHost, USER};
 use model::inventory::Host;

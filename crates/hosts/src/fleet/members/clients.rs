@@ -8,7 +8,7 @@ use common::error::line;
 use etcd::api::{CallError, MemberAddress};
 use futures::future::join_all;
 use model::cluster::Scope;
-use model::desired::config::{fence_address, ways_to};
+use model::desired::addresses::{fence_address, ways_to};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
 use rpc::{Access, MemberClient};

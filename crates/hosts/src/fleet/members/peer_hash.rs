@@ -5,7 +5,7 @@ use crate::fleet::certificates::member_certificate::{download_active_peer_access
 use crate::host::Connection;
 use common::boxed;
 use etcd::api::{CallError, KeyHash, MemberUrl};
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::desired::served::{present_options, urls};
 use model::host::HostFacts;
 use model::inventory::Host;

@@ -6,7 +6,7 @@ use etcd::identity::ClusterId;
 use futures::future::join_all;
 use model::cluster::bootstrap::wal_head;
 use model::cluster::health::MemberProbe;
-use model::desired::config::{client_url, ways_to};
+use model::desired::addresses::{client_url, ways_to};
 use model::inventory::Host;
 use rpc::Access;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Whether the endpoints that clients were given still lead to members. No client of Kubernetes learns new ones by itself.
 
-use crate::desired::config::endpoints;
+use crate::desired::addresses::endpoints;
 use crate::host::OtherHost;
 use crate::inventory::{Host, Inventory};
 use etcd::api::MemberUrl;

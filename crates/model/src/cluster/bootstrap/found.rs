@@ -3,7 +3,8 @@
 use super::address::{find_lost_address, read_configured_peer_url};
 use super::error::{BootstrapError, DATA_DIR, Damage, DataProblem, WAL_DIR};
 use crate::desired::Founding;
-use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, advertised_url, value_of};
+use crate::desired::addresses::advertised_url;
+use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, value_of};
 use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
 use etcd::identity::{ClusterId, WalHead, read_wal_head};

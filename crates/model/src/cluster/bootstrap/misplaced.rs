@@ -6,7 +6,7 @@
 use super::error::{BootstrapError, DataProblem};
 use super::found::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
-use crate::desired::config::{has_place_of, peer_url};
+use crate::desired::addresses::{has_place_of, peer_url};
 use crate::inventory::{Host, Inventory};
 use etcd::api::{CallError, Listed, Report};
 use etcd::identity::{ClusterId, MemberId};

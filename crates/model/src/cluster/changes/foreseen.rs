@@ -8,7 +8,7 @@ use crate::cluster::bootstrap::{BootstrapError, Found, membership, membership_of
 use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Change, Cluster, HostNode, MemberState};
-use crate::desired::config::{client_url, peer_url};
+use crate::desired::addresses::{client_url, peer_url};
 use crate::desired::{Founding, Membership};
 use crate::host::facts::ConfigFolder;
 use crate::host::{DataDir, HostFacts, OtherHost, SpecRecord, UnitState};

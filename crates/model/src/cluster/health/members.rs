@@ -3,7 +3,7 @@
 use super::issue::HealthIssue;
 use super::refusal::{AccessDenial, complete_public};
 use crate::cluster::problem::Problem;
-use crate::desired::config::{client_url, has_place_of, peer_url};
+use crate::desired::addresses::{client_url, has_place_of, peer_url};
 use crate::inventory::Host;
 use etcd::api::{Alarm, CallError, Listed, Report};
 use etcd::identity::MemberId;

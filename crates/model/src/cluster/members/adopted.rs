@@ -1,7 +1,8 @@
 //! Members that others have set up, and that an inventory has adopted.
 
 use crate::cluster::bootstrap::wal_head;
-use crate::desired::config::{CLUSTER, found_environment, has_place_of, peer_url, value_of};
+use crate::desired::addresses::{has_place_of, peer_url};
+use crate::desired::config::{CLUSTER, found_environment, value_of};
 use crate::host::facts::UnitOwner;
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
 use crate::inventory::{Adopted, Host, Supervisor};

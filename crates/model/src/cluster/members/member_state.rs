@@ -6,7 +6,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, HostNode};
 use crate::desired::Membership;
-use crate::desired::config::{has_place_of, peer_url};
+use crate::desired::addresses::{has_place_of, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::api::Listed;

@@ -5,7 +5,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::fact::{Fact, Reason};
 use crate::cluster::health::{MemberHealth, UnknownHost};
 use crate::cluster::state::Cluster;
-use crate::desired::config::{has_place_of, peer_url};
+use crate::desired::addresses::{has_place_of, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::identity::MemberId;

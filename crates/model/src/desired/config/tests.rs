@@ -1,4 +1,5 @@
 use super::*;
+use crate::desired::addresses::client_url;
 use crate::desired::unit::unit;
 use crate::host::facts::Network;
 use crate::inventory::Inventory;

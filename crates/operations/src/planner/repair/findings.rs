@@ -2,7 +2,7 @@
 
 use super::credentials::drop_fixes_needing_credentials;
 use super::start_order::hold_back_older_logs;
-use super::{choices, suspects};
+use super::{choices, own_writes};
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::found_certificates::drop_fixes_needing_certificates;
 use crate::planner::pass::Step;
@@ -54,7 +54,7 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
         );
         findings.push(finding);
     }
-    suspects::leave_own_writes_to_user(cluster, evidence, &mut findings)?;
+    own_writes::leave_own_writes_to_user(cluster, evidence, &mut findings)?;
     hold_back_older_logs(cluster, evidence, &mut findings)?;
     // The members that start first would decide which data clients get.
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());

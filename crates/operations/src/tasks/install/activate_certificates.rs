@@ -4,7 +4,7 @@
 
 use super::activate::{Activate, differs_only_in_leaves};
 use crate::tasks::{Decision, HostTask, TaskContext};
-use hosts::fleet::{TaskError, test_handshakes};
+use hosts::fleet::{TaskError, TurnError, test_handshakes};
 use model::cluster::handshakes::{Handshakes, Refusals};
 use model::cluster::{Change, HostNode, Needs};
 use serde::Deserialize;
@@ -66,7 +66,7 @@ impl HostTask for ActivateCertificates {
             let now = if next.is_empty() { Handshakes::new() } else { test_handshakes(fleet, node.host, None).await };
             let refused = Refusals::of(&now, &next).new;
             if !refused.is_empty() {
-                return Err(TaskError::Handshakes(refused));
+                return Err(TaskError::Turn(TurnError::Handshakes(refused)));
             }
         }
         Activate::default().apply(node, context).await

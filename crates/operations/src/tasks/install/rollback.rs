@@ -10,7 +10,7 @@ use crate::tasks::scripts::RollBackNowScript;
 use hosts::fleet::{LONGEST, TaskError};
 use hosts::host::{Script, member_script, rollback_script};
 use model::cluster::HostNode;
-use model::desired::config::own_address;
+use model::desired::addresses::own_address;
 use model::inventory::Host;
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use etcd::api::{MemberUrl, NoMemberUrl};
 use etcd::identity::MemberId;
 use hosts::fleet::{TaskError, change_member_list, remove_from_member_list, write_left_out_hosts};
 use model::cluster::{Change, HostNode, MemberState};
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::inventory::Host;
 use serde::Deserialize;
 use std::collections::BTreeSet;

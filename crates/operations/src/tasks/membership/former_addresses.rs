@@ -13,7 +13,7 @@ use hosts::host::{FORMER_ROUTES, Script};
 use model::cluster::bootstrap::has_member;
 use model::cluster::health::ClusterHealth;
 use model::cluster::{Change, HostNode};
-use model::desired::config::former_address;
+use model::desired::addresses::former_address;
 use model::host::HostFacts;
 use model::inventory::Host;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use crate::tasks::scripts::{EndHoldScript, HoldClientsScript, StartHoldScript};
 use hosts::host::member_script;
 use model::cluster::{HostNode, MemberState};
-use model::desired::config::listening;
+use model::desired::addresses::listening;
 
 /// Whether the member list has the host's member as a learner, even if that member has not started yet.
 pub(crate) fn is_learner(node: &HostNode<'_>) -> bool {

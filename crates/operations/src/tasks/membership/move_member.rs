@@ -5,7 +5,8 @@ use diagnosis::refusal::ConnectionObstacle;
 use etcd::api::Listed;
 use hosts::fleet::{TaskError, certificate_names, change_member_list};
 use model::cluster::{Change, HostNode, MemberState};
-use model::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
+use model::desired::addresses::{former_address, has_place_of, peer_url};
+use model::desired::config::peer_url_in;
 use model::desired::former::former_names;
 use serde::Deserialize;
 

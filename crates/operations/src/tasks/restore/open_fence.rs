@@ -5,7 +5,7 @@ use crate::tasks::service::pod::has_temporary_manifest;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
-use model::desired::config::fence_address;
+use model::desired::addresses::fence_address;
 use model::host::{HostFacts, Stage};
 use model::inventory::Host;
 use serde::Deserialize;

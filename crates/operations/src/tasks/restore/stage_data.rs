@@ -17,7 +17,7 @@ use model::cluster::restore::Restore;
 use model::cluster::transfer::OwnCopy;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::Founding;
-use model::desired::config::peer_url;
+use model::desired::addresses::peer_url;
 use model::host::{ComparedBy, Stage};
 use report::{count, human_bytes};
 use serde::Deserialize;

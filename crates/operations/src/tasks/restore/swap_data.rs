@@ -9,7 +9,7 @@ use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs};
-use model::desired::config::fence_address;
+use model::desired::addresses::fence_address;
 use model::desired::next_record::Occasion;
 use model::host::Stage;
 use serde::Deserialize;

@@ -5,7 +5,7 @@ use crate::tasks::{Decision, HostTask, ObservedIn};
 use diagnosis::why::crash_cause;
 use etcd::journal::exit_reason;
 use etcd::signature::Message;
-use hosts::fleet::TaskError;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::HostNode;
 use model::cluster::gate::MAX_LAG;
 use model::cluster::health::{HealthIssue, MemberHealth};
@@ -35,18 +35,18 @@ pub(super) fn crashed(node: &HostNode<'_>) -> Result<(), TaskError> {
 fn unsteady(node: &HostNode<'_>) -> TaskError {
     if let Some(pod) = node.facts.managed_pod() {
         let last_message = exit_reason(node.facts.service.journal.lines());
-        return TaskError::Crashed {
+        return TaskError::Turn(TurnError::Crashed {
             state: pod.describe(node.facts.unit.runs()),
             last_message,
             unit: "kubelet".to_owned(),
-        };
+        });
     }
     let state = node.facts.unit.describe();
-    TaskError::Crashed {
+    TaskError::Turn(TurnError::Crashed {
         state,
         last_message: exit_reason(node.facts.service.journal.lines()),
         unit: node.layout().unit,
-    }
+    })
 }
 
 /// Whether the member has exited because another one takes it for removed. It will do so at every start.

@@ -1,0 +1,177 @@
+//! Has a host apply a member's write-ahead log to a copy of its data.
+
+use super::download_snapshot;
+use super::keep::make_manifest;
+use super::receive::{RemoteDatabase, receive_database};
+use super::salvage::{MemberFiles, copy_folder, download_by_function, salvage_time_limit, script};
+use crate::live::clock::HostsClock;
+use crate::scripts::SalvageScript;
+use crate::snapshot::Opened;
+use crate::verify::proof::prove_without_members;
+use crate::workspace::{Notifier, Workspace};
+use common::error::{ExitStatus, line};
+use common::units::disk_time;
+use data_encoding::BASE64;
+use diagnosis::refusal::RestoreObstacle;
+use etcd::snapshot::manifest::Manifest;
+use hosts::fleet::{
+    Connections, FactsCache, Fleet, MemberClients, TaskError, is_log_cut, read_cluster_from_database,
+    read_wal_in_folder,
+};
+use hosts::host::Script;
+use model::cluster::bootstrap::Found;
+use model::cluster::space::quota_in_settings;
+use model::cluster::transfer::OwnCopy;
+use model::host::DataFile;
+use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, USER};
+use model::inventory::Host;
+use std::time::Duration;
+
+/// Makes a snapshot with all writes in the log of a host's present member, by running the host's etcd on a copy of the data.
+/// Refuses if that etcd is newer than the data, and would upgrade it, or if the log is cut.
+pub(crate) async fn apply_current_log(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    facts: &HostFacts,
+) -> Result<Opened, TaskError> {
+    let replay = replay_current_log(connections, workspace, files, facts).await?;
+    download_replayed_copy(connections, workspace, files, &replay).await
+}
+
+/// Applies the log of a host's present member to a copy on that host. Refuses if the log is cut, or the data would be upgraded.
+pub(crate) async fn replay_current_log(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    facts: &HostFacts,
+) -> Result<Replay, TaskError> {
+    refuse_upgrade_of_data(connections, files.host, facts).await?;
+    refuse_cut_log(connections, files.host, facts).await?;
+    replay_log(connections, workspace, files).await
+}
+
+/// Fails if etcd has cut the member's log at a damaged record. The database is ahead of such a log, and etcd would not become
+/// ready with both.
+async fn refuse_cut_log(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
+    if facts.data_files.damaged() != Some(DataFile::Log) {
+        return Ok(());
+    }
+    let log = read_wal_in_folder(connections, host, &HostLayout::of(host).wal).await?;
+    if log.is_some_and(|log| is_log_cut(&log, facts)) {
+        let problem = format!("etcd has cut the write-ahead log of {} at a damaged record", host.name);
+        return Err(TaskError::problem(ExitStatus::Failed, problem, "only its database can be used"));
+    }
+    Ok(())
+}
+
+/// Fails if other tools have installed an etcd on `host` whose minor version is newer than the member's data.
+/// Running that program would raise the version of the data. Unknown versions pass.
+async fn refuse_upgrade_of_data(connections: &Connections, host: &Host, facts: &HostFacts) -> Result<(), TaskError> {
+    let is_installed_by_others = facts.installation().is_foreign();
+    if !is_installed_by_others {
+        return Ok(());
+    }
+    let Some(program_version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) else {
+        return Ok(());
+    };
+    let connection = connections.get(host).await?;
+    let Some(stored) = read_cluster_from_database(&connection, &host.paths.data).await? else { return Ok(()) };
+    let Some(data_version) = stored.version else { return Ok(()) };
+    if !would_upgrade_data(program_version.minor, data_version.minor) {
+        return Ok(());
+    }
+    Err(TaskError::refused(RestoreObstacle::WouldUpgradeData {
+        program: program_version.to_string(),
+        host: host.name.clone(),
+        minor: data_version.minor,
+    }))
+}
+
+/// Whether etcd 3.`program_minor` is known to raise the version of data that has version 3.`data_minor`.
+fn would_upgrade_data(program_minor: u64, data_minor: u64) -> bool {
+    // Version 3.0 is a placeholder, which a cluster has until its members have agreed on a version.
+    let is_placeholder = data_minor == 0;
+    if is_placeholder {
+        return false;
+    }
+    program_minor > data_minor
+}
+
+/// Copies a member's data on its host, has etcd apply the whole write-ahead log to the copy, and downloads the result.
+/// The member's own files stay as they are. The caller deletes the copy.
+pub(crate) async fn apply_log_to_copy(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+) -> Result<Opened, TaskError> {
+    let replay = replay_log(connections, workspace, files).await?;
+    download_replayed_copy(connections, workspace, files, &replay).await
+}
+
+pub(crate) async fn download_replayed_copy(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+    replay: &Replay,
+) -> Result<Opened, TaskError> {
+    let shell_function = "send";
+    download_by_function(connections, workspace, files, shell_function, replay.database_size).await
+}
+
+/// What a host has found while it applied the log to its working copy.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Replay {
+    /// In bytes. 0 if it is unknown, so that the download fails as too large.
+    pub database_size: u64,
+    /// A revision, and the number of keys at that revision.
+    pub key_count: Option<(i64, u64)>,
+}
+
+impl Replay {
+    fn parse(output: &[u8]) -> Self {
+        let text = String::from_utf8_lossy(output);
+        let lines: Vec<&str> = text.lines().collect();
+        let database_size = lines.last().and_then(|size| size.parse().ok()).unwrap_or_default();
+        let key_count = match lines[..] {
+            [revision, keys, _size] => revision.parse().ok().zip(keys.parse().ok()),
+            _ => None,
+        };
+        Self { database_size, key_count }
+    }
+}
+
+async fn replay_log(
+    connections: &Connections,
+    workspace: &Workspace<'_>,
+    files: &MemberFiles<'_>,
+) -> Result<Replay, TaskError> {
+    let host = files.host;
+    let time_limit = salvage_time_limit(host);
+    workspace.notifier.step(format!("applying the log of {} to a copy of its data", host.name));
+    let connection = connections.get(host).await?;
+    let mut copy_script = script(files, "copy");
+    if files.host.is_pod() {
+        copy_script += &model::host::build_pod_program_functions(&HostLayout::of(files.host));
+        copy_script += "copy_pod_programs\n";
+    }
+    connection.run(Script::new("copy the member's data", &copy_script).extend_limit(time_limit)).await?;
+
+    let replay = build_replay_script(connections, files).await?;
+    let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
+    Ok(Replay::parse(&answer))
+}
+
+/// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.
+/// etcd applies only committed entries. So the script cuts the log after its intact records, and appends one that commits all.
+async fn build_replay_script(connections: &Connections, files: &MemberFiles<'_>) -> Result<String, TaskError> {
+    let host = files.host;
+    let log_folder = format!("{}/member/wal", copy_folder(host));
+    let Some(log) = read_wal_in_folder(connections, host, &log_folder).await? else {
+        return Err(TaskError::unobserved(host));
+    };
+    let intact_length = log.end.length;
+    let commit_record = BASE64.encode(&log.end.commit_record());
+    let query = if files.counts_keys { " count_keys" } else { "" };
+    Ok(script(files, &format!("replay {intact_length} {commit_record}{query}")))
+}
