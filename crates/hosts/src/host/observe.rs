@@ -151,6 +151,8 @@ mod control_group_tests;
 #[cfg(test)]
 mod drop_in_tests;
 #[cfg(test)]
+mod key_tests;
+#[cfg(test)]
 mod layout1_tests;
 #[cfg(test)]
 mod odd_names_tests;

@@ -1,4 +1,4 @@
-use super::parse::{former_route, route, routed};
+use super::parse::network::{former_route, route, routed};
 use super::*;
 
 #[test]
