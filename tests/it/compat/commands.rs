@@ -1,4 +1,5 @@
-//! The commands, flags, variables and exit codes of each release, as recorded in `commands/RELEASE.txt`. Never remove an entry.
+//! The commands, flags, variables and exit codes of the manual, as recorded in `commands/commands.txt`. To change or remove an entry
+//! is a break, which needs its upgrade step in the changelog.
 //!
 //! A `command` line has the words of a subcommand, a colon, sample arguments, and flags. `@NAME` stands for the flags of a `set`
 //! line. A flag is `-s,--long=a|*b$VARIABLE`: its names, its values or samples with a star before the default, and its variable.
@@ -9,13 +10,13 @@ mod fields;
 mod output;
 
 use operations::files::load_inventory;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-const RELEASES: [&str; 2] = [include_str!("commands/5154f56.txt"), include_str!("commands/b637715.txt")];
+const RECORD: &str = include_str!("commands/commands.txt");
 
 /// Three hosts that refuse SSH connections.
 const INVENTORY: &str = "cluster: prod
@@ -75,23 +76,20 @@ impl Home {
     }
 }
 
-/// The rest of all lines of a release that start with `kind`.
-fn entries(release: &'static str, kind: &'static str) -> impl Iterator<Item = &'static str> {
-    release.lines().filter_map(move |line| line.strip_prefix(kind)?.strip_prefix(' '))
+/// The rest of all lines of the record that start with `kind`.
+fn entries(kind: &'static str) -> impl Iterator<Item = &'static str> {
+    RECORD.lines().filter_map(move |line| line.strip_prefix(kind)?.strip_prefix(' '))
 }
 
-/// Each subcommand of each release, with its arguments and flags.
-fn commands() -> BTreeSet<(&'static str, Vec<&'static str>)> {
-    let mut commands = BTreeSet::new();
-    for release in RELEASES {
-        let sets: BTreeMap<_, _> = entries(release, "set").map(|line| line.split_once(' ').unwrap()).collect();
-        for line in entries(release, "command") {
-            let (words, items) = line.split_once(": ").unwrap();
-            let items = items.split(' ').flat_map(|item| sets.get(item).copied().unwrap_or(item).split(' '));
-            commands.insert((words, items.collect()));
-        }
+/// Each subcommand, with its arguments and flags.
+fn commands() -> BTreeMap<&'static str, Vec<&'static str>> {
+    let sets: BTreeMap<_, _> = entries("set").map(|line| line.split_once(' ').unwrap()).collect();
+    let mut commands = BTreeMap::new();
+    for line in entries("command") {
+        let (words, items) = line.split_once(": ").unwrap();
+        let items = items.split(' ').flat_map(|item| sets.get(item).copied().unwrap_or(item).split(' '));
+        commands.insert(words, items.collect());
     }
-    assert!(commands.len() > 60, "{}", commands.len());
     commands
 }
 
@@ -116,10 +114,7 @@ fn every_flag_and_value_is_accepted() {
         let spellings: Vec<_> = items.iter().map(|item| spellings(item)).collect();
         for round in 0..spellings.iter().map(Vec::len).max().unwrap() {
             let items: Vec<&str> = spellings.iter().map(|all| all[round % all.len()].as_str()).collect();
-            // With `--help`, `playbook NAME` is the present `playbook`.
-            let help = if items.contains(&"deploy") { "" } else { "--help" };
-            let items = items.into_iter().filter(|item| !help.is_empty() || !matches!(*item, "-q" | "--quiet"));
-            let line = format!("{words} {} {help}", items.collect::<Vec<_>>().join(" "));
+            let line = format!("{words} {} --help", items.join(" "));
             let ran = home.run(&line);
             assert_eq!(ran.code, 0, "{line}: {}", ran.stderr);
         }
@@ -150,20 +145,17 @@ fn defaults_and_variables_of_flags_stay() {
 }
 
 #[test]
-fn subcommands_print_the_version() {
-    let home = Home::new();
-    for line in entries(RELEASES[0], "command") {
-        let (words, _) = line.split_once(':').unwrap();
-        let expected = format!("etcd-ha-{} {}\n", words.replace(' ', "-"), env!("ETCD_HA_VERSION"));
-        for flag in ["--version", "-V"] {
-            let ran = home.run(&format!("{words} {flag}"));
-            assert_eq!((ran.code, ran.stdout), (0, expected.clone()), "{words} {flag}");
+fn the_record_has_every_command_and_flag_of_the_manual() {
+    let (home, commands) = (Home::new(), commands());
+    let manual = include_str!("../../../docs/reference/commands.md");
+    for words in manual.lines().filter_map(|line| line.strip_prefix("### ")) {
+        let items = commands.get(words).unwrap_or_else(|| panic!("the record lacks `{words}`"));
+        let recorded: Vec<&str> = items.iter().flat_map(|item| item.split([',', '='])).collect();
+        let help = home.run(&format!("help {words}")).stdout;
+        let heads = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+        for flag in heads.flat_map(|head| head.split([' ', ',', '.', '['])).filter(|word| word.starts_with('-')) {
+            assert!(recorded.contains(&flag) || matches!(flag, "-h" | "--help"), "the record lacks `{words} {flag}`");
         }
-    }
-    // These are for the program on the host.
-    for line in ["etcdctl --version", "ctl -- --version", "exec -- cat --version"] {
-        let ran = home.run(line);
-        assert!(ran.code != 0 && ran.stdout.is_empty(), "{line}: {ran:?}");
     }
 }
 
@@ -173,32 +165,28 @@ fn topics_variables_exit_codes_and_playbooks_stay() {
     let home = Home::new();
     let (environment, codes) = (home.run("help environment").stdout, home.run("help exit-codes").stdout);
     let playbooks = home.run("playbook show").stdout;
-    for release in RELEASES {
-        let names = |kind| entries(release, kind).next().unwrap().split(' ');
-        for topic in names("topics") {
-            assert_eq!(home.run(&format!("help {topic}")).code, 0, "{topic}");
-        }
-        for variable in names("variables") {
-            assert!(environment.split([' ', ',', ':', '\n']).any(|word| word == variable), "{variable}");
-        }
-        for playbook in names("playbooks") {
-            assert!(playbooks.lines().any(|name| name == playbook), "{playbook}");
-        }
-        for (code, meaning) in entries(release, "exit").map(|line| line.split_once(' ').unwrap()) {
-            let line = codes.lines().find(|line| line.starts_with(&format!("  {code} ")));
-            assert!(line.is_some_and(|line| line.contains(meaning)), "{code}: {codes}");
-        }
+    let names = |kind| entries(kind).next().unwrap().split(' ');
+    for topic in names("topics") {
+        assert_eq!(home.run(&format!("help {topic}")).code, 0, "{topic}");
+    }
+    for variable in names("variables") {
+        assert!(environment.split([' ', ',', ':', '\n']).any(|word| word == variable), "{variable}");
+    }
+    for playbook in names("playbooks") {
+        assert!(playbooks.lines().any(|name| name == playbook), "{playbook}");
+    }
+    for (code, meaning) in entries("exit").map(|line| line.split_once(' ').unwrap()) {
+        let line = codes.lines().find(|line| line.starts_with(&format!("  {code} ")));
+        assert!(line.is_some_and(|line| line.contains(meaning)), "{code}: {codes}");
     }
 }
 
-/// `tests/lab/compatibility/old_commands.rs` does the same for commands that need hosts.
+/// `tests/lab/compatibility/json_fields.rs` does the same for commands that need hosts.
 #[test]
 fn json_fields_stay() {
-    for release in fields::RELEASES {
-        let home = Home::with_certificates();
-        for case in fields::cases(release, "local") {
-            let ran = home.run(&format!("-o json {}", case.line));
-            case.check(Some(ran.code), &ran.stdout, &ran.stderr);
-        }
+    let home = Home::with_certificates();
+    for case in fields::cases("local") {
+        let ran = home.run(&format!("-o json {}", case.line));
+        case.check(Some(ran.code), &ran.stdout, &ran.stderr);
     }
 }

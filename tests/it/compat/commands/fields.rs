@@ -1,4 +1,5 @@
-//! Compares JSON output with what a release printed, as recorded in `RELEASE-json.txt`. Never remove an entry.
+//! Compares JSON output with the record in `json.txt`. To change or remove an entry is a break, which needs its upgrade step in the
+//! changelog.
 //!
 //! A case starts with a line that has `local` or `lab`, the exit code, and the command line. Each indented line has the name of
 //! an event, or `-` for other objects, and fields as `path:type`. The type `null` stands for any type.
@@ -6,9 +7,9 @@
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-pub const RELEASES: [&str; 2] = [include_str!("5154f56-json.txt"), include_str!("b637715-json.txt")];
+const RECORD: &str = include_str!("json.txt");
 
-/// A command line, and what a release answered.
+/// A command line, and what it has to answer.
 pub struct Case {
     pub line: &'static str,
     code: i32,
@@ -16,10 +17,10 @@ pub struct Case {
     fields: Vec<(&'static str, &'static str, &'static str)>,
 }
 
-/// The cases of a release for `place`, in the order in which they have to run.
-pub fn cases(release: &'static str, place: &str) -> Vec<Case> {
+/// The cases for `place`, in the order in which they have to run.
+pub fn cases(place: &str) -> Vec<Case> {
     let mut cases = Vec::new();
-    let mut lines = release.lines().peekable();
+    let mut lines = RECORD.lines().peekable();
     while let Some(head) = lines.next() {
         let Some(head) = head.strip_prefix(place) else { continue };
         let (code, line) = head.trim_start().split_once(' ').unwrap();

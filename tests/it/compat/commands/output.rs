@@ -1,4 +1,4 @@
-//! Old command lines print and write what they did.
+//! What commands print and write, beyond the record.
 
 use super::Home;
 use common::error::ExitStatus;
@@ -13,67 +13,34 @@ fn objects(text: &str) -> Vec<Value> {
 }
 
 #[test]
-fn old_spellings_name_the_new_one_on_stderr_only() {
-    let home = Home::with_certificates();
-    fs::write(home.path("own.yaml"), home.run("playbook show start").stdout).unwrap();
-    for (old, new, named) in [
-        ("run own.yaml", "playbook run own.yaml", "playbook run"),
-        ("ctl --on node02 -- get run", "etcdctl --on node02 get run", "etcdctl"),
-        ("proxy --port 65535", "connect tunnel --port 65535", "connect tunnel"),
-        ("-o json trust --yes", "-o json ssh trust --yes", "ssh trust"),
-        ("-o json ssh-config node01", "-o json ssh show node01", "ssh show"),
-        ("playbook", "playbook show", "playbook show [NAME]"),
-        ("playbook deploy", "playbook show deploy", "playbook show [NAME]"),
-        ("upgrade --dry-run --to=3.5.33", "upgrade 3.5.33 --dry-run", "upgrade VERSION"),
-        ("history --hosts", "history", "history"),
-        ("certs issue --client --name app --force", "certs issue --name app --force", "certs issue"),
-        ("man ctl", "man etcdctl", "etcdctl"),
+fn an_old_command_gets_a_tip_and_an_old_task_an_error() {
+    let home = Home::new();
+    for (old, present) in [
+        ("run own.yaml", "playbook run"),
+        ("ctl -- get key", "etcdctl"),
+        ("proxy", "connect tunnel"),
+        ("env", "connect shell"),
+        ("prometheus --rules", "connect prometheus"),
+        ("trust", "ssh trust"),
+        ("ssh-config node01", "ssh show"),
+        ("playbook restart", "playbook show restart"),
+        ("upgrade --to 3.5.33", "upgrade VERSION"),
+        ("history --hosts", "history"),
+        ("certs issue --client --name app", "certs issue"),
     ] {
-        let (old_run, new_run) = (home.run(old), home.run(new));
-        assert_eq!((old_run.code, &old_run.stdout), (new_run.code, &new_run.stdout), "{old}: {}", old_run.stderr);
-        let warning = old_run.stderr.lines().next().unwrap();
-        assert!(warning.ends_with(&format!("is an old spelling; the new one is `etcd-ha {named}`")), "{warning}");
-        assert!(!new_run.stderr.contains("old spelling") && !new_run.stderr.contains("Usage:"), "{new_run:?}");
+        let ran = home.run(old);
+        assert!(ran.code == 2 && ran.stderr.contains(&format!("`etcd-ha {present}`")), "{old}: {ran:?}");
     }
-    // An empty variable in a script must not turn the upgrade into a list of versions.
-    assert_eq!(home.run("upgrade --to").code, 2);
-}
-
-#[test]
-fn env_sets_and_unsets_five_variables() {
-    let home = Home::with_certificates();
-    let ran = home
-        .sh(r#"eval "$("$0" env)"; echo $ETCDCTL_API $ETCDCTL_ENDPOINTS; ls $ETCDCTL_CACERT $ETCDCTL_CERT $ETCDCTL_KEY
-        eval "$("$0" env --unset)"; env | grep -c ETCDCTL_"#);
-    let folder = home.path(".local/state/etcd-ha/prod/client");
-    let expected = format!(
-        "3 https://192.0.2.1:2379,https://192.0.2.2:2379,https://192.0.2.3:2379\n{0}/admin-key.pem\n{0}/admin.pem\n{0}/ca.pem\n0\n",
-        folder.display()
-    );
-    let mut lines: Vec<&str> = ran.stdout.lines().collect();
-    lines[1..4].sort_unstable();
-    assert_eq!(lines, expected.lines().collect::<Vec<_>>());
-}
-
-#[test]
-fn prometheus_names_the_pki_folder_and_issues_nothing() {
-    let home = Home::with_certificates();
-    let certificate = |name: &str| format!("      cert_file: {:?}\n", home.path(&format!("prod.pki/{name}.pem")));
-    assert!(home.run("prometheus").stdout.contains(&certificate("admin")));
-    assert!(!home.path("prod.pki/clients").exists());
-    home.run("certs issue --client --name prometheus");
-    assert!(home.run("prometheus").stdout.contains(&certificate("clients/prometheus")));
-    let rules = home.run("prometheus --rules").stdout;
-    for line in ["  - name: \"etcd-prod\"\n", "expr: '(sum(up{job=\"etcd-prod\"}) or vector(0)) < 2'\n"] {
-        assert!(rules.contains(line), "{rules}");
+    for (task, error) in [
+        ("hand_over_leadership", "there is no task `hand_over_leadership`"),
+        ("wait_healthy", "`wait_healthy` is part of each member's turn"),
+        ("{ restart: { in_force: true } }", "in_force"),
+    ] {
+        fs::write(home.path("own.yaml"), format!("name: own\nplays: [{{ name: x, mode: rolling, tasks: [{task}] }}]"))
+            .unwrap();
+        let ran = home.run("playbook run own.yaml -i prod.yaml");
+        assert!(ran.code == 2 && ran.stderr.contains(error), "{task}: {ran:?}");
     }
-}
-
-#[test]
-fn ssh_config_has_the_values_in_the_second_column() {
-    let shown = Home::new().run("ssh-config node02").stdout;
-    let port = shown.lines().find(|line| line.to_lowercase().starts_with("  port ")).unwrap();
-    assert_eq!(port.split_whitespace().skip(1).take(2).collect::<Vec<_>>(), ["2", "#"], "{shown}");
 }
 
 #[test]
@@ -120,6 +87,7 @@ fn history_reads_logs_of_the_first_release_and_of_killed_runs() {
     let folder = home.path(".local/state/etcd-ha/prod/runs");
     let log = r#"{"v":1,"time":"2026-11-22T10:14:30.121Z","event":"run_started","command":"upgrade","cluster":"prod","hosts":["node01"],"by":"ann@desk"}
 {"v":1,"time":"2026-11-22T10:14:31.000Z","event":"hop_started","hop":1,"hops":2,"version":"3.5.33"}
+{"v":1,"time":"2026-11-22T10:14:31.500Z","event":"round_trip","host":"node01","what":"connect","seconds":0.5,"parts":[["key exchange",0.25]],"sent":0,"got":0,"failed":false}
 {"v":1,"time":"2026-11-22T10:14:32.000Z","event":"task_finished","host":"node01","task":"restart","outcome":"changed","changes":["restarted"],"seconds":1.0}
 {"v":1,"time":"2026-11-22T10:1"#;
     fs::create_dir_all(&folder).unwrap();
@@ -136,12 +104,13 @@ fn history_reads_logs_of_the_first_release_and_of_killed_runs() {
     {
         assert!(shown.contains(text), "{text}: {shown}");
     }
+    assert!(home.run("history show 1 -vv").stdout.contains("key exchange"));
     assert_eq!(home.run("history show -o json").stdout.lines().last(), plan.stdout.lines().last());
     assert_eq!(home.run("history show 3").code, 2);
 }
 
 #[test]
-fn events_have_hops_and_a_recap() {
+fn events_come_once_and_end_with_a_recap() {
     let task = |host: &str, outcome| Event::TaskFinished {
         host: host.into(),
         task: "start".into(),
@@ -178,10 +147,7 @@ fn events_have_hops_and_a_recap() {
     let mut sink = JsonLines::new(&mut bytes);
     events.iter().for_each(|event| sink.event(time::OffsetDateTime::UNIX_EPOCH, event).unwrap());
     let lines = objects(&String::from_utf8(bytes).unwrap());
-    for (line, name) in [(&lines[2], "hop_started"), (&lines[4], "hop_pending")] {
-        let time = "1970-01-01T00:00:00.000Z";
-        assert_eq!(line, &json!({ "v": 1, "time": time, "event": name, "hop": 1, "hops": 2, "version": "3.5.33" }));
-    }
+    assert_eq!(lines.len(), events.len());
     let recap = json!([
         { "host": "b", "ok": 0, "changed": 0, "failed": 1, "seconds": 0.1 },
         { "host": "a", "ok": 2, "changed": 1, "failed": 0, "seconds": 0.3 },

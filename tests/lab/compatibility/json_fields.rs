@@ -1,4 +1,4 @@
-//! The command lines of earlier releases, on a cluster.
+//! The recorded JSON fields of the commands that need a cluster.
 
 #[path = "../../it/compat/commands/fields.rs"]
 mod fields;
@@ -9,14 +9,20 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-pub fn old_command_lines_have_their_json_fields() {
+pub fn commands_print_their_recorded_fields() {
     let site = Site::deployed();
-    for case in fields::RELEASES.into_iter().flat_map(|release| fields::cases(release, "lab")) {
+    site.write_settings("heartbeat-interval: 110");
+    std::fs::rename(site.path("lab.yaml"), site.path("changed.yaml")).unwrap();
+    site.write(&site.inventory(1..=3));
+    for words in ["etcdctl put /gone/key value", "backup", "etcdctl del /gone/key"] {
+        run(&site, words).exits(0);
+    }
+    for case in fields::cases("lab") {
         let ran = run(&site, &format!("-o json {}", case.line));
         case.check(ran.code, &ran.stdout, &ran.stderr);
     }
-    assert_eq!(run(&site, "ctl -- put run env").exits(0).stdout, "OK\n");
-    assert_eq!(run(&site, "ctl --on node02 -- get run --print-value-only").exits(0).stdout, "env\n");
+    assert_eq!(run(&site, "etcdctl put run env").exits(0).stdout, "OK\n");
+    assert_eq!(run(&site, "etcdctl --on node02 get run --print-value-only").exits(0).stdout, "env\n");
 
     let exec = run(&site, "-o json exec node02 -- printf a\\nb").exits(0).stdout;
     let last: Value = serde_json::from_str(exec.lines().last().unwrap()).unwrap();
