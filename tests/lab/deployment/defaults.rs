@@ -170,6 +170,20 @@ pub fn the_job_finds_wrong_data_in_a_large_database() {
     site.run("status").exits(0);
 }
 
+pub fn a_rescue_needs_only_the_release_of_its_backup() {
+    let site = Site::up(1).with_release();
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    members.etcdctl(1, "put key kept");
+    site.run("backup").exits(0);
+    site.lab.read("node01", WIPE);
+    crate::adoption::edit(&site, &format!("  version: {}\n", site.version), "  client_port: 2379\n");
+    site.run("backup verify latest --drill").exits(0);
+    site.run("restore latest --yes-restore lab").exits(0);
+    assert_eq!(members.etcdctl(1, "get key --print-value-only"), "kept");
+    assert!(members.etcdctl(1, "endpoint status").contains(&site.version));
+}
+
 pub fn an_inventory_without_a_version_keeps_that_of_its_cluster() {
     let site = Site::up(1).with_release();
     site.run("deploy").exits(0);

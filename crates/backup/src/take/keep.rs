@@ -31,7 +31,20 @@ pub(crate) async fn make_manifest(
         ..Manifest::new(file, cluster, cluster_id, &host.name, &snapshot.contents)
     };
     add_certificates_to_manifest(fleet, host, &mut manifest).await;
+    manifest.cluster_version = find_release_of_snapshot(fleet, host, snapshot).await;
     Ok(manifest)
+}
+
+/// Returns the release that the member on `host` runs, which a restore onto empty hosts installs again. If that is unknown, or the
+/// data is of another minor version, the result is the data's minor version with the patch 0.
+async fn find_release_of_snapshot(fleet: &Fleet, host: &Host, snapshot: &Opened) -> Option<String> {
+    let minor_version = snapshot.keys.version.as_ref()?;
+    let Some(facts) = fleet.last_facts(host).await else { return Some(minor_version.to_string()) };
+    let version_of_adopted_member = facts.service.started.as_ref().and_then(|started| started.version.clone());
+    match version_of_adopted_member.or(facts.active_version()) {
+        Some(release) if release.minor == minor_version.minor => Some(release.to_string()),
+        _ => Some(minor_version.to_string()),
+    }
 }
 
 /// Stores a new snapshot at each place, compressed and encrypted if the inventory says so. Returns the result for each place: a failure at one

@@ -104,7 +104,6 @@ async fn take_snapshot_with_manifest(
     manifest.finished = Some(clock.now());
     let applied_raft_index = snapshot.keys.index;
     manifest.applied = Some(applied_raft_index);
-    manifest.cluster_version = snapshot.keys.version.as_ref().map(ToString::to_string);
     snapshot.manifest = Some(manifest);
     Ok(snapshot)
 }

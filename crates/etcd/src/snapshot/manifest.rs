@@ -120,7 +120,7 @@ pub struct Rewound {
 }
 
 impl Manifest {
-    /// The release that the member ran. A backup that the controller has taken knows only the minor version, with the patch 0.
+    /// The release that the member ran. `None` if the manifest has only the minor version, with the patch 0.
     #[must_use]
     pub fn release(&self) -> Option<Version> {
         let release = match &self.from {
