@@ -201,7 +201,7 @@ impl Adopt {
             return Ok(ExitStatus::Done);
         }
         let faults = explanation.filter(|explanation| !explanation.is_healthy());
-        context.output.err(&shown::next_steps(&context, &adoption, faults.is_some()));
+        context.output.err(&shown::next_steps(&adoption, faults.is_some()));
         if let Some(explanation) = faults {
             context.output.out(&format!("\n{}", super::explain::text(&explanation, &context)))?;
         }

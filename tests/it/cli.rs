@@ -25,8 +25,8 @@ mod trust;
 mod upgrade;
 mod usage;
 
+use ::operations::files::load_inventory;
 use assert_cmd::Command;
-use operations::files::load_inventory;
 use pki::{Member, Pki};
 use serde_json::Value;
 use std::net::TcpListener;
@@ -332,7 +332,7 @@ fn invalid_command_lines() {
              Usage: etcd-ha --quiet <COMMAND>\n\nFor more information, try '--help'.\n",
         ),
     ] {
-        let want = want.replace("{playbooks}", &operations::playbook::names().collect::<Vec<_>>().join(", "));
+        let want = want.replace("{playbooks}", &::operations::playbook::names().collect::<Vec<_>>().join(", "));
         assert_eq!(desk.run(line), said(2, "", &want), "{line}");
     }
     for line in ["health -i old.yaml", "certs show -i old.yaml", "-o json deploy -i old.yaml"] {

@@ -1,6 +1,5 @@
 //! What `adopt` has found, for people and for programs.
 
-use crate::cli::context::Context;
 use diagnosis::explain::Explanation;
 use etcd::version;
 use model::desired::addresses::{advertised_url, peer_url};
@@ -74,7 +73,7 @@ pub(super) fn as_text(
 }
 
 /// The diagnosis of a broken cluster has the steps after the backup.
-pub(super) fn next_steps(context: &Context, adoption: &Adoption, is_broken: bool) -> String {
+pub(super) fn next_steps(adoption: &Adoption, is_broken: bool) -> String {
     let (inventory, file) = (&adoption.inventory, adoption.inventory.shell_path());
     let mut text =
         format!("\nwrote {} and {}; no host was changed\n", inventory.path.display(), inventory.pki.dir.display());

@@ -22,10 +22,7 @@ fn report() -> Report {
     disk.numbers = vec![("p99_ms", 18.000_04), ("writes", 983.0)];
     let mut closed = finding(two, "peer ports", Verdict::Failed, "0 of 1 reached,\n\u{1b}[2Jclosed", "");
     closed.source = Source::ETCD_HA;
-    Report {
-        findings: vec![finding(one, "memory", Verdict::Ok, "23.5 GiB", "2 GB; 8 GB is typical"), disk, closed],
-        ..Report::default()
-    }
+    Report { findings: vec![finding(one, "memory", Verdict::Ok, "23.5 GiB", "2 GB; 8 GB is typical"), disk, closed] }
 }
 
 #[test]

@@ -112,7 +112,7 @@ fn inventories(folder: &Path) -> Vec<String> {
 fn is_inventory(text: &str) -> bool {
     ["cluster:", "hosts:"]
         .iter()
-        .all(|key| without_byte_order_mark(&text).lines().any(|line| line.to_ascii_lowercase().starts_with(key)))
+        .all(|key| without_byte_order_mark(text).lines().any(|line| line.to_ascii_lowercase().starts_with(key)))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What a restore has not achieved, although its members serve. The run then exits with 3.
 
-use hosts::host::Logins;
 use model::cluster::restore::{Action, Restore};
+use model::host::Logins;
 use operations::{Finished, Outcome};
 
 /// Returns the clients whose requests hang after this run.

@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(absolute("6:36", now).map(|typed| (typed.time, typed.lacks_zone)), Some((time, true)));
         assert_eq!(absolute("12-31 06:36", now + Duration::DAY).unwrap().time, time);
         for (text, seconds) in [("5min", 300), ("1h30m", 5400), ("12 min 05 s", 725), ("2 days", 172_800)] {
-            assert_eq!(duration(text), Some(Duration::seconds(seconds)), "{text}");
+            assert_eq!(common::units::duration_or_zero(text), Some(std::time::Duration::from_secs(seconds)), "{text}");
         }
         assert!(typed(&age(Duration::HOUR)).is_ok());
     }

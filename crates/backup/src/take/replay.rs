@@ -1,31 +1,16 @@
 //! Has a host apply a member's write-ahead log to a copy of its data.
 
-use super::download_snapshot;
-use super::keep::make_manifest;
-use super::receive::{RemoteDatabase, receive_database};
 use super::salvage::{MemberFiles, copy_folder, download_by_function, salvage_time_limit, script};
-use crate::live::clock::HostsClock;
-use crate::scripts::SalvageScript;
 use crate::snapshot::Opened;
-use crate::verify::proof::prove_without_members;
-use crate::workspace::{Notifier, Workspace};
-use common::error::{ExitStatus, line};
-use common::units::disk_time;
+use crate::workspace::Workspace;
+use common::error::ExitStatus;
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
-use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{
-    Connections, FactsCache, Fleet, MemberClients, TaskError, is_log_cut, read_cluster_from_database,
-    read_wal_in_folder,
-};
+use hosts::fleet::{Connections, TaskError, is_log_cut, read_cluster_from_database, read_wal_in_folder};
 use hosts::host::Script;
-use model::cluster::bootstrap::Found;
-use model::cluster::space::quota_in_settings;
-use model::cluster::transfer::OwnCopy;
 use model::host::DataFile;
-use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, USER};
+use model::host::{HostFacts, HostLayout};
 use model::inventory::Host;
-use std::time::Duration;
 
 /// Makes a snapshot with all writes in the log of a host's present member, by running the host's etcd on a copy of the data.
 /// Refuses if that etcd is newer than the data, and would upgrade it, or if the log is cut.

@@ -9,20 +9,14 @@ use crate::scripts::SalvageScript;
 use crate::snapshot::Opened;
 use crate::verify::proof::prove_without_members;
 use crate::workspace::{Notifier, Workspace};
-use common::error::{ExitStatus, line};
+use common::error::line;
 use common::units::disk_time;
-use data_encoding::BASE64;
-use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::manifest::Manifest;
-use hosts::fleet::{
-    Connections, FactsCache, Fleet, MemberClients, TaskError, is_log_cut, read_cluster_from_database,
-    read_wal_in_folder,
-};
+use hosts::fleet::{Connections, FactsCache, Fleet, MemberClients, TaskError};
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
 use model::cluster::transfer::OwnCopy;
-use model::host::DataFile;
 use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, USER};
 use model::inventory::Host;
 use std::time::Duration;

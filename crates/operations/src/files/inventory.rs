@@ -29,7 +29,7 @@ pub fn read_inventory_text(path: &Path) -> Result<String, DocumentError> {
 pub fn parse_inventory(path: &Path, text: &str) -> Result<Inventory, DocumentError> {
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
     Inventory::parse(path, text, home.as_ref().map(Path::new)).map_err(|error| {
-        match mistaken(path, without_byte_order_mark(&text)) {
+        match mistaken(path, without_byte_order_mark(text)) {
             Some(finding) => FORMAT.unusable(path, finding),
             None => error,
         }

@@ -24,7 +24,7 @@ use super::take_over::plan_remaining_takeover;
 use crate::files::is_client_of_etcd_ha;
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
-use crate::request::{CertificateAction, Request};
+use crate::request::CertificateAction;
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit};
 use diagnosis::cause::Obstacle;
 use diagnosis::clock::require_right_clock;

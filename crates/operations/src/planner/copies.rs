@@ -3,7 +3,7 @@
 use super::evidence::{Halt, Need, or_ask};
 use super::next_pass::Remark;
 use crate::planner::planning::Planning;
-use crate::request::{Data, Intent, Request};
+use crate::request::{Data, Intent};
 use diagnosis::command::{Command, Source, command_line};
 use diagnosis::undo::advise_put_back;
 use model::cluster::bootstrap::Found;

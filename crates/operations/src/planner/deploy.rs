@@ -8,9 +8,8 @@ mod transitions;
 
 use self::move_old::plan_migration_of_old_etcd;
 use self::transitions::plan_transitions;
-use super::evidence::{Evidence, Halt};
+use super::evidence::Halt;
 use super::membership::plan_leave;
-use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use super::take_over::{has_agreed_to_takeover, is_takeover_an_outage, require_takeover_outage_allowed};
 use crate::planner::planning::Planning;

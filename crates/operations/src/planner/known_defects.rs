@@ -3,9 +3,7 @@
 use super::next_pass::Remark;
 use super::pass::Pass;
 use crate::planner::planning::Planning;
-use crate::request::Request;
 use crate::tasks::HostTaskKind;
-use model::cluster::Cluster;
 use model::host::HostFacts;
 
 /// Warns of each release with known defects that the passes install, and that no host has yet. `plan` warns in any case.

@@ -1,14 +1,12 @@
 //! The pass of `backup put-back`.
 
-use super::evidence::{Evidence, Halt};
+use super::evidence::Halt;
 use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
-use crate::request::Request;
 use crate::tasks::{ControllerTaskKind, WriteKeys};
 use backup::Wanted;
-use model::cluster::Cluster;
 
 /// Plans writing the wanted keys of a backup into the running cluster, and tells the user what becomes of each key. Returns no
 /// pass if there is nothing to write. Refuses during an unfinished restore.

@@ -26,7 +26,7 @@ use super::next_pass::Remark;
 use super::pass::{Edit, Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
-use crate::request::{Data, Request};
+use crate::request::Data;
 use diagnosis::refusal::RestoreObstacle;
 use model::cluster::left_out::left_out;
 use model::cluster::restore::{Action, Restore};

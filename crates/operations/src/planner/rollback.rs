@@ -17,7 +17,6 @@ use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::{Playbook, Tasks};
-use crate::request::Request;
 use crate::tasks::HostTaskKind;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;

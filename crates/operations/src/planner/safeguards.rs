@@ -10,10 +10,9 @@ use self::external::{lift_peer_name, refuse_access_for_whole_ca, refuse_open_pee
 use super::deploy::peer_addresses::plan_checks_of;
 use super::evidence::{Evidence, Halt};
 use super::guards::credentials::{ask_for_pki_folder, find_obstacle_to_signing};
-use super::next_pass::Remark;
 use super::pass::{Pass, Step};
 use crate::planner::planning::Planning;
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use crate::tasks::{Issued, require_tls_fit};
 use model::cluster::Cluster;
 use model::cluster::safeguards::{

@@ -1,12 +1,11 @@
 //! The intents that run one playbook, whatever state the cluster is in.
 
-use super::evidence::{Evidence, Halt};
+use super::evidence::Halt;
 use super::guards::clients::describe_clients;
 use super::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::Request;
-use model::cluster::Cluster;
 
 /// Plans one run of `playbook` on the hosts within the user's `--limit`.
 pub(super) fn plan_playbook(request: &Request, playbook: Playbook) -> Pass {

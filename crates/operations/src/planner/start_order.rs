@@ -8,7 +8,7 @@ use super::next_pass::Remark;
 use super::pass::Pass;
 use crate::planner::planning::Planning;
 use crate::playbook::{AdviceAfterFailure, Play, Tasks};
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use crate::tasks::HostTaskKind;
 use diagnosis::command::Command;
 use diagnosis::refusal::ChangeObstacle;

@@ -10,7 +10,7 @@ use super::pass::{Pass, Step};
 use super::repair::build_deployed_inventory;
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
-use crate::request::{Intent, Request, TakeOver};
+use crate::request::{Intent, TakeOver};
 use diagnosis::refusal::AdoptionObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::Cluster;

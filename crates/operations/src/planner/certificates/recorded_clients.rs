@@ -4,7 +4,7 @@ use super::checks::list_members_with_data;
 use crate::planner::evidence::{Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::planning::Planning;
-use crate::request::{CertificateAction, Request};
+use crate::request::CertificateAction;
 use diagnosis::refusal::{CertificateObstacle, Refusal};
 use model::cluster::Cluster;
 use model::cluster::health::quorum;

@@ -1,13 +1,12 @@
 //! Completes the passes that apply the inventory: their effects on clients, their changed keys, and what their tasks have to know.
 
 use super::peer_addresses::insert_peer_address_passes;
-use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::evidence::Halt;
 use crate::planner::guards::client_effects::check_client_effects_of_deploy;
-use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
 use crate::playbook::{Playbook, Tasks};
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use crate::tasks::{ControllerTaskKind, HostTaskKind};
 use model::cluster::Cluster;
 use model::desired::next_record::{Occasion, next_spec, present_state};

@@ -2,7 +2,6 @@
 
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::guards::adopted::find_adopted_hosts;
-use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::planner::restore::build_restore_pass;

@@ -5,7 +5,6 @@ use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
-use crate::request::Request;
 use common::text::some_of;
 use diagnosis::refusal::ChangeObstacle;
 use model::cluster::offer::Offer;

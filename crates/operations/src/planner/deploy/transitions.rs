@@ -3,11 +3,10 @@
 //! Each is decided by what the members run, so an interrupted run goes on where it was.
 
 use super::DeployOptions;
-use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::evidence::{Halt, refused};
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::planner::take_over::any_member_awaits_takeover;
-use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
 use hosts::fleet::TaskError;

@@ -7,7 +7,7 @@ use crate::planner::take_over::{
     ask_consent_to_takeover, require_takeover_outage_allowed, warn_of_versions_in_takeover,
 };
 use crate::playbook::{Playbook, Tasks};
-use crate::request::{Data, Intent, Request, TakeOver};
+use crate::request::{Data, Intent, TakeOver};
 use crate::tasks::HostTaskKind;
 use common::words::quoted;
 use diagnosis::cause::{Cause, Obstacle};

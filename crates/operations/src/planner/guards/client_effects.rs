@@ -4,7 +4,6 @@ use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
-use crate::request::Request;
 use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::Cluster;
 use model::cluster::offer::{ClientEffect, Clients, Effect, Feature, MemberChange, Offer, compare};

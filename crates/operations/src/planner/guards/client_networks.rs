@@ -1,13 +1,12 @@
 //! Refuses a deploy after which clients outside of `client_networks` would still reach a member.
 
-use crate::planner::evidence::{Evidence, Halt, refused};
+use crate::planner::evidence::{Halt, refused};
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
 use crate::playbook::Tasks;
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use crate::tasks::{ControllerTaskKind, Firewall, are_clients_limited};
 use diagnosis::refusal::FirewallObstacle;
-use model::cluster::Cluster;
 
 /// Requires that the firewall of each observed host can limit the clients, also outside of `--limit`: all members serve the same
 /// keys. This concerns a deploy, and a playbook that opens ports. A rescue or a rollback only warns.

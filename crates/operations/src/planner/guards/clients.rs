@@ -4,7 +4,7 @@ use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
 use model::cluster::endpoints::{leads_to, remedy, stale};

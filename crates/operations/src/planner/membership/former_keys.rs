@@ -3,13 +3,13 @@
 //! None of this restarts a member, or fails a removal. `status` reports the keys that still work.
 
 use crate::planner::certificates::{build_inventory_as_deployed, do_all_members_read_list, plan_pki_folder_change};
-use crate::planner::evidence::{Evidence, Halt};
+use crate::planner::evidence::Halt;
 use crate::planner::guards::credentials::find_obstacle_to_signing;
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use crate::tasks::{ChangePki, HostTaskKind};
 use model::cluster::Cluster;
 use model::cluster::former_members::{choose_command_to_revoke, list_working_keys};

@@ -1,7 +1,8 @@
 //! The findings and the user's choices if a member has writes that the others lack.
 
 use super::choices::silent;
-use super::suspects::{find_own_writes, find_reason_to_compare_data, is_left_out};
+use super::suspects::has_log_of_other_cluster;
+use super::suspects::{find_own_writes, find_reason_to_compare_data};
 use super::takeover::needs_takeover;
 use crate::planner::evidence::{Evidence, Halt};
 use diagnosis::cause::Cause;
@@ -9,19 +10,11 @@ use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
-use diagnosis::unusable_data::{member_with_unusable_data, name_data_folders};
-use diagnosis::why::crash_cause;
-use etcd::identity::ClusterId;
-use etcd::wal::{LogRelation, Wal};
-use model::cluster::bootstrap::split::Split;
-use model::cluster::bootstrap::strays::{live_cluster, strays};
-use model::cluster::bootstrap::wal_head;
-use model::cluster::health::{ClusterHealth, MemberHealth, quorum};
-use model::cluster::own_writes::{OwnWrites, Sides, Suspect, Suspicion};
-use model::cluster::{Cluster, HostNode, MemberState};
-use model::host::Installation;
+use diagnosis::unusable_data::name_data_folders;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::strays::strays;
+use model::cluster::own_writes::{OwnWrites, Sides, Suspicion};
 use model::inventory::Host;
-use std::collections::BTreeMap;
 
 /// Returns a finding if the host has writes that the other members lack, or if the comparison of their data has failed.
 pub(crate) fn diagnose_own_writes(

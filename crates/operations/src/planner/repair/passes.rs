@@ -17,7 +17,7 @@ use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::planner::take_over::{ask_consent_to_takeover, has_agreed_to_takeover, plan_remaining_takeover};
 use crate::playbook::Playbook;
-use crate::request::{NamedHost, Request};
+use crate::request::NamedHost;
 use crate::tasks::{ChangePki, ForceRestart, HostTaskKind, Resume};
 use diagnosis::Details;
 use diagnosis::cause::Cause;

@@ -1,14 +1,7 @@
 //! Which members may have writes that the others lack.
 
-use super::choices::silent;
-use super::takeover::needs_takeover;
 use crate::planner::evidence::{Evidence, Halt};
-use diagnosis::cause::Cause;
-use diagnosis::command::{Command, Source};
-use diagnosis::finding::Finding;
-use diagnosis::manual_step::ManualStep;
-use diagnosis::remedy::{Fix, Remedy};
-use diagnosis::unusable_data::{member_with_unusable_data, name_data_folders};
+use diagnosis::unusable_data::member_with_unusable_data;
 use diagnosis::why::crash_cause;
 use etcd::identity::ClusterId;
 use etcd::wal::{LogRelation, Wal};
@@ -16,7 +9,7 @@ use model::cluster::bootstrap::split::Split;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::bootstrap::wal_head;
 use model::cluster::health::{ClusterHealth, MemberHealth, quorum};
-use model::cluster::own_writes::{OwnWrites, Sides, Suspect, Suspicion};
+use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use model::cluster::{Cluster, HostNode, MemberState};
 use model::host::Installation;
 use model::inventory::Host;
@@ -89,7 +82,7 @@ fn has_parted_from_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
 }
 
 /// Whether the host's raft log is known to have another cluster ID than the one that prevails among the hosts.
-fn has_log_of_other_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
+pub(super) fn has_log_of_other_cluster(cluster: &Cluster<'_>, host: &Host) -> bool {
     let Some(id_in_log) = read_cluster_id_in_log(cluster, host) else { return false };
     let host_states = cluster.found();
     live_cluster(&host_states).is_some_and(|prevailing_id| prevailing_id != id_in_log)

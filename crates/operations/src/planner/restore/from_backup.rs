@@ -10,7 +10,6 @@ use crate::planner::evidence::{Evidence, Halt, Origin, Snapshot, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
-use crate::request::Request;
 use backup::LATEST;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::RestoreObstacle;

@@ -2,7 +2,7 @@
 
 use super::side_effects;
 use crate::planner::as_running::{RunningInventory, derive_running_inventory};
-use crate::planner::evidence::{Evidence, Snapshot};
+use crate::planner::evidence::Snapshot;
 use crate::planner::next_pass::Remark;
 use crate::planner::planning::Planning;
 use crate::request::{Data, Intent, Request};

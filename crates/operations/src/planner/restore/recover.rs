@@ -9,7 +9,6 @@ use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
 use crate::planner::repair::find_own_writes;
-use crate::request::Request;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;

@@ -5,7 +5,6 @@ use super::v2_keys::{find_v2_keys, require_consent_to_lose_v2_keys};
 use crate::planner::evidence::{Evidence, Halt, Origin};
 use crate::planner::next_pass::Remark;
 use crate::planner::planning::Planning;
-use crate::request::Request;
 use model::cluster::Cluster;
 use model::cluster::restore::{Action, Restore};
 use model::host::{RESTORE_DATA, Stage, has_lost_certificates};

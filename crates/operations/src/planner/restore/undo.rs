@@ -3,7 +3,7 @@
 use super::inventory::warn_of_changed_settings;
 use super::record::{NewRestore, prepare_new_restore};
 use super::{LOSS_SINCE_RESTORE, build_empty_pass, build_restore_pass};
-use crate::planner::evidence::{Evidence, Halt, Need, Origin, or_ask, refused};
+use crate::planner::evidence::{Halt, Need, Origin, or_ask, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;

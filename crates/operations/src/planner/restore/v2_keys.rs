@@ -3,7 +3,7 @@
 use crate::planner::evidence::{Evidence, Halt, Origin, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::planning::Planning;
-use crate::request::{Intent, Request};
+use crate::request::Intent;
 use common::error::line;
 use diagnosis::refusal::{BackupObstacle, RestoreObstacle};
 use model::cluster::health::Verdict;

@@ -3,7 +3,6 @@
 use super::{Member, differ_in_shared_keys};
 use crate::planner::next_pass::Remark;
 use crate::planner::planning::Planning;
-use crate::request::Request;
 use model::cluster::last_deploy::RollbackScope;
 use model::cluster::{Cluster, Fact};
 use model::desired::deployed::deployed_entry;

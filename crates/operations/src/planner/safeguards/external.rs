@@ -6,7 +6,7 @@ use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
-use crate::request::{Request, TakeOver};
+use crate::request::TakeOver;
 use diagnosis::refusal::{AuthEdit, CertificateObstacle, ConnectionObstacle};
 use model::cluster::Cluster;
 use model::cluster::safeguards::{choose_safeguards, find_required_peer_name, read_external_peer_name};
