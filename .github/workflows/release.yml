@@ -13,7 +13,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Check that the tag is the version
         run: grep -Fqx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       # Only root can install packages.

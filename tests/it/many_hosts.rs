@@ -70,7 +70,10 @@ impl Hosts {
         let folder = tempfile::tempdir().unwrap();
         let host_key = PrivateKey::random(&mut safe_rng(), Algorithm::Ed25519).unwrap();
         let public = host_key.public_key().to_openssh().unwrap();
-        let config = Arc::new(server::Config { keys: vec![host_key], nodelay: true, ..server::Config::default() });
+        let mut config = server::Config::default();
+        config.keys = vec![host_key];
+        config.nodelay = true;
+        let config = Arc::new(config);
         let connected = Arc::new(Connected::default());
         let mut tasks = JoinSet::new();
         let mut inventory =

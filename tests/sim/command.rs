@@ -216,9 +216,8 @@ impl Command {
         let backup = Some(site.backups[random.below(site.backups.len())].name.clone());
         let of_backup = |name, again| restore(Data::Backup { name, again, other_cluster: false });
         let undo = restore(Data::Before { allow_outage: random.percent(30) });
-        let recover = restore(Data::Survivor {
-            from: Some(name(host)).filter(|_| random.percent(15) && !without.contains(&host)),
-        });
+        let recover =
+            restore(Data::Survivor { from: (random.percent(15) && !without.contains(&host)).then(|| name(host)) });
         let left_out = hosts.iter().flat_map(|host| &site.machines[*host].disk.left_out).next();
         let left_out = left_out.map(|host| place(&host.address));
         let has_restore = hosts.iter().any(|host| site.machines[*host].disk.restores.last.is_some());
@@ -243,7 +242,7 @@ impl Command {
                 Self::Deploy { prune: true },
                 PLAIN[random.below(PLAIN.len())].clone(),
                 PLAIN[random.below(PLAIN.len())].clone(),
-                Self::Stop(Some(host).filter(|_| random.percent(50))),
+                Self::Stop(random.percent(50).then_some(host)),
                 if random.percent(50) { Self::Destroy { data: random.percent(50) } } else { undo },
                 Self::Remove { host, forget: false },
                 Self::Replace {

@@ -129,7 +129,8 @@ impl Scenario {
         };
         let later = random.between(50, 3000);
         let bad = [Bad::Crashes, Bad::Hangs, Bad::Refuses, Bad::Later(later), Bad::Flaps];
-        let bad = Some(random.pick(&bad)).filter(|_| random.percent(30) && (first || change != Variant::Base));
+        let bad = random.pick(&bad);
+        let bad = (random.percent(30) && (first || change != Variant::Base)).then_some(bad);
         // A bad change is either corrected in the inventory, or its cause is removed. A minor version cannot be
         // reverted.
         let corrected = bad.is_some() && change != Variant::Minor && random.percent(50);

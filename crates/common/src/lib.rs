@@ -19,3 +19,4 @@ pub mod words;
 /// The compiler otherwise copies a future's code, with all that it awaits, into each crate and code generation unit that awaits it.
 /// Use this for functions that have many callers and await much.
 pub use async_recursion::async_recursion as boxed;
+pub mod tls;

@@ -7,7 +7,6 @@ use getrandom::SysRng;
 use getrandom::rand_core::UnwrapErr;
 use pkcs8::EncodePrivateKey;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
-use rsa::RsaPrivateKey;
 use std::fmt;
 use std::thread;
 use zeroize::Zeroizing;
@@ -95,7 +94,7 @@ pub(super) fn generate_one(algorithm: KeyAlgorithm) -> Result<Key, PkiError> {
         KeyAlgorithm::Rsa4096 => 4096,
     };
     // With ring, rcgen does not generate RSA keys.
-    let key = RsaPrivateKey::new(&mut UnwrapErr(SysRng), bits).map_err(not_generated)?;
+    let key = rsa::PrivateKey::new(&mut UnwrapErr(SysRng), bits).map_err(not_generated)?;
     let der = key.to_pkcs8_der().map_err(not_generated)?;
     KeyPair::try_from(der.as_bytes()).map(Zeroizing::new).map_err(not_generated)
 }

@@ -10,7 +10,6 @@ use pkcs8::pkcs5::pbes2::{Kdf, Parameters};
 use pkcs8::pkcs5::{self, EncryptionScheme, scrypt};
 use pkcs8::{EncodePrivateKey as _, EncryptedPrivateKeyInfoRef, PrivateKeyInfoRef};
 use rcgen::KeyPair;
-use rsa::RsaPrivateKey;
 use rsa::pkcs1::DecodeRsaPrivateKey as _;
 use zeroize::Zeroizing;
 
@@ -46,7 +45,7 @@ pub(super) fn read(text: &str, passphrase: Option<&Passphrase>) -> Result<Option
     // ring reads only PKCS#8.
     let converted = match block.label.as_str() {
         "PRIVATE KEY" => None,
-        "RSA PRIVATE KEY" => Some(RsaPrivateKey::from_pkcs1_der(&block.der).map_err(|_| damaged())?.to_pkcs8_der()),
+        "RSA PRIVATE KEY" => Some(rsa::PrivateKey::from_pkcs1_der(&block.der).map_err(|_| damaged())?.to_pkcs8_der()),
         "EC PRIVATE KEY" => Some(p256::SecretKey::from_sec1_der(&block.der).map_err(|_| unsupported())?.to_pkcs8_der()),
         pem::ENCRYPTED_KEY => return decrypt(&block.der, passphrase),
         _ => return Err(unsupported()),

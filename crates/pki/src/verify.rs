@@ -24,7 +24,7 @@ impl Verifier {
             roots.add(CertificateDer::from_slice(der))?;
         }
         let roots = Arc::new(roots);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = common::tls::crypto_provider();
         let general = |error: rustls::server::VerifierBuilderError| rustls::Error::General(error.to_string());
         Ok(Self {
             servers: WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))

@@ -1,8 +1,5 @@
 //! HTTP requests. Only this module uses ureq.
 
-mod forward_proxy;
-
-use self::forward_proxy::ForwardConnector;
 use crate::ReleaseError;
 use crate::error::Fault;
 use crate::job::Job;
@@ -10,11 +7,8 @@ use common::no_proxy;
 use std::error::Error;
 use std::io::{ErrorKind, Read as _};
 use std::time::Duration;
-use ureq::config::Config;
 use ureq::http::Uri;
 use ureq::tls::{RootCerts, TlsConfig};
-use ureq::unversioned::resolver::DefaultResolver;
-use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Proxy, Timeout};
 use url::Url;
 
@@ -59,28 +53,29 @@ impl Network {
         Self { proxy: proxy("http"), https_proxy: proxy("https"), no_proxy: no_proxy::from_env(), ..Self::default() }
     }
 
-    fn proxy_for(&self, is_https: bool) -> Option<&Proxy> {
-        if is_https { self.https_proxy.as_ref().or(self.proxy.as_ref()) } else { self.proxy.as_ref() }
+    /// The proxy through which `uri` is requested.
+    fn proxy_for(&self, uri: &Uri) -> Option<&Proxy> {
+        let proxy = match &self.https_proxy {
+            Some(https_proxy) if uri.scheme_str() == Some("https") => https_proxy,
+            _ => self.proxy.as_ref()?,
+        };
+        if proxy.is_no_proxy(uri) || no_proxy::covers(&self.no_proxy, uri.host().unwrap_or_default()) {
+            return None;
+        }
+        Some(proxy)
     }
 
-    /// An agent for one request. It follows no redirects.
-    fn agent(&self) -> Agent {
-        let direct = self.config(None);
-        let no_proxy = self.no_proxy.clone();
-        let plain = self.config(self.proxy.clone());
-        let connector = ForwardConnector { inner: DefaultConnector::default(), direct, plain, no_proxy };
-        Agent::with_parts(self.config(self.proxy_for(true).cloned()), connector, DefaultResolver::default())
-    }
-
-    fn config(&self, proxy: Option<Proxy>) -> Config {
-        // The platform's verifier reads the system's CA bundle, or the one that SSL_CERT_FILE names.
-        let tls = TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build();
+    /// An agent for one request to `uri`. It follows no redirects.
+    fn agent_for(&self, uri: &Uri) -> Agent {
+        let tls = TlsConfig::builder()
+            // The platform's verifier reads the system's CA bundle, or the one that SSL_CERT_FILE names.
+            .root_certs(RootCerts::PlatformVerifier)
+            .unversioned_rustls_crypto_provider(common::tls::crypto_provider())
+            .build();
         Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
-            // `ForwardTransport` changes only the first request of a connection.
-            .max_idle_connections(0)
-            .proxy(proxy)
+            .proxy(self.proxy_for(uri).cloned())
             .tls_config(tls)
             .user_agent(concat!("etcd-ha/", env!("CARGO_PKG_VERSION")))
             .timeout_resolve(Some(self.connect_timeout))
@@ -88,6 +83,7 @@ impl Network {
             .timeout_per_read(Some(self.io_timeout))
             .timeout_per_write(Some(self.io_timeout))
             .build()
+            .into()
     }
 }
 
@@ -166,13 +162,12 @@ impl Response {
 ///
 /// This function follows the redirects itself, because ureq's errors do not tell which server has failed.
 pub(crate) fn get(network: &Network, first_url: &Url, from: u64) -> Result<Response, Failure> {
-    let agent = network.agent();
     let mut url = first_url.clone();
     let mut redirect_count = 0;
     loop {
         let uri: Uri = url.as_str().parse().map_err(|error| ReleaseError::BadUrl(format!("{error}")))?;
         let route = Route::new(network, first_url, &url, &uri);
-        let mut request = agent.get(&uri).header("accept-encoding", "identity");
+        let mut request = network.agent_for(&uri).get(&uri).header("accept-encoding", "identity");
         if from > 0 {
             request = request.header("range", format!("bytes={from}-"));
         }
@@ -265,10 +260,7 @@ impl Route {
     /// Describes a request for `uri`. `url` is the same address, which redirects may have made out of `first_url`.
     fn new(network: &Network, first_url: &Url, url: &Url, uri: &Uri) -> Self {
         let mut route = Self { url: redacted(url), proxy: None, redirected_from: None };
-        if let Some(proxy) = network.proxy_for(url.scheme() == "https")
-            && !proxy.is_no_proxy(uri)
-            && !no_proxy::covers(&network.no_proxy, uri.host().unwrap_or_default())
-        {
+        if let Some(proxy) = network.proxy_for(uri) {
             route.proxy = Some(format!("{}:{}", proxy.host(), proxy.port()));
         }
         if url.origin() != first_url.origin() {

@@ -43,7 +43,7 @@ pub async fn probe<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = common::tls::crypto_provider();
     let recorder = Arc::new(Recorder { provider, chain: OnceLock::new() });
     let config = config(&recorder, access).map_err(|error| CallError::Tls(error.to_string()))?;
     let name = ServerName::try_from(address.to_owned()).map_err(|error| CallError::Tls(error.to_string()))?;
@@ -86,7 +86,7 @@ pub(super) async fn connect_unverified<S: AsyncRead + AsyncWrite + Unpin>(
     address: &str,
     access: Option<&Access>,
 ) -> Result<TlsStream<S>, CallError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = common::tls::crypto_provider();
     let recorder = Arc::new(Recorder { provider, chain: OnceLock::new() });
     let config = config(&recorder, access).map_err(|error| CallError::Tls(error.to_string()))?;
     let name = ServerName::try_from(address.to_owned()).map_err(|error| CallError::Tls(error.to_string()))?;

@@ -254,15 +254,14 @@ fn read_ahead(tunnel: crate::Tunnel) -> impl Stream {
 }
 
 fn config(hop: &Hop, preferred: Preferred) -> client::Config {
-    client::Config {
-        client_id: SshId::Standard(Cow::Borrowed(concat!("SSH-2.0-etcdha_", env!("CARGO_PKG_VERSION")))),
-        window_size: WINDOW,
-        keepalive_interval: Some(hop.keepalive),
-        keepalive_max: hop.keepalive_max as usize,
-        nodelay: true,
-        preferred,
-        ..client::Config::default()
-    }
+    let mut config = client::Config::default();
+    config.client_id = SshId::Standard(Cow::Borrowed(concat!("SSH-2.0-etcdha_", env!("CARGO_PKG_VERSION"))));
+    config.window_size = WINDOW;
+    config.keepalive_interval = Some(hop.keepalive);
+    config.keepalive_max = hop.keepalive_max as usize;
+    config.nodelay = true;
+    config.preferred = preferred;
+    config
 }
 
 /// `said` is what the host sent before it closed the connection.

@@ -24,7 +24,7 @@ use ureq::unversioned::transport::{
 pub(crate) fn agent(config: ureq::config::Config, ca: &Path) -> Result<ureq::Agent, StorageError> {
     let text = read_secret(&SecretSource::File(ca.to_owned()))?;
     let listed: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).flatten().collect();
-    let (mut roots, provider) = (RootCertStore::empty(), Arc::new(rustls::crypto::ring::default_provider()));
+    let (mut roots, provider) = (RootCertStore::empty(), common::tls::crypto_provider());
     roots.add_parsable_certificates(listed.clone());
     let unusable = || StorageError::Settings(format!("`{}` has no certificate in PEM form", ca.display()));
     let usual =

@@ -56,12 +56,16 @@ enum Kind {
 
 impl Transport {
     pub fn new(ca: Option<&Path>, region: String, retries: UnboundedSender<String>) -> Result<Self, StorageError> {
+        let tls = TlsConfig::builder()
+            .root_certs(RootCerts::PlatformVerifier)
+            .unversioned_rustls_crypto_provider(common::tls::crypto_provider())
+            .build();
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
             .max_idle_connections(AT_ONCE)
             .max_idle_connections_per_host(AT_ONCE)
-            .tls_config(TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build())
+            .tls_config(tls)
             .timeout_resolve(LIMIT)
             .timeout_connect(LIMIT)
             .timeout_per_read(LIMIT)

@@ -343,7 +343,8 @@ fn a_self_signed_certificate_is_accepted_if_it_is_the_one_in_ca() {
         (&["127.0.0.1"], 2020, true, false),
     ] {
         let (certificate, key) = self_signed(names, last_year);
-        let config = rustls::ServerConfig::builder().with_no_client_auth();
+        let config = rustls::ServerConfig::builder_with_provider(common::tls::crypto_provider());
+        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let config = config.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
         let acceptor = tokio_rustls::TlsAcceptor::from(std::sync::Arc::new(config.unwrap()));
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();

@@ -197,13 +197,12 @@ impl HostileHost {
             Some(_) => &[MethodKind::KeyboardInteractive, MethodKind::Password],
             None => &[MethodKind::PublicKey],
         };
-        let config = Arc::new(server::Config {
-            keys: vec![key.clone()],
-            nodelay: true,
-            methods: MethodSet::from(methods),
-            auth_rejection_time: Duration::from_millis(1),
-            ..server::Config::default()
-        });
+        let mut config = server::Config::default();
+        config.keys = vec![key.clone()];
+        config.nodelay = true;
+        config.methods = MethodSet::from(methods);
+        config.auth_rejection_time = Duration::from_millis(1);
+        let config = Arc::new(config);
         let received = Arc::new(Received::default());
         let mut tasks = JoinSet::new();
         let noted = received.clone();

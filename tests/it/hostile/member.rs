@@ -54,7 +54,7 @@ impl Member {
         let read = |name: &str| std::fs::read(controller.path("prod.pki").join(name)).unwrap();
         let chain = CertificateDer::pem_slice_iter(&read("node01-server.pem")).map(Result::unwrap).collect();
         let key = PrivateKeyDer::from_pem_slice(&read("node01-server-key.pem")).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = common::tls::crypto_provider();
         let builder = rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let mut config = builder.unwrap().with_no_client_auth().with_single_cert(chain, key).unwrap();
         config.alpn_protocols = vec![b"h2".to_vec()];

@@ -6,7 +6,7 @@ use crate::site::{Site, local_etcdctl, shell};
 use crate::waiting::eventually;
 use crate::writer::connect;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -16,7 +16,7 @@ use crate::repair::FAULTS;
 use crate::rewind;
 use crate::versions::default_version;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::any::Any;
 use std::panic::catch_unwind;
 use std::sync::Mutex;

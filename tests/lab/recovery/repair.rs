@@ -10,7 +10,7 @@ use crate::waiting::eventually;
 use crate::writer::connect;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 

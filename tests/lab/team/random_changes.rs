@@ -6,7 +6,7 @@ use crate::members::{Members, node};
 use crate::site::{Inventory, Site};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
 const WIPE: &str = "systemctl stop etcd

@@ -8,7 +8,7 @@ use data_encoding::{BASE64, HEXLOWER};
 use etcd::api::MemberAddress;
 use futures::{StreamExt as _, TryStreamExt as _};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _, random_range};
+use rand::{RngExt as _, SeedableRng as _, random_range};
 use rpc::{Access, GuardedPut, MemberClient};
 use std::time::Duration;
 

@@ -96,8 +96,8 @@ fn serves_call(site: &Site, call: &Call) -> bool {
 /// The calls that work now: each kind at each address and open port, and a plain one with each name.
 pub(super) fn working_calls(site: &Site) -> Calls {
     let mut calls = Calls::new();
-    for place in 0..HOSTS {
-        let Some(text) = site.machines[place].process.as_ref().map(|process| &process.environment) else {
+    for (place, machine) in site.machines.iter().enumerate() {
+        let Some(text) = machine.process.as_ref().map(|process| &process.environment) else {
             continue;
         };
         let names = [name(place), address(place), second_address(place), dns_name(place), "etcd.lab.test".to_owned()];

@@ -1,7 +1,6 @@
 //! Whether the inventory lowers a member's quota below the size of the database.
 
 use super::{Objection, Subject};
-use common::error::Explain as _;
 use common::text::human_bytes;
 use model::cluster::health::ClusterHealth;
 use model::cluster::space::{quota_in_file, quota_in_settings, quota_in_use, setting_for};

@@ -16,7 +16,7 @@ use super::shared::Shared;
 use bytes::Bytes;
 use common::words::find;
 use model::inventory::Become;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::time::Duration;
 
 /// The interval at which a running script gets input. sshd may close a silent session (ChannelTimeout).

@@ -149,7 +149,7 @@ impl Connection {
             read,
             errors: Vec::new(),
             remaining: part.last.filter(|_| !part.follow).map(u64::from),
-            patience: Some(patience).filter(|_| !part.follow),
+            patience: (!part.follow).then_some(patience),
             left_out: 0,
         })
     }

@@ -48,7 +48,7 @@ fn judge(hosts: &[&Host], answers: &BTreeSet<Answer>) -> Vec<(usize, String)> {
                 && votes(*other, address) >= votes(of, address) + usize::from(asked == of)
         };
         let owner =
-            if address.is_loopback() { Some(asked).filter(|_| asked != of) } else { (0..hosts.len()).find(is_rival) }?;
+            if address.is_loopback() { (asked != of).then_some(asked) } else { (0..hosts.len()).find(is_rival) }?;
         let (name, owner) = (&hosts[of].address, &hosts[owner].name);
         let text = format!("host `{}` resolves `{name}` to {address}, which is `{owner}`", hosts[asked].name);
         name.parse::<IpAddr>().is_err().then_some((asked, text))

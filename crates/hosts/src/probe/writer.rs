@@ -8,7 +8,7 @@ mod tally;
 
 use crate::fleet::Fleet;
 use etcd::api::CallError;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rpc::{LeaseId, MemberClient};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -5,7 +5,6 @@ use super::former::former_names;
 use crate::host::HostFacts;
 use crate::inventory::{Host, PeerScheme};
 use etcd::api::{FENCE_ADDRESS, MemberAddress, url_host};
-use sha2::Digest;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The address at which a host reaches itself.

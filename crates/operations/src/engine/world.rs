@@ -195,7 +195,7 @@ impl World for Fleet {
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
         // These tasks can change anything.
         let is_general = matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_) | HostTaskKind::Systemd(_));
-        let earlier = Some(node.facts).filter(|_| !is_general);
+        let earlier = (!is_general).then_some(node.facts);
         change(self, node.host, task.name(), earlier, async |context| task.apply(node, context).await).await
     }
 

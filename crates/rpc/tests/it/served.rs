@@ -100,7 +100,7 @@ impl<'a> Server<'a> {
     }
 
     fn config(self) -> ServerConfig {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = common::tls::crypto_provider();
         let builder = ServerConfig::builder_with_provider(provider.clone());
         let builder = builder.with_protocol_versions(&[self.version]).unwrap();
         let builder = match self.client_ca {

@@ -89,17 +89,16 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let host_keys = behaviour.host_keys.iter().map(|key| key.public_key().clone()).collect();
-        let config = Arc::new(server::Config {
-            keys: behaviour.host_keys.clone(),
-            certificates: behaviour.certificates.clone(),
-            preferred: behaviour.algorithms.clone().unwrap_or_default(),
-            auth_rejection_time: Duration::from_millis(5),
-            methods: behaviour.rules.methods(),
-            max_auth_attempts: behaviour.max_auth_tries.unwrap_or(6),
-            window_size: behaviour.window.unwrap_or(2 << 20),
-            nodelay: true,
-            ..server::Config::default()
-        });
+        let mut config = server::Config::default();
+        config.keys = behaviour.host_keys.clone();
+        config.certificates = behaviour.certificates.clone();
+        config.preferred = behaviour.algorithms.clone().unwrap_or_default();
+        config.auth_rejection_time = Duration::from_millis(5);
+        config.methods = behaviour.rules.methods();
+        config.max_auth_attempts = behaviour.max_auth_tries.unwrap_or(6);
+        config.window_size = behaviour.window.unwrap_or(2 << 20);
+        config.nodelay = true;
+        let config = Arc::new(config);
         let seen = Arc::new(Seen::default());
         let shared = Arc::new(Shared {
             to_turn_away: AtomicUsize::new(behaviour.turn_away.0),
@@ -134,7 +133,7 @@ pub fn new_key() -> PrivateKey {
 
 /// Decrements a counter, unless it is zero.
 fn take_one(count: &AtomicUsize) -> bool {
-    count.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |count| count.checked_sub(1)).is_ok()
+    count.try_update(Ordering::SeqCst, Ordering::SeqCst, |count| count.checked_sub(1)).is_ok()
 }
 
 async fn serve(mut stream: TcpStream, config: Arc<server::Config>, shared: Arc<Shared>) {

@@ -9,7 +9,7 @@ use crate::writer::connect;
 use etcd_client::{Client, DeleteOptions, GetOptions, PutOptions};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::runtime::Runtime;

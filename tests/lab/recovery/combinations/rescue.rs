@@ -12,7 +12,7 @@ use crate::site::{Site, shell};
 use crate::versions::{at_hand, default_version};
 use etcd_client::AlarmType;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use semver::Version;
 
 const PLAYS: [&str; 3] = [

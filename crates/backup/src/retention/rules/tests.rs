@@ -122,7 +122,7 @@ proptest! {
                         Truth { intact: true, data, .. } => entry.point = Point { revision: Some(data.1), keys: Some(data.2), ..entry.point },
                         _ => entry.condition = Condition::Damaged,
                     };
-                    let (expired, entries) = prune(&backups, keep, Some(cluster).filter(|_| number < 80), read);
+                    let (expired, entries) = prune(&backups, keep, (number < 80).then_some(cluster), read);
                     for ((backup, entry), mark) in backups.iter_mut().zip(&entries).zip(breaks(&entries)) {
                         let manifest = backup.manifest.as_mut().unwrap();
                         (manifest.before_break, manifest.revision, manifest.keys) = (mark, entry.point.revision, entry.point.keys);

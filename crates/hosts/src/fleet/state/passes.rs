@@ -16,7 +16,7 @@ use model::cluster::Scope;
 use model::desired::Founding;
 use model::host::{HostLayout, OtherHost};
 use model::inventory::{Host, Inventory};
-use rand::Rng as _;
+use rand::RngExt as _;
 use report::Reporter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};

@@ -216,7 +216,9 @@ mod tests {
             other in proptest::sample::select(vec![2, 1 << 47]),
         ) {
             let right: Vec<_> = reads.iter().map(|(before, after)| 1000 - before..=1000 + after).collect();
-            let shared = shared_revision(&[&[other..=other + 9], &right[..]].concat());
+            let mut members = right.clone();
+            members.insert(0, other..=other + 9);
+            let shared = shared_revision(&members);
             proptest::prop_assert!(right.iter().all(|member| member.contains(&shared)));
         }
     }

@@ -142,5 +142,5 @@ fn take_options(words: &[String], host: &mut NewHost, notes: &mut Vec<String>) -
 fn jump_host(command: &str) -> Option<&str> {
     let words: Vec<&str> =
         command.split_whitespace().filter(|word| !["-q", "-W", "%h:%p", "[%h]:%p"].contains(word)).collect();
-    if let ["ssh", host] = words[..] { Some(host).filter(|_| command.contains("-W")) } else { None }
+    if let ["ssh", host] = words[..] { command.contains("-W").then_some(host) } else { None }
 }

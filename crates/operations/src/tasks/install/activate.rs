@@ -218,7 +218,7 @@ impl HostTask for Activate {
         if self.only_stores_spec(node) {
             return context.run(Script::new("record the deployed settings", &record.script(&node.layout()))).await;
         }
-        let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
+        let join = node.starts_first().then_some(desired.join.as_str());
         let keep_found = if node.facts.installation().is_foreign() { Some(keep_found::script(node)?) } else { None };
         let text = build_activation_script(keep_found, node, &generation, "fallback", join, Some(&record));
         context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await

@@ -108,7 +108,7 @@ impl Root {
             &node,
             &desired.generation,
             "fallback",
-            Some(desired.join.as_str()).filter(|_| node.facts.is_new()),
+            node.facts.is_new().then_some(desired.join.as_str()),
             Some(&node.next_record(&Default::default(), &desired.generation)),
         );
         self.run(&script, b"")
