@@ -14,7 +14,7 @@ const DEPENDENCIES: [(&str, &str); 5] = [
     ),
     (
         "etcd-ha-model",
-        "bech32 data-encoding etcd-ha-common etcd-ha-etcd etcd-ha-pki miette prost schemars semver \
+        "bech32 data-encoding etcd-ha-common etcd-ha-etcd etcd-ha-pki ipnet miette prost schemars semver \
          serde serde-saphyr serde_json sha2 thiserror time zeroize",
     ),
     (
@@ -27,7 +27,7 @@ const DEPENDENCIES: [(&str, &str); 5] = [
         "data-encoding etcd-ha-common futures getrandom p12-keystore p256 pkcs8 rcgen rsa rustls \
          serde sha2 tempfile thiserror time x509-parser zeroize",
     ),
-    ("etcd-ha-common", "async-recursion console indicatif rustix semver serde serde_json strsim thiserror url"),
+    ("etcd-ha-common", "async-recursion console indicatif ipnet rustix rustls semver serde serde_json strsim thiserror url"),
 ];
 
 /// A feature of a listed library could bring these in.

@@ -195,7 +195,7 @@ for an etcdctl on this machine:
         );
         assert_eq!(
             as_json(&inventory, &addresses, &[None, None]).lines().nth(1).unwrap(),
-            r#"{"v":1,"member":"member02","local":"https://127.0.0.1:12380","address":"0.0.0.0","port":12380,"remote":"https://[fd00::2]:4001","reachable":true,"problem":null}"#
+            r#"{"v":1,"member":"member02","local":"https://127.0.0.1:12380","remote":"https://[fd00::2]:4001","reachable":true,"problem":null}"#
         );
     }
 }

@@ -346,7 +346,7 @@ fn parameters_that_mean_nothing_are_refused() {
             "there is no variable `host`; there are: cluster, version, host.name, host.address, paths.install, paths.config, paths.data, paths.bin",
         ),
         (r#"{"command": {"argv": ["{{ host.name"]}}"#, "`{{` without `}}` in `{{ host.name`"),
-        (r#"{"start": {"now": true}}"#, "unknown field `now`, expected `new` or `in_force`"),
+        (r#"{"start": {"now": true}}"#, "unknown field `now`, expected `new`"),
         (r#"{"start": {}, "restart": {}}"#, "a second task `restart` in one entry"),
         (r#"{"title": "only a title"}"#, "an entry without a task"),
         (r#""move_leadership""#, "`move_leadership` is part of each member's turn; leave it out"),
