@@ -1,7 +1,6 @@
 //! The judge of an edit: a client that tries each way to use the members. It reads their options and certificates by itself.
 
 use super::peers::active_certificates;
-use super::workplace::HOSTS;
 use crate::host_files::{address, name, place};
 use crate::machine::Stage;
 use crate::network::{Url, addresses, dns_name, second_address};

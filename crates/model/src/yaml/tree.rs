@@ -168,7 +168,7 @@ macro_rules! visit_plain {
 impl<'de> Visitor<'de> for RawVisitor {
     type Value = Raw;
 
-    visit_plain!(visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_f64: f64);
+    visit_plain!(visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_i128: i128, visit_u128: u128, visit_f64: f64);
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a value")
