@@ -72,11 +72,12 @@ fn recognize(mut stream: impl Read) -> io::Result<(Kind, impl Read)> {
     let mut head = Vec::new();
     stream.by_ref().take(SECTOR).read_to_end(&mut head)?;
     let kind = match head[..] {
-        _ if bolt::is_database(&head) => Kind::Database,
-        _ if head.get(257..262) == Some(b"ustar") => Kind::Tar,
+        // These come first: a compressor may store a database's first bytes as they are, so that its magic number is in place.
         [0x1f, 0x8b, ..] => Kind::Gzip,
         // `pzstd` begins with a frame that is skipped.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Kind::Zstd,
+        _ if bolt::is_database(&head) => Kind::Database,
+        _ if head.get(257..262) == Some(b"ustar") => Kind::Tar,
         [b'P', b'K', 3, 4, ..] => Kind::Zip,
         [0xfd, b'7', b'z', b'X', b'Z', ..] => Kind::Unsupported("compressed with xz"),
         [b'B', b'Z', b'h', ..] => Kind::Unsupported("compressed with bzip2"),
