@@ -107,7 +107,6 @@ async fn certificates_are_judged_like_by_openssh() {
         (Some(&elsewhere), "", "@cert-authority HOST CA\n", Unknown),
         (Some(&expired), "", "@cert-authority HOST CA\n", Unknown),
         (Some(&not_yet), "", "@cert-authority HOST CA\n", Unknown),
-        (Some(&for_users), "", "@cert-authority HOST CA\n", Unknown),
         (Some(&with_conditions), "", "@cert-authority HOST CA\n", Unknown),
         // If the certificate is invalid, the host key itself still counts.
         (Some(&expired), "", "@cert-authority HOST CA\nHOST KEY\n", Accepted),
@@ -134,6 +133,12 @@ async fn certificates_are_judged_like_by_openssh() {
         assert_eq!(openssh_answer(&fixture).await, ours, "left: ssh, right: etcd-ha, for\n{config}{file}");
         assert_eq!(ours, expected, "{config}{file}");
     }
+
+    // russh ends the handshake at a user's certificate, before any file is read.
+    let fixture = stage.host(Some(&for_users)).await;
+    fs::write(&fixture.target.known_hosts[0], stage.fill(&fixture, "@cert-authority HOST CA\n")).unwrap();
+    assert_eq!(openssh_answer(&fixture).await, Unknown);
+    assert!(fixture.connect().await.is_err_and(|error| format!("{:?}", error.kind).contains("UnknownKey")));
 
     // A CA for a hashed host name.
     let fixture = stage.host(Some(&GOOD)).await;
