@@ -27,15 +27,24 @@ pub fn duration_or_zero(text: &str) -> Option<Duration> {
     let mut rest = Some(text.trim_matches(' ')).filter(|text| !text.is_empty())?;
     let mut total: u64 = 0;
     while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c: char| c.is_ascii_alphabetic())?);
-        let (unit, after) = after.split_at(after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len()));
-        // For systemd, `M` is a month.
-        let (length, _) =
-            TIMES.iter().find(|(_, names)| unit != "M" && names.contains(&&*unit.to_ascii_lowercase()))?;
-        total = total.checked_add(multiple(number.trim_end_matches(' '), *length)?)?;
-        rest = after.trim_start_matches(' ');
+        let unit_start = rest.find(|c: char| c.is_ascii_alphabetic())?;
+        let (number, unit_and_more) = rest.split_at(unit_start);
+        let more = unit_and_more.trim_start_matches(|c: char| c.is_ascii_alphabetic());
+        let unit = unit_and_more.strip_suffix(more)?;
+        total = total.checked_add(multiple(number.trim_end_matches(' '), millis_per_unit(unit)?)?)?;
+        rest = more.trim_start_matches(' ');
     }
     Some(Duration::from_millis(total))
+}
+
+fn millis_per_unit(unit: &str) -> Option<u64> {
+    // For systemd, `M` is a month.
+    if unit == "M" {
+        return None;
+    }
+    let unit = unit.to_ascii_lowercase();
+    let (millis, _names) = TIMES.iter().find(|(_, names)| names.contains(&unit.as_str()))?;
+    Some(*millis)
 }
 
 /// A length of time in its largest whole unit up to hours, as Go reads it.

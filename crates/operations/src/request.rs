@@ -162,7 +162,7 @@ impl Intent {
         }
     }
 
-    /// Whether hosts are likely to be dead, while others need files or data before the first change of a member.
+    /// Whether the run copies files or data to live hosts while others are probably dead: a move to a new host, or a restore.
     pub(crate) fn stages_beside_dead_hosts(&self) -> bool {
         matches!(
             self,

@@ -251,6 +251,7 @@ fn plan_revocation_of_client(
         return Err(PkiError::Rotating.into());
     }
     let name = client.to_string();
+    // A name that has working keys, and is no client, is that of a member that has left.
     if let Some(keys) = list_working_keys(cluster).get(&name)
         && !cluster.local.client_names.contains(&name)
     {

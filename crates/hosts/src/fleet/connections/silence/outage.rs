@@ -63,7 +63,7 @@ impl OutageWatch {
 
     async fn wait_until_host_counts_as_dead(&self) {
         while self.silence.is_outage.load(Ordering::Relaxed) {
-            if self.is_only_this_host_silent().await && self.silence.is_outage.load(Ordering::Relaxed) {
+            if self.confirm_that_only_this_host_is_silent().await && self.silence.is_outage.load(Ordering::Relaxed) {
                 return;
             }
             sleep(PING_INTERVAL).await;
@@ -71,9 +71,9 @@ impl OutageWatch {
         std::future::pending().await
     }
 
-    /// Whether no route to the host answers during the short wait, while a quorum of the hosts does. Without that quorum, this
-    /// machine's own link may be down, and no undo could bring the cluster back.
-    async fn is_only_this_host_silent(&self) -> bool {
+    /// Notes the loss, and waits briefly. True if no route to the host answers, while a quorum of the hosts does. Without that quorum,
+    /// this machine's own link may be down, and no undo could bring the cluster back.
+    async fn confirm_that_only_this_host_is_silent(&self) -> bool {
         if !self.does_quorum_answer().await {
             return false;
         }

@@ -24,6 +24,7 @@ pub(super) fn read_path_problems(facts: &mut HostFacts, key: &str, value: &str) 
 pub(super) fn read_mounts(facts: &mut HostFacts, key: &str, value: &str) {
     match key {
         "boot-mount" => _ = facts.mounts.at_boot.insert(value.trim_end_matches('/').to_owned()),
+        // ZFS mounts its file systems at boot, without a line in fstab.
         "space" => facts.mounts.at_boot.extend(value.split_once(" zfs ").map(|(_, mount)| mount.trim().to_owned())),
         "noexec" => _ = facts.mounts.noexec.insert(value.to_owned()),
         "read-only" => facts.mounts.read_only.push(value.to_owned()),

@@ -53,7 +53,7 @@ impl<'a> UnitLines<'a> {
         }
     }
 
-    /// `facts` must have all other lines.
+    /// Call this last, since it reads `start_blocks` and `stays_frozen` of `facts`.
     pub fn add_to(mut self, facts: &mut HostFacts) {
         if !facts.service.start_blocks.is_empty() {
             // A start that another unit has queued is about to fail.
