@@ -208,7 +208,7 @@ mod tests {
             assert!((OffsetDateTime::now_utc() - time).abs() < Duration::hours(25), "{text}");
         }
         for text in
-            ["", "h", "1", "-1h", "1.5", "1y", "99999999999d", "4294967295d", "24:00", "1969-12-31T00:00:00Z", "é"]
+            ["", "h", "1", "-1h", "1.5", "1 month", "99999999999d", "4294967295d", "24:00", "1969-12-31T00:00:00Z", "é"]
         {
             assert!(parse(text).is_err(), "{text}");
         }

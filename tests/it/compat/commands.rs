@@ -3,6 +3,7 @@
 //!
 //! A `command` line has the words of a subcommand, a colon, sample arguments, and flags. `@NAME` stands for the flags of a `set`
 //! line. A flag is `-s,--long=a|*b$VARIABLE`: its names, its values or samples with a star before the default, and its variable.
+//! `==` marks an optional value.
 
 #![allow(clippy::panic, clippy::unwrap_used)]
 
@@ -100,6 +101,10 @@ fn spellings(item: &str) -> Vec<String> {
         return item.split('|').map(str::to_owned).collect();
     }
     let Some((names, values)) = item.split_once('=') else { return item.split(',').map(str::to_owned).collect() };
+    // With two equals signs, the value is optional, and follows only after such a sign.
+    if values.starts_with('=') {
+        return vec![names.to_owned(), format!("{names}{values}")];
+    }
     let long = names.rsplit(',').next().unwrap();
     let mut spellings = vec![format!("{long}={}", values.split('|').next().unwrap())];
     spellings.extend(names.split(',').flat_map(|name| values.split('|').map(move |value| format!("{name} {value}"))));

@@ -3,7 +3,7 @@
 #[path = "../../it/compat/commands/fields.rs"]
 mod fields;
 
-use crate::site::{Ran, Site};
+use crate::site::{Inventory, Ran, Site};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -11,7 +11,8 @@ use std::time::Duration;
 
 pub fn commands_print_their_recorded_fields() {
     let site = Site::deployed();
-    site.write_settings("heartbeat-interval: 110");
+    let (settings, sections) = ("heartbeat-interval: 110".to_owned(), "pki: { dir: lab.pki }\n".to_owned());
+    site.write(&Inventory { settings, sections, ..site.inventory(1..=3) });
     std::fs::rename(site.path("lab.yaml"), site.path("changed.yaml")).unwrap();
     site.write(&site.inventory(1..=3));
     for words in ["etcdctl put /gone/key value", "backup", "etcdctl del /gone/key"] {
