@@ -1,5 +1,6 @@
 //! `etcd-ha certs`: shows, issues, renews, revokes and verifies certificates, and replaces the CA.
 
+mod access;
 mod ca_key;
 mod change;
 pub(super) mod export;
@@ -24,7 +25,7 @@ pub(super) struct Certs {
 
 #[derive(Debug, Subcommand)]
 enum CertsCommand {
-    /// List every certificate: subject, names, issuer, days left.
+    /// List every certificate, and who has access with which rights.
     Show(show::Show),
     /// Issue a client certificate for an application.
     Issue(issue::Issue),

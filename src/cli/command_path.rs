@@ -6,10 +6,10 @@ use std::ffi::OsString;
 /// The number of words that a flag before a subcommand takes with its value. 0 if `word` is no such flag.
 fn leading_flag_length(word: &str) -> usize {
     match (word, short_flags(word)) {
-        ("--output" | "--inventory", _) | (_, Some("o" | "i")) => 2,
+        ("--output" | "--inventory" | "--reason", _) | (_, Some("o" | "i")) => 2,
         ("--plain" | "--verbose" | "--quiet" | "--frozen-pki", _) | (_, Some("")) => 1,
         (_, Some(flags)) if flags.starts_with(['o', 'i']) => 1,
-        _ if word.starts_with("--output=") || word.starts_with("--inventory=") => 1,
+        _ if ["--output=", "--inventory=", "--reason="].iter().any(|flag| word.starts_with(flag)) => 1,
         _ => 0,
     }
 }

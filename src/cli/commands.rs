@@ -1,5 +1,6 @@
 //! The list of subcommands, and the program's entry point.
 
+use crate::cli::command_line::describe_command_line;
 use crate::cli::command_path::CommandPath;
 use crate::cli::context::{Context, print_clap};
 use crate::cli::examples::with_examples;
@@ -115,8 +116,9 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
     let around = Surroundings::look();
     let mut root = parser();
     let CommandPath { args: ordered_args, words, .. } = CommandPath::of(&root, &args);
-    let cli = match root.try_get_matches_from_mut(ordered_args).and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
+    let matches = root.try_get_matches_from_mut(ordered_args);
+    let (cli, matches) = match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             if error.use_stderr() {
                 super::attempt::record_usage_error(&words, &args);
@@ -126,6 +128,8 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
     };
     let context = Context {
         global: cli.global,
+        command_line: describe_command_line(&args, &matches),
+        query_run_id: std::sync::OnceLock::new(),
         output: output.clone(),
         around,
         parser,

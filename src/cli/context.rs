@@ -2,7 +2,10 @@
 
 use crate::cli::flags::common::{Global, OutputFormat};
 use common::error::ExitStatus;
-use model::inventory::Confirm;
+use hosts::fleet::read_commit_of_inventory;
+use model::history::Invocation;
+use model::history::secrets::hide_logins_in_urls;
+use model::inventory::{Confirm, Inventory};
 use report::{
     Activity, Bar, Detail, Event, JsonLines, Output, ProgressLines, ReportError, Reporter, RunLog, Sink, Story, Style,
     Surroundings, describe_wait, run_log_path, state_folder,
@@ -18,6 +21,10 @@ use zeroize::Zeroizing;
 /// The global flags and the output of a subcommand.
 pub(super) struct Context {
     pub global: Global,
+    /// Without secrets.
+    pub command_line: String,
+    /// The ID in the history of all that the command does outside of playbooks.
+    pub query_run_id: std::sync::OnceLock<String>,
     pub output: Output,
     pub around: Surroundings,
     pub bar: Bar,
@@ -32,6 +39,16 @@ pub(super) struct Context {
 }
 
 impl Context {
+    /// What the history says about how a run on this inventory was started.
+    pub fn describe_invocation(&self, inventory: &Inventory) -> Invocation {
+        Invocation {
+            command_line: Some(self.command_line.clone()),
+            playbook: None,
+            commit: read_commit_of_inventory(&inventory.path),
+            reason: self.global.reason.as_deref().map(hide_logins_in_urls),
+        }
+    }
+
     /// Whether a run may ask the user before it changes something. `yes` is the flag that answers beforehand.
     pub fn may_ask(&self, confirm: Confirm, yes: bool) -> bool {
         !yes && self.can_confirm(confirm) && (confirm == Confirm::Always || !self.is_json())

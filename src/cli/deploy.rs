@@ -43,6 +43,9 @@ pub(super) struct Deploy {
     /// Let `auth.enabled: false` turn etcd's authentication off.
     #[arg(long, hide_short_help = true)]
     disable_auth: bool,
+    /// Go on although the inventory takes back values that a later copy of it has deployed.
+    #[arg(long, hide_short_help = true)]
+    revert: bool,
     /// Create a new, empty cluster although it has had other members, or has backups.
     #[arg(long, hide_short_help = true)]
     new_cluster: bool,
@@ -79,6 +82,9 @@ pub(super) struct Plan {
     /// Let `auth.enabled: false` turn etcd's authentication off.
     #[arg(long, hide_short_help = true)]
     disable_auth: bool,
+    /// Go on although the inventory takes back values that a later copy of it has deployed.
+    #[arg(long, hide_short_help = true)]
+    revert: bool,
     /// Create a new, empty cluster although it has had other members, or has backups.
     #[arg(long, hide_short_help = true)]
     new_cluster: bool,
@@ -99,6 +105,7 @@ impl Deploy {
     ) -> Result<(Operation, RunOptions<'static>), Error> {
         let command = if self.rolling.dry_run { "plan" } else { command };
         let playbook = playbook("deploy", self.playbook.as_deref())?;
+        let own_playbook = self.playbook.is_some().then(|| playbook.name.clone());
         let take_over = match (self.allow_outage, self.take_over) {
             (true, _) => TakeOver::WithOutage,
             (false, true) => TakeOver::Rolling,
@@ -111,6 +118,8 @@ impl Deploy {
             take_over,
             cuts_off_clients: self.cut_off_clients,
             may_disable_auth: self.disable_auth,
+            may_revert: self.revert,
+            own_playbook,
             new_cluster: self.new_cluster,
             detailed_exitcode: self.detailed_exitcode,
             provisioning: Some(self.provisioning),
@@ -142,6 +151,7 @@ impl Plan {
             prune,
             cut_off_clients,
             disable_auth,
+            revert,
             new_cluster,
             take_over,
             playbook,
@@ -159,6 +169,7 @@ impl Plan {
             take_over,
             cut_off_clients,
             disable_auth,
+            revert,
             new_cluster,
             allow_outage: false,
         }

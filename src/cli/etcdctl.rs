@@ -14,7 +14,7 @@ use common::error::line;
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use etcd::api::Login;
-use etcd::etcdctl::{granted_user, has_user, replaced_device, snapshot_file};
+use etcd::etcdctl::{granted_user, has_user, name_changing_command, replaced_device, snapshot_file};
 use etcd_ha::clients::users::read_stored_password;
 use hosts::fleet::read_client_password;
 use model::inventory::Inventory;
@@ -93,6 +93,7 @@ impl Etcdctl {
             return would(&context, &format!("run etcdctl on {host}"));
         }
         let mut output = Passthrough::new(&context);
+        let query = Query { command: name_changing_command(&arguments).map(|_| "etcdctl"), ..query };
         query.ask(&context, inventory, Patience::allowing_slow_logins(CONNECT), async |hosts, stop| {
             hosts.ask_about_new_keys().await;
             let write = async |said| output.write(said).await;

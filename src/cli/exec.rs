@@ -64,14 +64,15 @@ impl Exec {
             return would(&context, &format!("run `{}` as root on {}", self.command[0], names.join(", ")));
         }
         let (context, command) = (&context, &self.command);
-        self.query.ask(context, inventory, Patience::needing_all_hosts(), async |all, stop| {
+        let query = Query { command: Some("exec"), ..self.query };
+        query.ask(context, inventory, Patience::needing_all_hosts(), async |all, stop| {
             let labelled = context.is_json() || hosts.len() > 1;
             let limit = self.timeout.unwrap_or(Duration::MAX);
             let all = &all;
             let runs = hosts.iter().map(|host| async move {
                 let mut printer = Printer::new(context, host, labelled);
-                let running = all.exec(host, command, async |said| printer.print(said).await);
-                let status = tokio::time::timeout(limit, running).await.unwrap_or(Ok(Status::TimedOut))?;
+                let warn = |text: &str| context.output.warn(text);
+                let status = all.exec(host, command, limit, warn, async |said| printer.print(said).await).await?;
                 printer.finish(&status).await?;
                 Ok::<_, Error>((host.name.as_str(), status.code()))
             });

@@ -6,6 +6,7 @@ mod backup;
 mod backups;
 mod certs;
 mod check;
+mod command_line;
 mod command_path;
 mod commands;
 mod completions;

@@ -59,11 +59,23 @@ pub(super) fn issue_missing_admin(context: &Context, inventory: &Inventory) -> R
     Ok(())
 }
 
-/// Has the hosts record the folder's clients, so that its other copies know them. Prints a warning if that fails.
-pub(super) fn record_clients(context: &Context, query: Query, inventory: &Inventory) {
-    if let Some(warning) = briefly(context, query, inventory, async |hosts| hosts.record_clients().await).flatten() {
-        context.output.warn(&warning);
-    }
+/// Has the hosts record the folder's clients, so that its other copies know them, and enter `action` into their history.
+/// A host without the record needs a warning only if the client `has_new_certificate`; the next deploy makes up for the rest.
+pub(super) fn record_clients(
+    context: &Context,
+    query: Query,
+    inventory: &Inventory,
+    action: &str,
+    has_new_certificate: bool,
+) {
+    briefly(context, query, inventory, async |hosts| {
+        if let Some(warning) = hosts.record_clients().await.filter(|_| has_new_certificate) {
+            context.output.warn(&warning);
+        }
+        if let Some(warning) = hosts.record_finished_change(action).await {
+            context.output.warn(&warning);
+        }
+    });
 }
 
 /// The line that ends a run which has changed the folder.

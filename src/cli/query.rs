@@ -138,7 +138,11 @@ impl Query {
         if patience.needs_all_hosts {
             options.silence.set_needed_addresses(inventory.hosts.iter().map(|host| host.address.clone()).collect());
         }
-        options.run = self.command.map(|command| RunName { id: run_id(), by: who(), command: command.to_owned() });
+        if let Some(command) = self.command {
+            let id = context.query_run_id.get_or_init(run_id).clone();
+            options.run = Some(RunName { id, by: who(), command: command.to_owned() });
+            options.invocation = context.describe_invocation(&inventory);
+        }
         let hosts = Hosts::new(Arc::new(inventory), reporter.clone(), options);
         let answer = interrupt::run(None, asker.as_deref(), async |stop| {
             let answer = work(hosts.clone(), stop).await;

@@ -134,3 +134,11 @@ groups:
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: a {{ $labels.certificate }} certificate has less than 3 days left; run `etcd-ha certs verify`"
           runbook: "etcd-ha manual, docs/alerts.md#etcdcertificateexpires"
+      - alert: etcdClientCertificateExpires
+        # A client that is gone stops alerting a week after its certificate has expired.
+        expr: 'max by (etcd_cluster, client) (etcd_ha_client_certificate_expiry_timestamp_seconds) - time() > -7 * 86400 < 21 * 86400'
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "etcd cluster {{ $labels.etcd_cluster }}: the certificate of the client {{ $labels.client }} has less than 21 days left; `etcd-ha certs show` lists all clients"
+          runbook: "etcd-ha manual, docs/alerts.md#etcdclientcertificateexpires"

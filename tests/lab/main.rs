@@ -64,6 +64,8 @@ fn main() -> ExitCode {
         life::every_command_works_with_uutils,
         life::the_main_commands_work_on_hardened_hosts,
         random_changes::three_controllers_share_only_the_inventory_and_the_ca,
+        audit::a_third_controller_answers_for_a_month_after_a_total_loss,
+        audit::no_secret_reaches_the_history,
         ci_jobs::the_jobs_for_github_manage_staging,
         ci_jobs::the_jobs_for_gitlab_manage_production,
         team_rotation::a_rotation_from_an_empty_folder_waits_for_a_colleague_s_client,

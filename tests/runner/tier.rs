@@ -19,6 +19,7 @@ const QUICK: &[&str] = &[
 
 /// What CI adds: the strict tests of failed writes, and a lab test of each further capability.
 const CI: &[&str] = &[
+    "audit::",
     "buckets::rclone",
     "certs::only_clients",
     "change::members_are_restarted_stopped_started_and_rolled_back",

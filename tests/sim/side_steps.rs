@@ -61,6 +61,7 @@ impl Sim<'_> {
             | SideStep::CheckHealth
             | SideStep::FindUncompared
             | SideStep::CompleteSnapshot
+            | SideStep::ShareHistory
             | SideStep::Diagnose(_)
             | SideStep::CheckBackupTargets { .. } => {}
         }

@@ -11,6 +11,17 @@ const FLAGS_WITH_VALUE: &str = "-d -w --cacert --cert --command-timeout --dial-t
 const COMMANDS_WITHOUT_DATA: &str =
     "alarm auth check compaction defrag del downgrade endpoint help member move-leader put role snapshot user version";
 
+/// The commands and subcommands that change nothing in etcd.
+const READING_COMMANDS: &str = "get, watch, version, help, completion, options, alarm list, auth status, endpoint hashkv, \
+    endpoint health, endpoint status, lease list, lease timetolive, member list, role get, role list, user get, user list, \
+    snapshot status";
+/// Those that may change something, or write a file on the host.
+const CHANGING_COMMANDS: &str = "put, del, txn, compaction, defrag, elect, lock, make-mirror, move-leader, alarm disarm, \
+    auth disable, auth enable, check datascale, check perf, downgrade cancel, downgrade enable, downgrade validate, lease grant, \
+    lease keep-alive, lease revoke, member add, member promote, member remove, member update, role add, role delete, \
+    role grant-permission, role revoke-permission, snapshot restore, snapshot save, user add, user delete, user grant-role, \
+    user passwd, user revoke-role";
+
 /// What etcdctl needs to reach a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setup {
@@ -104,6 +115,22 @@ pub fn may_print_secrets(arguments: &[String]) -> bool {
     }
 }
 
+/// The name of the subcommand, if it may change something. All names come from fixed lists, so no secret can be among them.
+#[must_use]
+pub fn name_changing_command(arguments: &[String]) -> Option<&'static str> {
+    let Arguments { flags, words } = parse(arguments);
+    let is_called = |command: &&str| words.starts_with(&command.split(' ').collect::<Vec<_>>());
+    let only_prints_help = words.is_empty() || flags.contains("--help") || flags.contains("-h");
+    // `watch KEY -- PROGRAM` runs that program as root.
+    if words.first() == Some(&"watch") && arguments.iter().any(|argument| argument == "--") {
+        return Some("watch");
+    }
+    if only_prints_help || READING_COMMANDS.split(", ").any(|command| is_called(&command)) {
+        return None;
+    }
+    Some(CHANGING_COMMANDS.split(", ").find(is_called).unwrap_or("(unknown subcommand)"))
+}
+
 /// The device file that etcdctl would replace. `snapshot save` writes to a temporary file and renames it, so that
 /// `snapshot save /dev/stdout` as root replaces the device `/dev/stdout` by a file.
 #[must_use]
@@ -156,6 +183,21 @@ fn parse(arguments: &[String]) -> Arguments<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_subcommand_of_a_change_is_named() {
+        for (line, name) in [
+            ("get /a --prefix", None),
+            ("-w json member list", None),
+            ("put --help", None),
+            ("--user root:hunter2 put /a hunter2", Some("put")),
+            ("user add app:hunter2", Some("user add")),
+            ("watch /a -- reboot", Some("watch")),
+            ("--lease hunter2 put /a b", Some("(unknown subcommand)")),
+        ] {
+            assert_eq!(name_changing_command(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()), name, "{line}");
+        }
+    }
 
     #[test]
     fn only_known_commands_print_no_secrets() {

@@ -7,6 +7,7 @@
 
 pub mod cluster;
 pub mod desired;
+pub mod history;
 pub mod host;
 pub mod inventory;
 pub mod kubernetes;

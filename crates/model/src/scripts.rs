@@ -20,7 +20,7 @@ common::scripts! {
     /// A deploy compares the digest of this text, so even a changed comment in a part replaces the job on all members.
     BackupJobScript {
         job, active, fence, database, rewound_log, endpoint, tls, cluster, member, schedule, folder, metrics, keep,
-        keep_periods, is_default, compress, pki_record, targets,
+        keep_periods, is_default, compress, pki_record, history, targets,
     } = [
         SYNC,
         OPEN_ETCDCTL,

@@ -119,14 +119,26 @@ impl Record {
     #[must_use]
     pub fn list_valid_clients(&self, revoked: &BTreeSet<String>, now: OffsetDateTime) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
-        for (name, serial) in self.after("issued").filter_map(|rest| rest.split_once(' ')) {
-            let end = self.after(&format!("expires {serial}")).filter_map(|time| time.parse::<i64>().ok()).max();
-            let has_expired = end.is_some_and(|end| end <= now.unix_timestamp());
-            if name != ADMIN && !has_expired && !revoked.contains(serial) {
+        for (name, serial, end) in self.list_client_certificates() {
+            let has_expired = end.is_some_and(|end| end <= now);
+            if !has_expired && !revoked.contains(serial) {
                 names.insert(name.to_owned());
             }
         }
         names
+    }
+
+    /// The name and the serial number of each certificate of an application, with its end if that is known.
+    #[must_use]
+    pub fn list_client_certificates(&self) -> Vec<(&str, &str, Option<OffsetDateTime>)> {
+        let mut certificates = Vec::new();
+        for (name, serial) in self.after("issued").filter_map(|rest| rest.split_once(' ')) {
+            let end = self.after(&format!("expires {serial}")).filter_map(|time| time.parse::<i64>().ok()).max();
+            if name != ADMIN {
+                certificates.push((name, serial, end.and_then(|end| OffsetDateTime::from_unix_timestamp(end).ok())));
+            }
+        }
+        certificates
     }
 
     /// Adds how far a rotation has come. It takes the place of any other.

@@ -71,6 +71,18 @@ impl<'a> BackupCommands<'a> {
         verify::run_drill(self.fleet, self.workspace, name, opened).await
     }
 
+    /// Stores beside the `copies` of a backup, and on the hosts that answer soon, that its drill has passed.
+    pub async fn note_passed_drill(&self, copies: Vec<Stored>) {
+        let Some(backup) = copies.first().map(|copy| copy.file.clone()) else { return };
+        let time = time::OffsetDateTime::now_utc();
+        verify::note_passed_drill(&self.catalog, copies, time).await;
+        crate::queries::observe_briefly(self.fleet).await;
+        let drill = model::host::PassedDrill { time, cluster: self.fleet.inventory.cluster.clone(), backup };
+        if let Err(error) = self.fleet.record_drill(&drill).await {
+            self.workspace.notifier.warn(format!("`status` may not show this drill: {}", common::error::line(&error)));
+        }
+    }
+
     pub async fn find_expired(&self, updates: ManifestUpdates) -> Vec<ExpiredBackups> {
         retention::find_expired(self.fleet, self.workspace, updates).await
     }

@@ -111,6 +111,7 @@ impl Hosts {
         let connection = fleet.connection(host).await?;
         // The administrator's key must not go to a host with an unverified host key.
         connection.check_trust().map_err(TaskError::from)?;
+        let is_recorded = self.record_command_start(host, &warn).await;
         let stream = if may_print_secrets(arguments) {
             connection.stream_secrets("etcdctl", &script).await
         } else {
@@ -133,11 +134,14 @@ impl Hosts {
         if let Some(error) = stream.input_error() {
             warn(&format!("stdin could not be read to its end, so etcdctl has not got all of it: {error}"));
         }
-        match stream.status() {
-            Some(0) => Ok(ExitStatus::Done),
-            Some(code) => Ok(ExitStatus::Command(u8::try_from(code).unwrap_or(u8::MAX))),
-            None => Err(failed(format!("host `{}` did not say how etcdctl ended", host.name), None).into()),
+        let Some(status) = stream.status() else {
+            return Err(failed(format!("host `{}` did not say how etcdctl ended", host.name), None).into());
+        };
+        let code = u8::try_from(status).unwrap_or(u8::MAX);
+        if is_recorded {
+            self.record_command_end(host, code, &warn).await;
         }
+        Ok(if code == 0 { ExitStatus::Done } else { ExitStatus::Command(code) })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Runs the user's command on a host.
 
 use super::handle::Hosts;
+use crate::queries::describe_missing_record;
 use common::error::{self, Error};
 use common::shell::quote;
 use hosts::fleet::TaskError;
@@ -46,6 +47,43 @@ impl Status {
 impl Hosts {
     /// Runs a command as root. Once `print` returns false, the command is ended, and that is a success.
     pub async fn exec(
+        &self,
+        host: &Host,
+        command: &[String],
+        time_limit: std::time::Duration,
+        warn: impl Fn(&str),
+        print: impl AsyncFnMut(Said) -> Result<bool, Error>,
+    ) -> Result<Status, Error> {
+        let mut is_recorded = false;
+        let running = async {
+            if let Err(error) = self.fleet.connection(host).await {
+                return Ok(Status::Failed(error));
+            }
+            is_recorded = self.record_command_start(host, &warn).await;
+            self.run_command(host, command, print).await
+        };
+        let status = tokio::time::timeout(time_limit, running).await.unwrap_or(Ok(Status::TimedOut))?;
+        // Otherwise the host is gone, as after `reboot`, and its history shows no end.
+        let has_ended = matches!(status, Status::Exited(_) | Status::TimedOut);
+        if is_recorded && has_ended {
+            self.record_command_end(host, status.code(), &warn).await;
+        }
+        Ok(status)
+    }
+
+    /// Enters the user's command into the host's history, and returns whether that has worked.
+    pub(crate) async fn record_command_start(&self, host: &Host, warn: impl Fn(&str)) -> bool {
+        let recorded = self.fleet.recorder.record_command_start(host).await;
+        recorded.inspect_err(|error| warn(&describe_missing_record(error))).is_ok()
+    }
+
+    pub(crate) async fn record_command_end(&self, host: &Host, code: u8, warn: impl Fn(&str)) {
+        if let Err(error) = self.fleet.recorder.record_command_end(host, code).await {
+            warn(&describe_missing_record(&error));
+        }
+    }
+
+    async fn run_command(
         &self,
         host: &Host,
         command: &[String],

@@ -2,6 +2,7 @@
 
 #![recursion_limit = "256"]
 
+pub mod access;
 pub mod adopt;
 mod backups;
 pub mod check;

@@ -108,9 +108,15 @@ impl Hosts {
         diagnosis::clock::require_right_clock(facts_by_host.values().map(AsRef::as_ref)).map_err(TaskError::Refused)
     }
 
-    async fn observe_briefly(&self) {
-        let observe = |host| tokio::time::timeout(3 * self.fleet.options.call_limit, self.fleet.facts(host));
-        join_all(self.inventory().hosts.iter().map(observe)).await;
+    pub(crate) async fn observe_briefly(&self) {
+        observe_briefly(&self.fleet).await;
+    }
+
+    /// Enters a change that is complete into the history of the hosts that answer soon. Returns a warning if one refuses that.
+    pub async fn record_finished_change(&self, action: &str) -> Option<String> {
+        self.observe_briefly().await;
+        let error = self.fleet.record_finished_change(action).await.err()?;
+        Some(describe_missing_record(&error))
     }
 
     /// The records of runs, and why some are missing if a newer program wrote them.
@@ -131,4 +137,13 @@ impl Hosts {
     pub async fn break_lock(&self, host: &Host, run: &RunName) -> Result<bool, TaskError> {
         self.fleet.connections.break_lock(host, run).await
     }
+}
+
+pub(crate) async fn observe_briefly(fleet: &hosts::fleet::Fleet) {
+    let observe = |host| tokio::time::timeout(3 * fleet.options.call_limit, fleet.facts(host));
+    join_all(fleet.inventory.hosts.iter().map(observe)).await;
+}
+
+pub(crate) fn describe_missing_record(error: &TaskError) -> String {
+    format!("the history may lack this run: {}", common::error::line(error))
 }

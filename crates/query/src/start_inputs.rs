@@ -82,17 +82,26 @@ async fn read_start_inputs(
     let mut runs = Vec::new();
     if is_faulty {
         let notes = read_past_runs(&fleet.connections, &fleet.inventory.cluster, host).await?;
-        runs = collect_runs(notes, facts.system.clock_skew.unwrap_or_default());
+        runs = collect_runs(notes, &host.name, facts.system.clock_skew.unwrap_or_default());
     }
     Ok(StartInputs { state, inputs, paths, runs })
 }
 
 /// Joins the first and the last record of each run. Records have the controller's time, and `clock_skew` converts that to the host's.
-fn collect_runs(notes: Vec<Note>, clock_skew: f64) -> Vec<OwnRun> {
+fn collect_runs(notes: Vec<Note>, host: &str, clock_skew: f64) -> Vec<OwnRun> {
     let mut runs: BTreeMap<String, OwnRun> = BTreeMap::new();
     for note in notes {
         let time = (note.time - OffsetDateTime::UNIX_EPOCH).as_seconds_f64() + clock_skew;
-        let run = runs.entry(note.run).or_insert(OwnRun { command: note.command, begin: time, end: None });
+        let first =
+            OwnRun { id: note.run.clone(), by: note.by, command: note.command, begin: time, ..OwnRun::default() };
+        let run = runs.entry(note.run).or_insert(first);
+        // The last record knows which of the planned keys have lasted.
+        run.keys.clear();
+        for change in &note.changes.keys {
+            if change.hosts.get(host).is_some_and(|effect| effect.may_last()) {
+                run.keys.push(change.describe());
+            }
+        }
         if note.exit.is_some() {
             run.end = Some(time);
         }

@@ -165,6 +165,13 @@ async fn create_by(
     let takes_access = table.is_auth_enabled && !change.losses.is_empty();
     let closing = mark_connections(fleet, takes_access).await?;
     apply_user_plan(fleet, &plan, passwords).await?;
+    fleet.recorder.note_action(&match &user.rights {
+        Rights::All => format!("let the user `{}` do everything", user.name),
+        Rights::Keys(prefix) => format!("let the user `{}` read and write the keys below {prefix}", user.name),
+    });
+    for loss in &change.losses {
+        fleet.recorder.note_action(&format!("no longer let the user `{}` {loss}", user.name));
+    }
     if let Some(closing) = &closing {
         close_connections(fleet, closing).await?;
     }

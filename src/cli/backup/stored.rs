@@ -73,7 +73,8 @@ fn as_json(backup: &Stored, proof: &Proof) -> serde_json::Value {
         fields.shift_remove("kind");
     }
     json!({ "v": 1, "backup": backup.to_string(), "size": backup.size, "taken": manifest["taken"], "proof": proof,
-        "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true, "rewound": manifest["rewound"] })
+        "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true, "rewound": manifest["rewound"],
+        "drill_passed": manifest["drill_passed"] })
 }
 
 fn usage_as_json(usage: &PlaceUsage) -> serde_json::Value {
@@ -154,7 +155,11 @@ impl List {
         let usages = summarize_places(&inventory, &backups, OffsetDateTime::now_utc());
         let row = |(backup, found): (&Stored, Option<Break>)| {
             let age = backup.taken().map(|taken| (OffsetDateTime::now_utc() - taken).as_seconds_f64());
-            let mark = found.map(|kind| format!("; the last before {kind}")).unwrap_or_default();
+            let mut mark = found.map(|kind| format!("; the last before {kind}")).unwrap_or_default();
+            if let Some(time) = backup.manifest.as_ref().and_then(|manifest| manifest.drill_passed) {
+                mark +=
+                    &format!("; drill passed {}", crate::cli::terminal::times::age(OffsetDateTime::now_utc() - time));
+            }
             let cells = [
                 backup.to_string(),
                 if backup.is_misdated() { "wrong date".to_owned() } else { age.map(whole_seconds).unwrap_or_default() },
@@ -212,11 +217,13 @@ impl Verify {
         }
         with_backups(self.query, context, inventory, async |backups| {
             let (mut exit, mut good) = (ExitStatus::Done, None);
+            let mut good_copies = Vec::new();
             for mut copy in backups.find_copies(&self.file).await? {
                 match backups.verify_copy(&mut copy).await {
                     Ok(Verification { proof, opened }) => {
                         print(context, &copy, &proof)?;
                         if proof.is_good() {
+                            good_copies.push(copy.clone());
                             _ = good.get_or_insert((copy.to_string(), opened.filter(|_| self.drill)))
                         } else {
                             exit = ExitStatus::Refused
@@ -232,6 +239,7 @@ impl Verify {
             }
             if let Some((name, opened)) = good.filter(|_| self.drill) {
                 let keys = backups.run_drill(&name, opened).await?;
+                backups.note_passed_drill(good_copies).await;
                 let text = format!(
                     "drill passed: the restored etcd serves {} with the backup's hash",
                     count(keys as usize, "key")

@@ -7,6 +7,7 @@ use crate::cli::flags::change::{ChangeFlags, would};
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use crate::cli::pki_folder;
+use crate::cli::query::Query;
 use crate::cli::terminal::confirm::{CONTINUE, ask_first, declined, is_yes};
 use clap::Args;
 use common::error::{Error, ExitStatus};
@@ -87,7 +88,8 @@ impl Issue {
         }
         let issued = issue(context, &inventory, &request, &self.passphrase)?;
         note_endpoints(&inventory, &request.name)?;
-        pki_folder::record_clients(context, pki_folder::query(&self.target), &inventory);
+        let query = Query { command: Some("certs issue"), ..pki_folder::query(&self.target) };
+        pki_folder::record_clients(context, query, &inventory, &format!("issue a certificate for `{name}`"), true);
         let needs = [
             ("certificate", issued.certificate.display().to_string()),
             ("key", issued.key.display().to_string()),

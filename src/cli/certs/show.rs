@@ -1,10 +1,13 @@
-//! `etcd-ha certs show`: lists the certificates in the PKI folder.
+//! `etcd-ha certs show`: lists the certificates in the PKI folder, and who has access.
 
+use crate::cli::certs::access;
 use crate::cli::context::Context;
 use crate::cli::flags::common::OutputFormat;
-use crate::cli::flags::target::Target;
+use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use model::inventory::Inventory;
+use model::users::access::list_access;
 use pki::{self, CertificateInfo, Details, Kind};
 use report::{Style, table, width};
 use std::time::Duration;
@@ -13,12 +16,12 @@ use time::OffsetDateTime;
 #[derive(Debug, Args)]
 pub(super) struct Show {
     #[command(flatten)]
-    target: Target,
+    query: Query,
 }
 
 impl Show {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let inventory = self.target.load()?;
+        let inventory = self.query.target.load()?;
         let now = OffsetDateTime::now_utc();
         let certificates = pki::show(&inventory.pki, now)?;
         let text = match context.global.output {
@@ -40,9 +43,54 @@ impl Show {
             }
         };
         context.print(&text)?;
+        print_access(self.query, context, &inventory, &certificates)?;
         let all_good = certificates.iter().all(|certificate| certificate.problems.is_empty());
         Ok(if all_good { ExitStatus::Done } else { ExitStatus::Failed })
     }
+}
+
+/// Prints who has access. What cannot be read is a warning, since the command also has to work far from the hosts.
+fn print_access(
+    query: Query,
+    context: &Context,
+    inventory: &Inventory,
+    certificates: &[CertificateInfo],
+) -> Result<(), Error> {
+    const CONNECT: Duration = Duration::from_secs(2);
+    let survey = query.ask(context, inventory.clone(), Patience::allowing_slow_logins(CONNECT), async |hosts, _| {
+        hosts.ask_about_new_keys().await;
+        query::access::survey_access(&hosts).await
+    })?;
+    let Some(mut facts) = survey.facts else {
+        context.output.warn("who has access is not known, since no host could be asked; `etcd-ha status` says why");
+        return Ok(());
+    };
+    for certificate in certificates {
+        if let (Some(Kind::Client { client }), Some(details)) = (&certificate.kind, &certificate.details) {
+            // A file with a chain has the client's own certificate first.
+            facts.common_names.entry(client.clone()).or_insert_with(|| details.common_name.clone());
+        }
+    }
+    let clients = list_access(inventory, &facts);
+    if context.is_json() {
+        let mut text: String = clients.iter().map(|client| report::json(&access::as_json(client))).collect();
+        for source in &survey.unread {
+            text += &report::json(&serde_json::json!({ "v": 1, "kind": "unread", "text": source }));
+        }
+        return Ok(context.output.out(&text)?);
+    }
+    if !clients.is_empty() {
+        context
+            .output
+            .out(&format!("\n{}", access::as_table(&clients, OffsetDateTime::now_utc(), context.stdout_columns())))?;
+    }
+    if facts.table.is_some_and(|table| !table.is_auth_enabled) {
+        context
+            .output
+            .show("\nauthentication is off: each client that the members admit may read and write all keys\n")?;
+    }
+    survey.unread.iter().for_each(|source| context.output.warn(&format!("not read: {source}")));
+    Ok(())
 }
 
 fn as_json(certificates: &[CertificateInfo]) -> String {
@@ -140,6 +188,7 @@ mod tests {
 
     fn info(file: &str, kind: Kind, names: &[&str], days_left: i64) -> CertificateInfo {
         let details = Details {
+            common_name: String::new(),
             subject: "CN=node01".to_owned(),
             names: names.iter().map(ToString::to_string).collect(),
             issuer: "CN=prod etcd CA".to_owned(),

@@ -175,13 +175,13 @@ impl<'a> Connecting<'a> {
         pki::note_endpoint_times(&self.inventory.pki, std::slice::from_ref(&self.client), OffsetDateTime::now_utc())
     }
 
-    /// Has the hosts record the client. Without a new certificate, a failure needs no warning: the next deploy makes up for it.
+    /// Has the hosts record the client, and this run.
     fn record_on_hosts(&self) {
-        if self.has_unrecorded_certificate.take() {
-            record_clients(self.context, self.query.clone(), self.inventory);
-        } else {
-            briefly(self.context, self.query.clone(), self.inventory, async |hosts| hosts.record_clients().await);
-        }
+        let has_new_certificate = self.has_unrecorded_certificate.take();
+        let gift = if has_new_certificate { "a new certificate and the endpoints" } else { "the endpoints" };
+        let action = format!("give the client `{}` {gift}", self.client.name);
+        let query = Query { command: Some("connect"), ..self.query.clone() };
+        record_clients(self.context, query, self.inventory, &action, has_new_certificate);
     }
 
     /// Whether the hosts have recorded an earlier run for this client, from another copy of the PKI folder.

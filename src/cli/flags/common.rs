@@ -33,6 +33,9 @@ pub(crate) struct Global {
     /// Never write the PKI folder, as in a CI job. A run is refused if it would create a CA or a client's key.
     #[arg(long, global = true, help_heading = "Certificates", hide_short_help = true)]
     pub frozen_pki: bool,
+    /// Why you make this change, for `etcd-ha history`.
+    #[arg(long, global = true, value_name = "TEXT", help_heading = "History", hide_short_help = true)]
+    pub reason: Option<String>,
 }
 
 impl Global {

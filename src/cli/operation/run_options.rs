@@ -26,6 +26,10 @@ pub(crate) struct RunOptions<'a> {
     pub offers_takeover: bool,
     pub cuts_off_clients: bool,
     pub may_disable_auth: bool,
+    /// Whether a deploy may take back the values of a later inventory.
+    pub may_revert: bool,
+    /// The name of the playbook, if the user has chosen it.
+    pub own_playbook: Option<String>,
     pub new_cluster: bool,
     pub discards_writes: bool,
     pub as_inventory: bool,
@@ -82,6 +86,8 @@ impl RunOptions<'_> {
             offers_takeover: false,
             cuts_off_clients: false,
             may_disable_auth: false,
+            may_revert: false,
+            own_playbook: None,
             new_cluster: false,
             discards_writes: false,
             as_inventory: false,

@@ -31,16 +31,22 @@ pub(crate) struct Run {
     /// Let `auth.enabled: false` turn authentication off, if the playbook activates the inventory's files.
     #[arg(long, hide_short_help = true)]
     disable_auth: bool,
+    /// Go on although the inventory takes back values that a later copy of it has deployed.
+    #[arg(long, hide_short_help = true)]
+    revert: bool,
 }
 
 impl Run {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+        let playbook = Playbook::load(&self.playbook)?;
         let options = RunOptions {
+            own_playbook: Some(playbook.name.clone()),
             rolling: self.rolling,
             cuts_off_clients: self.cut_off_clients,
             may_disable_auth: self.disable_auth,
+            may_revert: self.revert,
             provisioning: Some(self.provisioning),
-            ..RunOptions::new("run", Playbook::load(&self.playbook)?)
+            ..RunOptions::new("run", playbook)
         };
         self.hosts.applied_to(self.operation).run(&context, options)
     }

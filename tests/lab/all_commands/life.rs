@@ -38,7 +38,7 @@ const STEPS: &[Step] = &[
     ("restart, stop, start, drill", members::restart),
     ("reboot", members::reboot),
     ("connect kubeadm, connect patroni, connect prometheus, connect client", certificates::connect),
-    ("certs issue, certs revoke, certs renew, certs verify", certificates::renew_and_revoke),
+    ("certs issue, certs revoke, certs renew, certs verify, certs show", certificates::renew_and_revoke),
     ("certs rotate-ca", certificates::rotate),
     ("repair, remove, replace", members::replace),
     ("recover", data::recover),

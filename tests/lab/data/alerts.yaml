@@ -56,6 +56,20 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3h
         exp_samples: [{ labels: '{alertname="etcdCertificateExpiresSoon"}', value: 1 }, { labels: '{alertname="etcdCertificateExpires"}', value: 1 }]
+  - name: a client's certificate expires, and the client is gone for good
+    interval: 5m
+    input_series:
+      - { series: 'etcd_ha_client_certificate_expiry_timestamp_seconds{etcd_cluster="c",member="a",client="app"}', values: 2592000+0x12 1728000+0x12 -700000+0x12 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples: [{ labels: '{alertname="etcdClientCertificateExpires"}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3h
+        exp_samples: []
   - name: one log is enough for a rewind
     interval: 5m
     input_series:

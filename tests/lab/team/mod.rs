@@ -1,6 +1,7 @@
 //! Several people and CI jobs that share only the inventory and the CA.
 
 mod application;
+pub mod audit;
 pub mod ci_jobs;
 mod colleague;
 pub mod lying_host;

@@ -100,7 +100,7 @@ async fn list_later_manifests(catalog: &Catalog<'_>, restored: &Manifest) -> Vec
 
 /// Whether two backups are of the same cluster. Besides the name, either the ID or the CA has to match: a restore changes the ID,
 /// and a rotation changes the CA.
-fn is_same_cluster(one: &Manifest, other: &Manifest) -> bool {
+pub(super) fn is_same_cluster(one: &Manifest, other: &Manifest) -> bool {
     one.cluster == other.cluster && (one.cluster_id == other.cluster_id || one.ca == other.ca)
 }
 
@@ -136,7 +136,7 @@ pub(crate) async fn read_records(
 }
 
 /// Decrypts each record. Reads the private key only once, since its command may ask the user.
-async fn decrypt_all(
+pub(super) async fn decrypt_all(
     records: BTreeSet<String>,
     identity: Option<SecretSource>,
 ) -> Result<Vec<Result<Vec<u8>, TaskError>>, TaskError> {
@@ -148,7 +148,7 @@ async fn decrypt_all(
     .await
 }
 
-fn decode(text: &str) -> Result<Vec<u8>, StorageError> {
+pub(super) fn decode(text: &str) -> Result<Vec<u8>, StorageError> {
     BASE64.decode(text.as_bytes()).map_err(|error| StorageError::Damaged(error.to_string()))
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod certificates;
 mod checks;
+mod history;
 mod last_snapshot;
 mod own_writes;
 mod replayed;
@@ -12,6 +13,7 @@ mod users;
 
 pub use certificates::{CertificatesOfBackups, take_certificates_from_backups};
 pub use checks::{describe_newer_backup, explain_foreign_backup, read_live_auth, refuse_damaged_backup};
+pub use history::read_history_of_backups;
 pub use last_snapshot::complete_last_snapshot;
 pub use own_writes::OwnWritesCheck;
 pub use replayed::{ReplayedCopy, RestoreSource, save_source_of_restore};

@@ -32,7 +32,10 @@ pub async fn delete_expired(
     let mut deleted = Vec::new();
     for backup in backups {
         match store.delete_backup(&backup).await {
-            Ok(()) => deleted.push(backup),
+            Ok(()) => {
+                recorder.note_action(&format!("delete {backup}"));
+                deleted.push(backup);
+            }
             // A bucket's object lock may protect the backup, so this is no error.
             Err(error) => notifier.warn(line(&error)),
         }
@@ -55,6 +58,9 @@ pub async fn delete_copies(
     let mut results = Vec::new();
     for copy in copies {
         let result = catalog.store_at(&copy.place).delete_backup(&copy).await;
+        if result.is_ok() {
+            recorder.note_action(&format!("delete {copy}"));
+        }
         results.push(result.map(|()| copy));
     }
     Ok(results)

@@ -69,7 +69,7 @@ fn run_job(shell: &str, home: &Path, script: &str) {
     let (_main_part, functions) = BackupJobScript::DEFINITION.parts.split_last().unwrap();
     let set_up = format!(
         r#"CLUSTER={CLUSTER} MEMBER=a FOLDER=$PWD/backups JOB=$PWD ACTIVE=$PWD PKI_RECORD=$PWD/pki-record DATABASE='{SNAPSHOT}' TARGETS=
-        IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' cluster_id=c1 own= same=1 endpoints= voters=
+        HISTORY=$PWD/runs.log IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' cluster_id=c1 own= same=1 endpoints= voters=
         fail() {{ echo "$1" >&2; exit 1; }}; sync() {{ :; }}; compare() {{ :; }}; plan_space() {{ surplus=; }}
         note() {{ :; }}; is_as_surveyed() {{ :; }}
         count_keys() {{ printf '"Revision" : 7\n"Count" : 3\n'; }}

@@ -6,7 +6,7 @@ use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use common::boxed;
 use etcd::snapshot::manifest::{Manifest, Proof};
-use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest};
+use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest, add_history_to_manifest};
 use model::inventory::{Host, Place};
 use time::OffsetDateTime;
 
@@ -31,6 +31,7 @@ pub(crate) async fn make_manifest(
         ..Manifest::new(file, cluster, cluster_id, &host.name, &snapshot.contents)
     };
     add_certificates_to_manifest(fleet, host, &mut manifest).await;
+    add_history_to_manifest(fleet, &mut manifest).await;
     manifest.cluster_version = find_release_of_snapshot(fleet, host, snapshot).await;
     Ok(manifest)
 }
@@ -40,6 +41,7 @@ pub(crate) async fn make_manifest(
 async fn find_release_of_snapshot(fleet: &Fleet, host: &Host, snapshot: &Opened) -> Option<String> {
     let minor_version = snapshot.keys.version.as_ref()?;
     let Some(facts) = fleet.last_facts(host).await else { return Some(minor_version.to_string()) };
+    // Only a member that another tool has started reports its version this way.
     let version_of_adopted_member = facts.service.started.as_ref().and_then(|started| started.version.clone());
     match version_of_adopted_member.or(facts.active_version()) {
         Some(release) if release.minor == minor_version.minor => Some(release.to_string()),

@@ -41,6 +41,15 @@ pub async fn verify_copy(fleet: &Fleet, catalog: &Catalog<'_>, copy: &mut Stored
     verify_in_store(fleet, catalog.workspace.notifier, &store, copy, ManifestUpdates::Write).await
 }
 
+/// Notes in the manifests of a backup's `copies` that its trial restore has passed.
+pub async fn note_passed_drill(catalog: &Catalog<'_>, copies: Vec<Stored>, time: time::OffsetDateTime) {
+    for copy in copies {
+        let Some(mut manifest) = copy.manifest else { continue };
+        manifest.drill_passed = Some(time);
+        write_manifest_or_warn(catalog.workspace.notifier, &catalog.store_at(&copy.place), &manifest).await;
+    }
+}
+
 /// Verifies a backup in `store`, and updates its manifest: always in memory, and in the store if `updates` says so.
 pub(crate) async fn verify_in_store(
     fleet: &Fleet,

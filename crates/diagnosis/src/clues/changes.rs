@@ -22,15 +22,26 @@ const SAME_COMMAND_SECONDS: f64 = 0.5;
 const UNFINISHED_RUN_SECONDS: f64 = 120.0;
 
 /// A run of etcd-ha on a host. Times are in seconds since the epoch, by the host's clock.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct OwnRun {
+    pub id: String,
+    /// `user@machine`
+    pub by: String,
     pub command: String,
+    /// The keys that it has changed on this host, with their values.
+    pub keys: Vec<String>,
     pub begin: f64,
     /// `None` if the run was killed, or still goes on.
     pub end: Option<f64>,
 }
 
 impl OwnRun {
+    /// Follows the words about a change: `; run 1a2b3c4d by ada@desk set election-timeout: 1000ms → 2500ms`.
+    fn describe_origin(&self) -> String {
+        let run = format!("; run {} by {}", model::history::short_run_id(&self.id), self.by);
+        if self.keys.is_empty() { run } else { format!("{run} set {}", self.keys.join(", ")) }
+    }
+
     fn has_time(&self, time: f64) -> bool {
         (self.begin..=self.end.unwrap_or(self.begin + UNFINISHED_RUN_SECONDS)).contains(&time)
     }
@@ -63,6 +74,11 @@ impl Change {
     }
 
     fn describe(&self) -> String {
+        let origin = self.run.as_ref().map(OwnRun::describe_origin).unwrap_or_default();
+        self.describe_paths() + &origin
+    }
+
+    fn describe_paths(&self) -> String {
         let further = count(self.merged, "more path");
         let path = self.path.as_deref().unwrap_or_default();
         let mut text = match &self.run {
@@ -303,6 +319,8 @@ impl ChangeList {
                 "path": change.path,
                 "text": one_line(&change.describe()),
                 "own_command": finished_run.map(|run| &run.command),
+                "run": change.run.as_ref().map(|run| &run.id),
+                "keys": change.run.as_ref().map(|run| &run.keys),
                 "since_last_ready": self.last_ready.map(|ready| change.time > ready),
             }));
         }

@@ -118,14 +118,21 @@ fn one_command_and_one_run_are_one_line_each() {
         .with_entry("/etc/systemd/system/etcd.service", FILE, 50.0, 50.0)
         .with_entry("/usr/bin/etcd", FILE, 55.0, 55.0)
         .with_entry(DROP_IN, FILE, 52.0, 52.0);
-    answers.runs.push(OwnRun { command: "deploy".to_owned(), begin: NOW - 60.0, end: Some(NOW - 40.0) });
+    answers.runs.push(OwnRun {
+        id: "20270105T101500Z-1a2b3c4d".to_owned(),
+        by: "ada@desk".to_owned(),
+        keys: vec!["unit: none → [Nice=1]".to_owned()],
+        command: "deploy".to_owned(),
+        begin: NOW - 60.0,
+        end: Some(NOW - 40.0),
+    });
     let [_, changes, _] = describe(&answers);
     assert!(
         changes[0].ends_with("/etc/ssl was set; it has root:root 0700; 2 more paths below it changed, too"),
         "{changes:#?}"
     );
     assert!(
-        changes[1].ends_with("`etcd-ha deploy` changed /etc/systemd/system/etcd.service and 1 more path"),
+        changes[1].ends_with("`etcd-ha deploy` changed /etc/systemd/system/etcd.service and 1 more path; run 1a2b3c4d by ada@desk set unit: none → [Nice=1]"),
         "{changes:#?}"
     );
     // No run writes a drop-in.

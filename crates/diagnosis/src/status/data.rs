@@ -36,6 +36,7 @@ pub fn of(status: &ClusterStatus) -> Value {
         "drift": list_drift_of_users(status),
         "ca_rotation": status.rotation.map(pki::Stage::name),
         "backup": status.backups.as_ref().map(|backups| json!({ "age_seconds": backups.age, "overdue": backups.overdue })),
+        "drill": status.drill.as_ref().map(|drill| json!({ "time": rfc3339(drill.time), "backup": drill.backup })),
         "data_compared_age_seconds": status.comparison.and_then(LastComparison::age),
         "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),

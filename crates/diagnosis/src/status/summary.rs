@@ -11,7 +11,7 @@ use common::error::Explain as _;
 use common::text::{one_line, whole_seconds};
 use model::cluster::Reach;
 use model::cluster::health::{ClusterHealth, Verdict, quorum};
-use model::host::HostFailure;
+use model::host::{HostFailure, PassedDrill};
 use std::collections::BTreeMap;
 use time::OffsetDateTime;
 
@@ -49,6 +49,8 @@ pub struct ClusterStatus {
     pub backups: Option<BackupStatus>,
     pub schedule: Schedule,
     pub comparison: Option<LastComparison>,
+    /// The last trial restore of a backup that has passed.
+    pub drill: Option<PassedDrill>,
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.
     pub reach: Option<Reach>,
     /// The stage of the CA rotation that is under way.
@@ -147,6 +149,8 @@ impl ClusterStatus {
             }),
             schedule: Schedule::of(cluster),
             comparison: LastComparison::of(cluster),
+            drill: PassedDrill::find_newest(&cluster.inventory.cluster, cluster.observed().map(|(_, facts)| facts))
+                .cloned(),
             reach: observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.reach),
             rotation: cluster.local.rotation,
             at: cluster.local.begun,

@@ -87,6 +87,10 @@ pub fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> S
     if status.verdict.is_some() && !status.is_not_deployed() {
         notes.extend(status.schedule.advice().map(str::to_owned));
     }
+    if let Some(drill) = &status.drill {
+        let age = (status.at - drill.time).as_seconds_f64().max(0.0);
+        notes.push(format!("last drill: passed {} ago, with {}", common::text::whole_seconds(age), drill.backup));
+    }
     notes.extend(status.comparison.map(LastComparison::line));
     notes.extend(status.reach_line());
     if !notes.is_empty() {
@@ -284,6 +288,7 @@ mod tests {
 
     fn healthy() -> ClusterStatus {
         ClusterStatus {
+            drill: None,
             backups: None,
             schedule: crate::backups::Schedule::NotSet,
             comparison: None,

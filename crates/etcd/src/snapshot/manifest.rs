@@ -61,6 +61,15 @@ pub struct Manifest {
     /// The same record as a file of age, in base64, if the backup is encrypted.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub encrypted_pki_record: String,
+    /// The history of runs, as a gzip file in base64. Empty if the backup is encrypted, or from an earlier release.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub history: String,
+    /// The same gzip file as a file of age, in base64, if the backup is encrypted.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub encrypted_history: String,
+    /// When a trial restore of it has last passed.
+    #[serde(default, with = "time::serde::rfc3339::option")]
+    pub drill_passed: Option<OffsetDateTime>,
     /// The member that it was taken from.
     pub member: String,
     #[serde(with = "time::serde::rfc3339")]
@@ -142,6 +151,9 @@ impl Manifest {
             revoked_omitted: false,
             pki_record: String::new(),
             encrypted_pki_record: String::new(),
+            history: String::new(),
+            encrypted_history: String::new(),
+            drill_passed: None,
             member: member.to_owned(),
             taken: OffsetDateTime::now_utc(),
             finished: None,

@@ -61,8 +61,13 @@ pub use members::leader::{call_leader, leader_url};
 pub use members::member_list::{change_member_list, remove_from_member_list};
 pub use members::peer_hash::ask_peer_port_for_hash;
 pub use options::FleetOptions;
+pub use records::copies::{
+    LogsByHost, add_history_to_manifest, complete_logs, read_logs_of_observed_hosts, unite_copies, unpack_history,
+};
 pub use records::first_spec::store_first_specs;
+pub use records::git::read_commit_of_inventory;
 pub use records::host_log::{Note, file as host_log_file, read_host_log, read_past_runs};
+pub use records::old_copy::{DeployExtent, refuse_old_copy};
 pub use records::recorder::RunRecorder;
 pub use records::uncompared::{read_uncompared_members, record_uncompared_members};
 pub use rpc::peer::HashRequest;

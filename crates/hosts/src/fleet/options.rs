@@ -5,6 +5,7 @@ use crate::fleet::connections::silence::Silence;
 use crate::fleet::controller::passwords::OwnPasswordCache;
 use crate::host::Password;
 use model::cluster::SnapshotPlace;
+use model::history::Invocation;
 use model::host::RunName;
 use pki::PassphraseProvider;
 use ssh::{Bandwidth, Connector, Credentials};
@@ -45,6 +46,10 @@ pub struct FleetOptions {
     pub forks: usize,
     /// This run's name in the hosts' logs.
     pub run: Option<RunName>,
+    /// How the user has started this run, for the hosts' logs.
+    pub invocation: Invocation,
+    /// Whether a deploy may take back the values of a later inventory.
+    pub may_revert: bool,
     /// The bandwidth limit for all uploads together.
     pub bandwidth: Option<Bandwidth>,
     /// Provides the CA key's passphrase.
@@ -78,6 +83,8 @@ impl FleetOptions {
             connector,
             forks,
             run: None,
+            invocation: Invocation::default(),
+            may_revert: false,
             bandwidth: None,
             passphrase_provider: None,
         }

@@ -41,7 +41,11 @@ common::scripts! {
     ReadPeerCertificateScript { certificate, key } =
         [ENTER, "read_file \"$CERTIFICATE\"; printf '\\0'; read_file \"$KEY\"\n"];
     /// Appends a record to the host's log of runs.
-    AppendNoteScript { file, folder, note } = [ORIGIN, ENTER, include_str!("records/note.sh")];
+    AppendNoteScript { file, folder, note, copies, size_limit } = [ORIGIN, ENTER, include_str!("records/note.sh")];
+    /// Prints the login of the backup job.
+    ReadJobLoginScript { job } = [ENTER, include_str!("users/read_job_login.sh")];
+    /// Notes the last trial restore that has passed.
+    NoteDrillScript { unit, drill } = [ENTER, include_str!("records/drill.sh")];
     /// Replaces the list of the hosts that a restore left out.
     WriteLeftOutScript { config, list } = [ENTER, include_str!("health/left_out.sh")];
     /// Records that the restored member was not compared with the backup.

@@ -76,6 +76,7 @@ impl BackupJob {
             is_default: &settings.is_default_job,
             compress: &settings.compress,
             pki_record: &format!("{}/pki-record", host.paths.config),
+            history: &format!("/var/log/etcd-ha/{cluster}.log"),
             targets: &self.senders.keys().map(|number| format!("{number} ")).collect::<String>(),
         };
         let senders: String = self.senders.values().map(String::as_str).collect();

@@ -17,6 +17,7 @@ mod journal;
 mod layout;
 mod lock_holder;
 mod other_host;
+mod passed_drill;
 mod pod;
 mod record_gap;
 mod remembered;
@@ -51,6 +52,7 @@ pub use layout::{
 };
 pub use lock_holder::{LockHolder, RunName};
 pub use other_host::OtherHost;
+pub use passed_drill::PassedDrill;
 pub use pod::{API_SERVER, ApiServer, Manifest, StaticPod, build_pod_program_functions};
 pub use record_gap::{RecordGap, find_record_gap};
 pub use remembered::{LeftV2Keys, Logins, Remembered, has_lost_certificates};

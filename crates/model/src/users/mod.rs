@@ -1,5 +1,6 @@
 //! Decides how etcd's users and roles have to change. `deploy` and `connect` make their plans of the same parts.
 
+pub mod access;
 mod closing;
 mod declared;
 mod dropped;

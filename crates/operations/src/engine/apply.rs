@@ -38,6 +38,19 @@ impl<W: World> Steps<'_, W> {
     }
 
     pub async fn apply(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
+        let result = self.apply_and_verify(task, change, node).await;
+        if result.is_err() && change != Change::Stage {
+            self.record.partly_changed.borrow_mut().push(node.host.name.clone());
+        }
+        result
+    }
+
+    async fn apply_and_verify(
+        &self,
+        task: &HostTaskKind,
+        change: Change,
+        node: &HostNode<'_>,
+    ) -> Result<(), TaskError> {
         let host = node.host;
         let saves_files_itself = change == Change::ForceRestart;
         let deletes_data = matches!(task, HostTaskKind::RemoveMemberFiles(removal) if removal.data);

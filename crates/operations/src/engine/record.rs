@@ -21,6 +21,8 @@ pub(super) struct Record<'a> {
     pub withheld: RefCell<Vec<(Event, Refusal)>>,
     /// The number of changes that were made.
     pub changes: Cell<usize>,
+    /// The hosts on which a change has failed while it was made or verified.
+    pub partly_changed: RefCell<Vec<String>>,
     /// The members that a rolling play is changing: when their turn began, and what was changed.
     turns: RefCell<BTreeMap<String, (Instant, Vec<Change>)>>,
     warned: RefCell<Vec<(String, String)>>,
@@ -35,6 +37,7 @@ impl<'a> Record<'a> {
             plan: RefCell::default(),
             withheld: RefCell::default(),
             changes: Cell::default(),
+            partly_changed: RefCell::default(),
             turns: RefCell::default(),
             warned: RefCell::default(),
             titles: RefCell::default(),

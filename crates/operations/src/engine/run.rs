@@ -40,6 +40,8 @@ pub struct Run {
     pub changes: usize,
     /// Whether a change has begun. If it failed, a part of it may have taken effect.
     pub touched: bool,
+    /// The hosts on which a change has failed while it was made or verified.
+    pub partly_changed: Vec<String>,
     /// Whether the run set up a new cluster.
     pub founded: bool,
     /// The number of passes with a version that began.
@@ -182,6 +184,7 @@ impl<W: World> Engine<'_, W> {
         run.failures.sort_by_key(place);
         run.changes = steps.record.changes.get();
         run.touched = steps.touched.get();
+        run.partly_changed = steps.record.partly_changed.take();
         run.withheld = steps.record.withheld.take();
         run.plan = steps.record.plan.into_inner();
         Ok(run)

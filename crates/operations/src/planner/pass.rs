@@ -45,6 +45,8 @@ pub struct Pass {
     pub shortfall: Option<Refusal>,
     /// The keys that get other values, each with its host.
     pub key_changes: Vec<(String, KeyChange)>,
+    /// The same for the keys about etcd's users, which a plan shows with the pass that applies them.
+    pub user_key_changes: Vec<(String, KeyChange)>,
     /// What this pass and those after it do to clients.
     pub client_effects: Vec<ClientEffect>,
 }
@@ -146,6 +148,7 @@ impl Pass {
             closing_notes: Vec::new(),
             shortfall: None,
             key_changes: Vec::new(),
+            user_key_changes: Vec::new(),
             client_effects: Vec::new(),
         }
     }
@@ -183,7 +186,7 @@ impl Pass {
     }
 
     /// Whether the pass activates the files of its inventory on the members, other than as part of a restore.
-    pub(super) fn applies_inventory(&self) -> bool {
+    pub(crate) fn applies_inventory(&self) -> bool {
         let activates_files = self.playbook.has_task(|task| matches!(task, HostTaskKind::Activate(_)));
         activates_files && self.scope.restore.is_none()
     }

@@ -7,6 +7,7 @@ pub(crate) mod consent;
 pub mod destruction;
 pub mod existing;
 mod head_start;
+mod history;
 pub(crate) mod outcome;
 pub(crate) mod passes;
 pub(crate) mod probe;

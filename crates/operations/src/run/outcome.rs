@@ -36,6 +36,8 @@ pub struct Planned {
     pub plan: Plan,
     /// Why it has failed, by host or `controller`.
     pub failures: BTreeMap<String, String>,
+    /// What the history says about it.
+    pub changes: model::history::Changes,
 }
 
 impl Planned {

@@ -155,6 +155,7 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
             let message = format!("`{host}` answers after all, so the run starts again with that host");
             self.emit(Event::Warning { host: None, message });
         }
+        // Of the first attempt, only the count of its changes stays, and of the evidence only the effort that the user allows.
         let staging = Run { changes: outcome.run.changes, touched: outcome.run.touched, ..Run::default() };
         *outcome = Outcome { run: staging, ..Outcome::default() };
         self.evidence = Evidence { effort: self.evidence.effort, ..Evidence::default() };
@@ -168,6 +169,9 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
         self.inventory = request.inventory.clone();
         'decide: loop {
             let passes = self.decide(&request, outcome).await?;
+            if outcome.passes.is_empty() {
+                self.site.refuse_old_inventory(&request, &passes, &self.evidence).await?;
+            }
             outcome.run.versions.truncate(outcome.run.passes);
             outcome.run.versions.extend(passes.iter().filter_map(Pass::version).cloned());
             for pass in passes {

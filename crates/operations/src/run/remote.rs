@@ -2,6 +2,7 @@
 
 mod backup_job;
 mod evidence;
+mod history;
 mod pki_folder;
 mod rewinds;
 mod side_steps;
@@ -11,13 +12,12 @@ use super::outcome::Outcome;
 use super::probe::Probe;
 use super::side_steps::SideStep;
 use super::site::Site;
-use crate::engine::{Failure, Plan};
+use crate::engine::Plan;
 use crate::planner::evidence::{Evidence, Need};
 use crate::planner::pass::{Pass, Step};
 use crate::request::{Intent, Request};
 use backup::Notice;
 use backup::restore::RestoreSource;
-use common::error::{ExitStatus, Explain as _, line};
 use diagnosis::finding::Finding;
 use hosts::fleet::{Fleet, TaskError, list_recorded_clients, reboot_controller_if_requested};
 use model::cluster::Scope;
@@ -108,12 +108,8 @@ impl<'a> Remote<'a> {
         let is_healthy = self.finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
         reboot_controller_if_requested(&fleet.controller, &fleet.connections, &fleet.reporter, is_healthy).await;
         self.end_probe().await;
-        for fleet in fleets.iter().filter(|_| outcome.is_some()) {
-            let failures = || outcome.iter().flat_map(|outcome| &outcome.run.failures);
-            let describe =
-                |failure: &Failure| (failure.exit(), format!("`{}`: {}", failure.task, line(&failure.source)));
-            let exit = outcome.map_or(ExitStatus::Failed, |outcome| outcome.run.exit());
-            fleet.recorder.record_end(exit, |host| failures().find(|failure| failure.host == host).map(describe)).await;
+        if let Some(outcome) = outcome {
+            Box::pin(history::record_end(&fleets, outcome)).await;
         }
         for fleet in &fleets {
             fleet.close().await;
@@ -181,6 +177,15 @@ impl Site for Remote<'_> {
         self.gather(need, evidence).await
     }
 
+    async fn refuse_old_inventory(
+        &self,
+        request: &Request,
+        passes: &[Pass],
+        evidence: &Evidence,
+    ) -> Result<(), TaskError> {
+        Box::pin(history::refuse_old_inventory(&self.fleet, request, passes, evidence)).await
+    }
+
     async fn warning_about(&self, request: &Request, plan: &Plan) -> Option<String> {
         if !matches!(request.intent, Intent::Deploy { .. }) {
             return None;
@@ -216,6 +221,7 @@ impl Site for Remote<'_> {
 
     /// The client would also write to a member that leaves, or is not there yet.
     async fn begin(&mut self, pass: &Pass) {
+        self.fleet.recorder.set_changes(super::history::describe_planned_pass(pass));
         match pass.step {
             Step::Leave(_) | Step::Prepare(_) => self.end_probe().await,
             _ => {

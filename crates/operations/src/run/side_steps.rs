@@ -43,6 +43,8 @@ pub enum SideStep {
     CheckBackupTargets {
         has_changed_job: bool,
     },
+    /// Gives new hosts the history of the other hosts, or that of the restored backup.
+    ShareHistory,
     /// Takes the backup from which later rewinds start.
     TakeBase,
     /// Has the members take a scheduled backup now, so that a restore onto new hosts keeps a revocation.
@@ -59,6 +61,7 @@ impl SideStep {
             Self::StoreFirstSpecs { .. } => Some("not all hosts have recorded their deployed settings"),
             Self::RecordFailedDeploy(_) => Some("not all hosts have recorded the failed deploy"),
             Self::CompleteSnapshot => Some("the snapshot from before may lack the last writes, which the old data has"),
+            Self::ShareHistory => Some("not all hosts have the earlier history"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
             Self::StartBackupJob => Some("run `etcd-ha backup`, since the backups may lack the revocation"),
             Self::CheckHealth | Self::FindUncompared | Self::Diagnose(_) | Self::CheckBackupTargets { .. } => None,
@@ -176,6 +179,9 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
     let last_restore = outcome.passes.last().and_then(|planned| planned.pass.scope.restore.as_ref());
     if has_changed_anything && last_restore.is_some_and(Restore::may_drop_writes) {
         steps.push(SideStep::CompleteSnapshot);
+    }
+    if outcome.run.plan.changes_endpoints() || outcome.passes.iter().any(|planned| restores_data(&planned.pass)) {
+        steps.push(SideStep::ShareHistory);
     }
     if outcome.needs_base {
         steps.push(SideStep::TakeBase);

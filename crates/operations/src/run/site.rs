@@ -39,6 +39,16 @@ pub trait Site {
         true
     }
 
+    /// Fails if the hosts' history shows that the request would undo a later deploy with an old copy of the inventory.
+    fn refuse_old_inventory(
+        &self,
+        _request: &Request,
+        _passes: &[Pass],
+        _evidence: &Evidence,
+    ) -> impl Future<Output = Result<(), TaskError>> {
+        std::future::ready(Ok(()))
+    }
+
     /// The warning if the hosts' history suggests that this plan comes from an old copy of the inventory.
     fn warning_about(&self, _request: &Request, _plan: &Plan) -> impl Future<Output = Option<String>> {
         std::future::ready(None)

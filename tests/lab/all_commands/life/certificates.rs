@@ -42,6 +42,7 @@ pub fn renew_and_revoke(life: &Life) {
     assert!(is_admitted(life, "app"));
     life.run("certs revoke app");
     assert!(!can_read(life, "app"));
+    life.run("certs show").says(&["1 revoked"]);
 }
 
 pub fn rotate(life: &Life) {

@@ -16,7 +16,7 @@ use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Rewound};
-use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest};
+use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest, add_history_to_manifest};
 use model::desired::addresses::peer_url;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
@@ -329,6 +329,7 @@ async fn make_rewound_manifest(fleet: &Fleet, data: &PastData, hash: u32, presen
     // A manifest carries the issued and the revoked certificates. If the source is not in the inventory, another host can tell them.
     if let Some(host) = inventory.host(member).or(inventory.hosts.first()) {
         add_certificates_to_manifest(fleet, host, &mut manifest).await;
+        add_history_to_manifest(fleet, &mut manifest).await;
     }
     manifest
 }

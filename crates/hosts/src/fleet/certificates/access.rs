@@ -109,6 +109,14 @@ impl MemberCredentials {
         self.load_from_pki_folder().await.map_err(|error| self.mention_withheld_key(error))
     }
 
+    /// Returns a certificate that the members accept, also if this machine lacks the inventory's password.
+    pub(crate) async fn get_without_login(&self) -> Result<Access, TaskError> {
+        match self.borrow_if_needed().await {
+            Some(borrowed) => Ok(borrowed),
+            None => Ok(admin_access(&*self.controller.pki().await?)),
+        }
+    }
+
     /// Returns valid credentials if there are any, and otherwise the PKI folder's admin certificate, whatever its state.
     #[boxed]
     pub(crate) async fn get_even_if_invalid(&self) -> Result<Access, TaskError> {

@@ -48,17 +48,23 @@ fn choose_most_complete_list(lists: &[Revocations]) -> Option<&Revocations> {
     lists.iter().max_by_key(|list| (count_included(list), list.serials.len()))
 }
 
-/// Encrypts the manifest's record for the recipients of backups. It has the names and endpoints of clients.
+/// Encrypts the manifest's record and its history for the recipients of backups. They have the names of clients and of people.
 ///
 /// # Errors
 /// There is no valid recipient.
 pub fn encrypt_record_in_manifest(settings: &BackupSettings, manifest: &mut Manifest) -> Result<(), TaskError> {
-    let encoded = std::mem::take(&mut manifest.pki_record);
-    if encoded.is_empty() {
-        return Ok(());
+    let fields = [
+        (&mut manifest.pki_record, &mut manifest.encrypted_pki_record),
+        (&mut manifest.history, &mut manifest.encrypted_history),
+    ];
+    for (plain_field, encrypted_field) in fields {
+        let encoded = std::mem::take(plain_field);
+        if encoded.is_empty() {
+            continue;
+        }
+        let plain = BASE64.decode(encoded.as_bytes()).map_err(|error| StorageError::Damaged(error.to_string()))?;
+        *encrypted_field = BASE64.encode(&encrypt_bytes(&settings.recipients, &plain)?);
     }
-    let plain = BASE64.decode(encoded.as_bytes()).map_err(|error| StorageError::Damaged(error.to_string()))?;
-    manifest.encrypted_pki_record = BASE64.encode(&encrypt_bytes(&settings.recipients, &plain)?);
     Ok(())
 }
 

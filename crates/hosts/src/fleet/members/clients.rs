@@ -135,6 +135,14 @@ impl MemberClients {
         MemberClient::through(ssh.session(), &fence_address(host), access, self.options.call_limit).await
     }
 
+    /// Opens a connection to the host's member that the run does not share, as another user of etcd.
+    pub(crate) async fn connect_as(&self, host: &Host, login: etcd::api::Login) -> Result<MemberClient, TaskError> {
+        let access = Access { login: Some(login), ..self.credentials.get_without_login().await? };
+        let ssh = self.connections.get(host).await?;
+        let client = self.connect_anew(Some(&ssh), host, &access, self.options.call_limit).await;
+        client.map_err(|source| TaskError::Member { member: host.name.clone(), source })
+    }
+
     /// Opens a connection to the host's member that the run does not share, for a measurement. `None` if that fails. It uses
     /// an existing SSH connection, but never opens one, since that could change the course of the run.
     #[boxed]

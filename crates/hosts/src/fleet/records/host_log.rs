@@ -8,6 +8,7 @@ use crate::fleet::{Connections, TaskError};
 use crate::host::{Script, VISIBLE};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use common::shell::quote;
+use model::history::{Changes, Invocation};
 use model::host::RunName;
 use model::inventory::Host;
 use report::{cluster_folder, cut, one_line};
@@ -15,10 +16,14 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};
 
-/// The number of bytes that are read from the end of a file. The last deploy is among them after a year of hourly backups.
-const TAIL: usize = 7 << 19;
+/// The size in bytes above which a host shortens its file.
+const SIZE_LIMIT: usize = 3 << 20;
+/// The number of bytes that are read from the end of a file. Earlier releases did not shorten it.
+pub(super) const TAIL: usize = 7 << 19;
 /// The maximum width of a text in a record, in columns.
-const MAX_WIDTH: usize = 300;
+const MAX_WIDTH: usize = 1000;
+/// The most keys of a record, and the most actions.
+const MAX_CHANGES: usize = 200;
 
 /// The format of a record, which its key `format` has. Programs of several versions append to one file.
 const FORMAT: StoredFormat = StoredFormat { name: "a log of runs", version: 1 };
@@ -65,8 +70,19 @@ pub struct Note {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
     /// The controller's address, which the host adds.
-    #[serde(default, skip_serializing)]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub from: String,
+    #[serde(flatten)]
+    pub invocation: Invocation,
+    /// The first record of a run has the keys that are planned, and the last one what has happened.
+    #[serde(flatten)]
+    pub changes: Changes,
+    /// Whether the record only keeps the history whole, and is not about the host that has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
+    /// The host that a copy is about, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
 }
 
 impl Note {
@@ -97,6 +113,10 @@ impl Note {
             exit: None,
             result: None,
             from: String::new(),
+            invocation: Invocation::default(),
+            changes: Changes::default(),
+            is_copy: false,
+            host: None,
         };
         note.shorten_texts()
     }
@@ -114,12 +134,48 @@ impl Note {
         self.deploy_begun.is_some() && self.inventory.is_none()
     }
 
-    /// Makes every text a single line of limited width.
-    fn shorten_texts(mut self) -> Self {
-        let texts = [&mut self.run, &mut self.by, &mut self.command, &mut self.version, &mut self.from];
-        for text in texts.into_iter().chain(&mut self.inventory).chain(&mut self.specs).chain(&mut self.result) {
-            *text = cut(&one_line(text), MAX_WIDTH, "…");
+    /// Whether the run has left the members' files and the member list alone, as far as etcd-ha knows.
+    #[must_use]
+    pub fn is_side_command(&self) -> bool {
+        self.command.starts_with("backup")
+            || ["connect", "certs issue", "etcdctl", "exec"].contains(&self.command.as_str())
+    }
+
+    /// The record from the log of `owner`, for the log of another host.
+    #[must_use]
+    pub fn into_copy(self, owner: &str) -> Self {
+        if self.is_copy {
+            return self;
         }
+        Self { is_copy: true, host: Some(owner.to_owned()), ..self }
+    }
+
+    /// The record as a line of a log.
+    pub(super) fn to_line(&self) -> String {
+        // Serialization cannot fail: the keys of all maps are texts.
+        let mut json = serde_json::to_value(self).unwrap_or_default();
+        json["format"] = FORMAT.version.into();
+        format!("{json}\n")
+    }
+
+    /// Makes every text a single line of limited width.
+    pub(super) fn shorten_texts(mut self) -> Self {
+        let shorten = |text: &str| cut(&one_line(text), MAX_WIDTH, "…");
+        let Invocation { command_line, playbook, commit, reason } = &mut self.invocation;
+        let commit_id = commit.as_mut().map(|commit| &mut commit.id);
+        let optional_texts =
+            [&mut self.inventory, &mut self.specs, &mut self.result, &mut self.host, command_line, playbook, reason];
+        let texts = [&mut self.run, &mut self.by, &mut self.command, &mut self.version, &mut self.from];
+        for text in texts.into_iter().chain(optional_texts.into_iter().flatten()).chain(commit_id) {
+            *text = shorten(text);
+        }
+        self.changes.keys.truncate(MAX_CHANGES);
+        let surplus_actions = self.changes.actions.len().saturating_sub(MAX_CHANGES);
+        if surplus_actions > 0 {
+            self.changes.actions.truncate(MAX_CHANGES - 1);
+            self.changes.add_action(&format!("{} further changes", surplus_actions + 1), None);
+        }
+        self.changes.edit_texts(shorten);
         self
     }
 }
@@ -132,11 +188,26 @@ pub fn file(cluster: &str) -> String {
 
 /// The script that appends a record.
 pub(super) fn append(file: &str, note: &Note) -> String {
-    // Serialization cannot fail: a note has no maps.
-    let json = serde_json::to_string(note).unwrap_or_default();
-    let head = format!("{},\"format\":{}", json.strip_suffix('}').unwrap_or_default(), FORMAT.version);
+    let line = Note { from: String::new(), ..note.clone() }.to_line();
+    make_append_script(file, line.strip_suffix("}\n").unwrap_or_default(), "")
+}
+
+/// The script that appends records of other hosts.
+pub(super) fn append_copies(file: &str, copies: &[&Note]) -> String {
+    let lines: String = copies.iter().map(|copy| copy.to_line()).collect();
+    make_append_script(file, "", &lines)
+}
+
+fn make_append_script(file: &str, open_note: &str, copies: &str) -> String {
     let (folder, name) = file.rsplit_once('/').unwrap_or((".", file));
-    AppendNoteScript { file: &format!("./{name}"), folder: &format!("{folder}/"), note: &head }.text()
+    let script = AppendNoteScript {
+        file: &format!("./{name}"),
+        folder: &format!("{folder}/"),
+        note: &open_note,
+        copies: &copies,
+        size_limit: &SIZE_LIMIT,
+    };
+    script.text()
 }
 
 /// Reads the host's log of etcd-ha's runs on this cluster. Returns its records, the oldest first, and an error to show if
@@ -158,7 +229,8 @@ pub async fn read_host_log(
     Ok((records, newer_format))
 }
 
-/// Reads the records of the runs that have changed the host, the oldest first. Leaves out deploys that failed before any change.
+/// Reads the records of the runs that have changed the host, the oldest first. Leaves out copies, and deploys that failed before any
+/// change.
 ///
 /// # Errors
 /// The host cannot be reached.
@@ -168,7 +240,7 @@ pub async fn read_past_runs(
     host: &Host,
 ) -> Result<Vec<Note>, TaskError> {
     let (mut records, _newer_format) = read_host_log(connections, cluster_name, host).await?;
-    records.retain(|record| !record.is_mere_attempt());
+    records.retain(|record| !record.is_mere_attempt() && !record.is_copy);
     Ok(records)
 }
 
@@ -209,6 +281,27 @@ mod tests {
         assert_eq!(mode & 0o777, 0o640);
         let ran = sh(&format!("{{\n{}}} >{}", make_tail_script(&file), quote(&format!("{file}.tail"))), b"", None);
         assert_eq!((ran.status, std::fs::read(format!("{file}.tail")).unwrap()), (0, text));
+    }
+
+    #[test]
+    fn a_full_log_loses_old_side_commands_first() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("prod.log").display().to_string();
+        let line = |run: &str, command: &str| Note { run: run.into(), command: command.into(), ..note() }.to_line();
+        let filled_with = |command: &str| {
+            let filler = line("filler", command);
+            std::fs::write(&file, line("first", "deploy") + &filler.repeat(SIZE_LIMIT / filler.len())).unwrap();
+            let ran = sh(&append(&file, &note()), b"", None);
+            assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
+            let text = std::fs::read(&file).unwrap();
+            let notes = Note::all(&text);
+            assert!((SIZE_LIMIT / 4..SIZE_LIMIT).contains(&text.len()), "{}", text.len());
+            assert_eq!(notes.len(), text.iter().filter(|byte| **byte == b'\n').count(), "a line was cut");
+            assert_eq!(notes.last(), Some(&note()));
+            notes[0].run.clone()
+        };
+        assert_eq!(filled_with("backup prune"), "first");
+        assert_eq!(filled_with("deploy"), "filler");
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //!
 //! Every run that deploys records a digest of its inventory on the hosts ([`Note::inventory`]). A different digest alone
 //! means little, since every edit causes one. An inventory may be older if it was deployed before the last one, or if
-//! another user or machine deployed the last one. `replace` and `remove` leave no record on the hosts that stay, so their
-//! changes are told from the members.
+//! another user or machine deployed the last one. Up to 0.7.0, `replace` and `remove` left no record on the hosts that stay, so
+//! their changes are told from the members.
 
 use super::host_log::Note;
 use etcd::identity::ClusterId;
@@ -108,11 +108,11 @@ fn was_deployed_to_present_cluster(inventory_digest: &str, past_runs: &[Note]) -
     successful_runs.any(|run| run.inventory.as_deref() == Some(inventory_digest))
 }
 
-/// Whether a host's `past_runs`, the oldest first, end with a command that removes a member. `backup` and `connect` do not count.
+/// Whether a host's `past_runs`, the oldest first, end with a command that removes a member. Side commands do not count.
 fn was_last_change_a_removal(past_runs: &[Note]) -> bool {
     for run in past_runs.iter().rev() {
         // A scheduled `backup` with the old inventory may still record its deletions on a host that has left.
-        if run.command.starts_with("backup") || run.command == "connect" {
+        if run.is_side_command() {
             continue;
         }
         return run.command == "replace" || run.command == "remove";
@@ -129,7 +129,7 @@ fn format_returning_host_warning(host: &str, members_not_in_inventory: &[String]
     format!("{finding}; if it is an older copy, it reverts later changes")
 }
 
-fn format_time(time: OffsetDateTime) -> String {
+pub(super) fn format_time(time: OffsetDateTime) -> String {
     time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).unwrap_or_default()
 }
 

@@ -12,6 +12,8 @@ use futures::future::join_all;
 use model::cluster::bootstrap::Found;
 use model::cluster::last_deploy::unix_millis;
 use model::desired::next_record::digest_of_specs;
+use model::history::secrets::{hide_in_message, hide_in_urls};
+use model::history::{Changes, Invocation};
 use model::host::{HostFacts, OtherHost, RunName};
 use model::inventory::{Host, Inventory};
 use report::{Event, Reporter};
@@ -23,8 +25,19 @@ use time::OffsetDateTime;
 /// The time limit for writing records.
 const WRITE_LIMIT: Duration = Duration::from_secs(10);
 
-/// The hosts whose logs have the beginning of this run, but not its end.
-pub(crate) type OpenRecords = Mutex<BTreeSet<OtherHost>>;
+/// What the recorders of all passes of a run share.
+#[derive(Default)]
+pub(crate) struct RunState {
+    /// The hosts whose logs have the beginning of this run, but not its end.
+    open_records: Mutex<BTreeSet<OtherHost>>,
+    /// What the next record says about the run's changes.
+    changes: Mutex<Changes>,
+    pub(super) last_read_log: Mutex<Option<Vec<Note>>>,
+}
+
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Records a run in the logs of its hosts.
 pub struct RunRecorder {
@@ -34,12 +47,13 @@ pub struct RunRecorder {
     /// `None` for a read-only command, which is not recorded.
     pub(crate) run: Option<RunName>,
     pub(crate) started: OffsetDateTime,
-    pub(crate) open_records: Arc<OpenRecords>,
+    pub(crate) invocation: Invocation,
+    pub(crate) state: Arc<RunState>,
     pub(crate) revert_check: RevertCheck,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum RunKind {
+pub(super) enum RunKind {
     /// A run with a plan, such as a deploy.
     Operation,
     /// A change without a plan, such as the deletion of a backup.
@@ -52,6 +66,16 @@ pub(crate) fn deploys_inventory(run: &RunName) -> bool {
 }
 
 impl RunRecorder {
+    /// Sets what the run's further records say about its changes.
+    pub fn set_changes(&self, changes: Changes) {
+        *locked(&self.state.changes) = changes;
+    }
+
+    /// Adds a change of the whole cluster to the run's further records.
+    pub fn note_action(&self, text: &str) {
+        locked(&self.state.changes).add_action(&hide_in_urls(text), None);
+    }
+
     /// Records on a host, once, that this run starts to change it. If that fails, the run changes the host nevertheless.
     ///
     /// # Errors
@@ -64,6 +88,24 @@ impl RunRecorder {
     /// Records the end of this run on every host that it has changed. `failure_on` returns the error for a host's name.
     pub async fn record_end(&self, exit: ExitStatus, failure_on: impl Fn(&str) -> Option<(ExitStatus, String)>) {
         self.write_end_records(RunKind::Operation, exit, failure_on).await;
+    }
+
+    /// Gives a record of this run to each locked host that gets none otherwise. So the history still has a change of the member list
+    /// when the hosts that it has changed are gone.
+    pub async fn record_on_unchanged_hosts(&self, exit: ExitStatus) {
+        let Some(run) = &self.run else { return };
+        let end_record = self.make_record(RunKind::Operation, run).ends(OffsetDateTime::now_utc(), exit, None);
+        let copy = &Note { is_copy: true, ..end_record };
+        let writes = self.inventory.hosts.iter().map(async |host| {
+            let has_own_record = self.hosts_with_open_record().contains(&OtherHost::of(host));
+            if has_own_record || !self.connections.holds_lock(host).await {
+                return;
+            }
+            if let Err(error) = self.append_in_time(host, copy).await {
+                warn_about_host(&self.reporter, &host.name, format!("its history lacks this run: {}", line(&error)));
+            }
+        });
+        join_all(writes).await;
     }
 
     /// Begins a change that has no plan and needs no host, such as the deletion of a backup. Locks the hosts that can be
@@ -122,7 +164,8 @@ impl RunRecorder {
             return Ok(());
         }
         // The digests `inventory` and `specs` would tell later runs that this inventory was deployed, so they are left out.
-        let start_record = Note { inventory: None, specs: None, ..self.make_record(RunKind::Operation, run) };
+        let mut start_record = Note { inventory: None, specs: None, ..self.make_record(RunKind::Operation, run) };
+        start_record.changes.set_all_untouched(&self.inventory);
         let record = start_record.ends(OffsetDateTime::now_utc(), exit, None);
         let mut writes = Vec::new();
         for (host, facts) in facts_cache.observed_hosts().await {
@@ -134,7 +177,7 @@ impl RunRecorder {
     }
 
     /// Appends a record to the host's log. The time limit includes a new connection.
-    async fn append_in_time(&self, host: &Host, record: &Note) -> Result<(), TaskError> {
+    pub(super) async fn append_in_time(&self, host: &Host, record: &Note) -> Result<(), TaskError> {
         let appending = async {
             let connection = self.connections.get(host).await?;
             self.append_record(&connection, record).await
@@ -215,8 +258,15 @@ impl RunRecorder {
             let record = self.make_record(kind, run);
             let now = OffsetDateTime::now_utc();
             let end_record = match failure_on(&host.name) {
-                Some((host_exit, message)) => record.ends(now, host_exit, Some(&message)),
-                None => record.ends(now, run_exit, None),
+                Some((host_exit, message)) => {
+                    record.ends(now, host_exit, Some(&hide_in_message(&message, &self.inventory)))
+                }
+                None => {
+                    // The status of a failed run says nothing about a host on which nothing has failed.
+                    let effect = record.changes.effects.get(&host.name).filter(|_| run_exit != ExitStatus::Done);
+                    let words = effect.map(|effect| effect.words());
+                    record.ends(now, run_exit, words)
+                }
             };
             writes.push(async move { self.append_in_time(host, &end_record).await });
         }
@@ -225,7 +275,7 @@ impl RunRecorder {
     }
 
     /// Makes this run's record for a host's log, without a result.
-    fn make_record(&self, kind: RunKind, run: &RunName) -> Note {
+    pub(super) fn make_record(&self, kind: RunKind, run: &RunName) -> Note {
         // A standalone change does not look up the cluster's etcd version, so it knows none unless the inventory names one.
         let is_version_unknown = kind == RunKind::StandaloneChange && self.inventory.is_unversioned();
         let version = if is_version_unknown { String::new() } else { self.inventory.version.to_string() };
@@ -236,7 +286,9 @@ impl RunRecorder {
             record.specs = Some(digest_of_specs(&self.inventory));
             record.deploy_begun = Some(unix_millis(self.started));
         }
-        record
+        record.invocation = self.invocation.clone();
+        record.changes = locked(&self.state.changes).clone();
+        record.shorten_texts()
     }
 
     async fn append_record(&self, connection: &Connection, record: &Note) -> Result<(), TaskError> {
@@ -246,6 +298,6 @@ impl RunRecorder {
     }
 
     fn hosts_with_open_record(&self) -> MutexGuard<'_, BTreeSet<OtherHost>> {
-        self.open_records.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state.open_records)
     }
 }

@@ -1,7 +1,8 @@
 //! Collects from the hosts what [`last_inventory`] needs to recognize an older copy of the inventory.
 
+use super::host_log::Note;
 use super::last_inventory;
-use super::recorder::deploys_inventory;
+use super::recorder::{RunState, deploys_inventory, locked};
 use crate::fleet::{Connections, FactsCache, HealthCache, read_past_runs};
 use futures::future::join_all;
 use model::cluster::Scope;
@@ -19,6 +20,7 @@ pub(crate) struct RevertCheck {
     health_cache: Arc<HealthCache>,
     is_downgrade: bool,
     leaving_host: Option<String>,
+    run_state: Arc<RunState>,
 }
 
 impl RevertCheck {
@@ -28,8 +30,10 @@ impl RevertCheck {
         connections: &Arc<Connections>,
         facts_cache: &Arc<FactsCache>,
         health_cache: &Arc<HealthCache>,
+        run_state: &Arc<RunState>,
     ) -> Self {
         Self {
+            run_state: run_state.clone(),
             inventory: scope.inventory.clone(),
             connections: connections.clone(),
             facts_cache: facts_cache.clone(),
@@ -37,6 +41,12 @@ impl RevertCheck {
             is_downgrade: scope.downgrade,
             leaving_host: scope.leaving.clone(),
         }
+    }
+
+    /// Keeps a member's log that the run has just read, so that the warning needs no second read.
+    pub(super) fn remember_log(&self, notes: &[Note]) {
+        let own_changes = notes.iter().filter(|note| !note.is_mere_attempt() && !note.is_copy);
+        *locked(&self.run_state.last_read_log) = Some(own_changes.cloned().collect());
     }
 
     /// Returns a warning if `run` deploys an inventory that may be older than the one deployed last.
@@ -58,7 +68,11 @@ impl RevertCheck {
     /// Returns a warning if the log of past runs on `host` suggests that the inventory is older than the one deployed last.
     async fn check_against_past_deploys(&self, host: &Host, run: &RunName) -> Option<String> {
         // The check is only advice, so an unreadable log gives no warning.
-        let past_runs = read_past_runs(&self.connections, &self.inventory.cluster, host).await.ok()?;
+        let remembered = locked(&self.run_state.last_read_log).take();
+        let past_runs = match remembered {
+            Some(past_runs) => past_runs,
+            None => read_past_runs(&self.connections, &self.inventory.cluster, host).await.ok()?,
+        };
         let changed_options = self.list_changed_options(host).await;
         let inventory_digest = last_inventory::digest(&self.inventory);
         let specs_digest = digest_of_specs(&self.inventory);

@@ -5,7 +5,7 @@ use crate::fleet::controller::pki_inputs::PkiMemory;
 use crate::fleet::facts::cache::CachedHost;
 use crate::fleet::facts::membership::MembershipCache;
 use crate::fleet::members::clients::ClientSlot;
-use crate::fleet::records::recorder::OpenRecords;
+use crate::fleet::records::recorder::RunState;
 use crate::fleet::records::revert_check::RevertCheck;
 use crate::fleet::{
     Connections, Controller, FactsCache, Fleet, FleetOptions, HealthCache, MemberClients, MemberCredentials,
@@ -33,7 +33,7 @@ pub(super) struct SharedByPasses {
     pool: Vec<PooledHost>,
     connection_rules: Arc<ConnectionRules>,
     pki_memory: Arc<Mutex<PkiMemory>>,
-    open_records: Arc<OpenRecords>,
+    run_state: Arc<RunState>,
     /// The settings of a new cluster, in case the hosts have none. They stay while the hosts stay the same.
     founding: Founding,
     started: OffsetDateTime,
@@ -77,7 +77,7 @@ impl Fleet {
             pool: hosts.clone(),
             connection_rules: Arc::new(ConnectionRules::new(options.forks)),
             pki_memory: Arc::default(),
-            open_records: Arc::default(),
+            run_state: Arc::default(),
             founding: generate_new_cluster_settings(&inventory),
             started: OffsetDateTime::now_utc(),
         };
@@ -136,14 +136,15 @@ impl Fleet {
         let clients =
             Arc::new(MemberClients::new(&scope, &options, &connections, &facts_cache, &credentials, client_slots));
         let health_cache = Arc::new(HealthCache::new(&scope, &options, &facts_cache, &credentials, &clients));
-        let revert_check = RevertCheck::new(&scope, &connections, &facts_cache, &health_cache);
+        let revert_check = RevertCheck::new(&scope, &connections, &facts_cache, &health_cache, &shared.run_state);
         let recorder = RunRecorder {
             inventory: inventory.clone(),
             reporter: reporter.clone(),
             connections: connections.clone(),
             run: options.run.clone(),
             started: shared.started,
-            open_records: shared.open_records.clone(),
+            invocation: options.invocation.clone(),
+            state: shared.run_state.clone(),
             revert_check,
         };
         Self {

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: ADOPTED BACKUP_JOB BACKUP_UNIT CONFIG DATA INSTALL SOURCES SPEC_FILE UNIT_FILE
+# inputs: ADOPTED BACKUP_JOB BACKUP_UNIT CONFIG DATA INSTALL SOURCES SPEC_FILE UNIT UNIT_FILE
 # Facts about the member's options, its certificates and its backup job.
 
 # Prints the digests of the unit, of the files of all generations, and of the files of a backup job whose timer runs. The state of
@@ -20,6 +20,7 @@ report_digests_and_backup_job() {
     report_backup_results
     report_backup_user
   fi
+  report_drill
   if [ $# != 0 ]; then print_section sha256 sha256sum "$@"; fi
 }
 
@@ -157,4 +158,12 @@ report_layout1_join() {
   join_options=$(found_join) || return 0
   v join "$(printf '%s\n' "$join_options" | base64 -w 0)"
   is_joining=yes
+}
+
+# Reports the last trial restore of a backup, which `records/drill.sh` has noted.
+report_drill() {
+  drill_file=/var/log/etcd-ha/$UNIT.drill
+  if [ -f "$drill_file" ] && [ ! -L "$drill_file" ] && [ -r "$drill_file" ] && read -r last_drill <"$drill_file"; then
+    v drill "$last_drill"
+  fi
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: ACTIVE CLUSTER JOB MEMBER METRICS REWOUND_LOG TARGETS
+# inputs: ACTIVE CLUSTER JOB MEMBER METRICS PKI_RECORD REWOUND_LOG TARGETS
 # Writes the file METRICS for the textfile collector of node_exporter. The target 0 is the member's own folder.
 
 name_0() { printf member; }
@@ -52,7 +52,20 @@ log_reaches_backup() {
   fi
 }
 
+# Prints each client with the end of its last certificate, unless that one is revoked. The list has each serial number as bytes.
+client_expiries() {
+  if [ ! -s "$PKI_RECORD" ]; then return; fi
+  revoked_bytes=
+  if [ -f "$ACTIVE/ssl/crl.der" ]; then revoked_bytes=$(od -An -v -tx1 <"$ACTIVE/ssl/crl.der" | tr -d ' \n' | tr a-f A-F); fi
+  record_lines=$(read_file "$PKI_RECORD") || return
+  printf '%s\n' "$record_lines" | sed -n 's/^expires //p' | grep -x '[0-9A-F]* [0-9]*' | while read -r serial end; do
+    case $revoked_bytes in *"$serial"*) continue;; esac
+    printf '%s\n' "$record_lines" | sed -n "s/^issued \(.*\) $serial\$/\1 $end/p"
+  done | sort -k 1,1 -k 2,2nr | sort -s -u -k 1,1
+}
+
 samples() {
+  client_expiries | while read -r client end; do sample client_certificate_expiry_timestamp_seconds "$end" client "$client"; done
   sample rewind_log_reaches_backup "$(log_reaches_backup)"
   next=$(deadline)
   sample backup_job_last_run_timestamp_seconds "$(date +%s)"
@@ -90,6 +103,7 @@ backup_size_bytes The size of that backup.
 backup_due_timestamp_seconds When the second backup after that one is due.
 rewind_log_reaches_backup Whether the write-ahead log covers the time between two backups.
 certificate_expiry_timestamp_seconds When the certificate expires.
+client_certificate_expiry_timestamp_seconds When the last certificate of the client expires.
 END
 }
 

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# inputs: ACTIVE CLUSTER COMPRESS IS_DEFAULT JOB MEMBER PKI_RECORD TARGETS
+# inputs: ACTIVE CLUSTER COMPRESS HISTORY IS_DEFAULT JOB MEMBER PKI_RECORD TARGETS
 # Takes a snapshot, and stores it with its manifest in the working folder. The controller does the same in `take/encode.rs`.
 
 # Fails before a plain snapshot is written that could not be encrypted.
@@ -54,6 +54,22 @@ read_certificates() {
   record=$(base64 -w 0 <"$private/record")
 }
 
+# Sets `history` and `history_key` for the manifest. A backup without the history is better than none.
+read_history() {
+  history='' history_key=history
+  if [ -e "$JOB/recipients" ]; then history_key=encrypted_history; fi
+  if [ ! -s "$HISTORY" ]; then return 0; fi
+  if pack_history; then history=$(base64 -w 0 <"$private/history"); else echo "the backup lacks the history in $HISTORY" >&2; fi
+}
+
+pack_history() {
+  read_file "$HISTORY" >"$private/log" || return 1
+  # Earlier releases did not limit the size of the log.
+  tail -c 3670016 "$private/log" | gzip >"$private/history" || return 1
+  if [ ! -e "$JOB/recipients" ]; then return 0; fi
+  age -R "$JOB/recipients" -o "$private/history.age" "$private/history" && mv "$private/history.age" "$private/history"
+}
+
 take() {
   compare
   require_age
@@ -67,6 +83,7 @@ take() {
   snapshot
   if ! is_as_surveyed; then echo "a restore or an upgrade has changed the member, so this round stores no backup" >&2; return 0; fi
   read_certificates
+  read_history
   file=$name.$suffix
   cat >"$private/json" <<END
 {
@@ -77,6 +94,7 @@ take() {
   "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
   "revoked": "$revocations",
   "$record_key": "$record",
+  "$history_key": "$history",
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
   "finished": "$(date -u -d "@$((now + $(date +%s) - begun_here))" +%Y-%m-%dT%H:%M:%SZ)",

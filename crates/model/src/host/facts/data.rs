@@ -39,6 +39,7 @@ pub struct BackupUnits {
     /// The text of the unit that notes time marks, and whether that unit is enabled and runs.
     pub marks_unit: Option<String>,
     pub notes_marks: bool,
+    pub last_drill: Option<crate::host::PassedDrill>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

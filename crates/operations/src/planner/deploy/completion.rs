@@ -99,7 +99,9 @@ fn attach_key_changes_of_host(
         for change in spec_before.changes_to(&spec_after) {
             // A forbidden change, such as another data folder, is not announced: a later check refuses it.
             // Users have a pass of their own, which compares the inventory with etcd itself.
-            if change.treatment() != Treatment::Refused && !change.is_about_users() {
+            if change.is_about_users() {
+                pass.user_key_changes.push((host_name.clone(), change));
+            } else if change.treatment() != Treatment::Refused {
                 pass.key_changes.push((host_name.clone(), change));
             }
         }

@@ -37,7 +37,8 @@ impl<S: Site, U: User, C: AdviceCheck> Runner<'_, S, U, C> {
         self.report_refusals(&mut run, &pass.scope).await;
         run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
         let failures = run.failures.iter().map(|failure| (failure.host.clone(), line(&failure.source))).collect();
-        outcome.passes.push(Planned { plan: run.plan.clone(), pass, failures });
+        let changes = crate::run::history::describe_pass(&pass, &run);
+        outcome.passes.push(Planned { plan: run.plan.clone(), pass, failures, changes });
         outcome.run.add(run);
         Ok(())
     }

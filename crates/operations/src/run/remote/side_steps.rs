@@ -49,6 +49,7 @@ impl Remote<'_> {
             SideStep::CheckBackupTargets { has_changed_job } => {
                 Box::pin(warn_of_backup_targets(&fleet, *has_changed_job)).await;
             }
+            SideStep::ShareHistory => Box::pin(self.share_history()).await?,
             SideStep::StartBackupJob => Box::pin(start_backup_job(&fleet)).await?,
             SideStep::TakeBase => {
                 // The backup's time is no part of what `--probe` measures.

@@ -11,6 +11,7 @@ pub(super) fn read_config(facts: &mut HostFacts, key: &str, value: &str) {
         "specs" => facts.config.specs = Some(SpecRecord::read(&decode(value)).into()),
         "join" => facts.config.join = Some(decode(value)),
         "backup" => facts.backups.timer.get_or_insert_default().read(value),
+        "drill" => facts.backups.last_drill = crate::host::PassedDrill::parse(value),
         "marks-unit" => facts.backups.marks_unit = Some(decode(value)),
         "notes-marks" => facts.backups.notes_marks = true,
         _ => {}
