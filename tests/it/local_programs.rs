@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// The files that may start programs on this machine. No argument may come from a host.
+/// The files that may start programs on this machine. No argument may come from a host, except the ID of a commit.
 const PROGRAMS: &[&str] = &[
     // A shell that deletes a temporary file.
     "crates/etcd/src/snapshot/cleaner.rs",
@@ -14,6 +14,8 @@ const PROGRAMS: &[&str] = &[
     "src/cli/terminal/interrupt.rs",
     // `ssh -G` with values from the inventory.
     "crates/ssh/src/config/ssh.rs",
+    // git, with the inventory's name and with hexadecimal IDs of commits.
+    "crates/hosts/src/fleet/records/git.rs",
     // `id -un`.
     "crates/ssh/src/connector.rs",
     // ProxyCommand of ssh_config.

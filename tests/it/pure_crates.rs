@@ -27,7 +27,10 @@ const DEPENDENCIES: [(&str, &str); 5] = [
         "data-encoding etcd-ha-common futures getrandom p12-keystore p256 pkcs8 rcgen rsa rustls \
          serde sha2 tempfile thiserror time x509-parser zeroize",
     ),
-    ("etcd-ha-common", "async-recursion console indicatif ipnet rustix rustls semver serde serde_json strsim thiserror url"),
+    (
+        "etcd-ha-common",
+        "async-recursion console indicatif ipnet rustix rustls semver serde serde_json strsim thiserror url",
+    ),
 ];
 
 /// A feature of a listed library could bring these in.

@@ -103,15 +103,21 @@ fn playbooks() {
     assert_eq!(Desk::new().run("playbook show deploy"), said(0, embedded("deploy").unwrap(), ""));
 }
 
+pub const NO_ACCESS_TABLE: &str =
+    "warning: who has access is not known, since no host could be asked; `etcd-ha status` says why\n";
+
 #[test]
 fn certificates() {
     let desk = Desk::with_inventory();
     let empty = desk.run("certs show -i prod.yaml");
-    assert_eq!(empty, said(0, "there are no certificates in prod.pki yet; `etcd-ha deploy` makes them\n", ""));
-    assert_eq!(desk.run("-o json certs show -i prod.yaml"), said(0, "", ""));
+    assert_eq!(
+        empty,
+        said(0, "there are no certificates in prod.pki yet; `etcd-ha deploy` makes them\n", NO_ACCESS_TABLE)
+    );
+    assert_eq!(desk.run("-o json certs show -i prod.yaml"), said(0, "", NO_ACCESS_TABLE));
     desk.make_certificates();
     let shown = desk.run("certs show -i prod.yaml");
-    assert_eq!((shown.status, shown.stderr.as_str()), (0, ""));
+    assert_eq!((shown.status, shown.stderr.as_str()), (0, NO_ACCESS_TABLE));
     let rows: Vec<Vec<&str>> = shown.stdout.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(rows[0], ["FILE", "SUBJECT", "NAMES", "ISSUER", "DAYS", "LEFT"]);
     let files: Vec<&str> = rows[1..].iter().map(|row| row[0]).collect();
@@ -143,7 +149,7 @@ fn certificates() {
     let damaged = desk.path("prod.pki/node02-peer.pem");
     std::fs::write(&damaged, "no certificate").unwrap();
     let shown = desk.run("certs show -i prod.yaml");
-    assert_eq!((shown.status, shown.stderr.as_str()), (1, ""));
+    assert_eq!((shown.status, shown.stderr.as_str()), (1, NO_ACCESS_TABLE));
     let last = shown.stdout.lines().last().unwrap();
     assert!(last.starts_with("prod.pki/node02-peer.pem: "), "{last}");
 }
@@ -208,7 +214,7 @@ node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connect
             serde_json::json!({
                 "v": 1, "time": null, "cluster": "prod", "health": "unhealthy", "voters": 3, "healthy_members": 0,
                 "has_quorum": null, "findings": [{ "host": null, "kind": "unreachable", "fault": true }],
-                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "drift": [], "ca_rotation": null, "backup": null, "data_compared_age_seconds": null, "rewind": null, "members": null,
+                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "drift": [], "ca_rotation": null, "backup": null, "drill": null, "data_compared_age_seconds": null, "rewind": null, "members": null,
             })
         );
     }

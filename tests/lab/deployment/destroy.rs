@@ -121,9 +121,9 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
     site.run("destroy --data --yes-destroy lab").exits(0).says(&["lab: no changes"]);
 
     // The hosts keep the records of all runs that changed them.
-    let history = site.run("history").exits(0).says(&["not finished (", "done (node01, node02, node03)"]);
+    let history = site.run("history").exits(0).says(&["not finished (", " done "]);
     let runs = history.stdout.lines().skip(1);
-    let commands: Vec<_> = runs.map(|line| line.split_whitespace().nth(6).unwrap_or_default().to_owned()).collect();
+    let commands: Vec<_> = runs.map(|line| line.split_whitespace().nth(5).unwrap_or_default().to_owned()).collect();
     // The run after the killed one may have nothing left to do.
     let mut want = vec!["destroy", "destroy", "stop", "start", "start", "deploy", "destroy", "destroy", "deploy"];
     if commands.len() < want.len() {
