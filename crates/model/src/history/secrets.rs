@@ -179,7 +179,9 @@ mod tests {
         ] {
             assert_eq!(hide_in_urls(text), shown);
         }
-        assert_eq!(hide_logins_in_urls("see https://a:b@t.test/7?by=ada@t.test"), "see https://t.test/7?by=ada@t.test");
+        assert_eq!(hide_logins_in_urls("see https://a:b@t.test/7?x=1"), "see https://t.test/7?x=1");
+        assert_eq!(hide_logins_in_urls("see https://t.test/7?by=ada@t.test"), "see https://t.test/7?by=ada@t.test");
+        assert_eq!(hide_logins_in_urls("see https://ada:hun@ter/2@t.test"), "see https://(hidden)");
     }
 
     #[test]
