@@ -24,7 +24,7 @@ const DEPENDENCIES: [(&str, &str); 5] = [
     ),
     (
         "etcd-ha-pki",
-        "data-encoding etcd-ha-common futures getrandom p12-keystore p256 pkcs8 rcgen rsa rustls \
+        "data-encoding etcd-ha-common futures getrandom p12-keystore p256 p384 pkcs8 rcgen rsa rustls \
          serde sha2 tempfile thiserror time x509-parser zeroize",
     ),
     (

@@ -28,7 +28,7 @@ pub(super) fn read_plain(text: &str) -> Result<Key, Flaw> {
     read(text, None)?.ok_or(Flaw::LegacyEncryption)
 }
 
-/// Reads the first private key in `text`: PKCS#8, PKCS#1 (RSA) or SEC1 (P-256), the formats of OpenSSL, cfssl and step.
+/// Reads the first private key in `text`: PKCS#8, PKCS#1 (RSA) or SEC1 (P-256, P-384), the formats of OpenSSL, cfssl and step.
 /// Returns `None` if it is encrypted and there is no passphrase.
 pub(super) fn read(text: &str, passphrase: Option<&Passphrase>) -> Result<Option<Key>, Flaw> {
     let block = pem::blocks(text)
@@ -46,7 +46,10 @@ pub(super) fn read(text: &str, passphrase: Option<&Passphrase>) -> Result<Option
     let converted = match block.label.as_str() {
         "PRIVATE KEY" => None,
         "RSA PRIVATE KEY" => Some(rsa::PrivateKey::from_pkcs1_der(&block.der).map_err(|_| damaged())?.to_pkcs8_der()),
-        "EC PRIVATE KEY" => Some(p256::SecretKey::from_sec1_der(&block.der).map_err(|_| unsupported())?.to_pkcs8_der()),
+        "EC PRIVATE KEY" => match p256::SecretKey::from_sec1_der(&block.der) {
+            Ok(key) => Some(key.to_pkcs8_der()),
+            Err(_) => Some(p384::SecretKey::from_sec1_der(&block.der).map_err(|_| unsupported())?.to_pkcs8_der()),
+        },
         pem::ENCRYPTED_KEY => return decrypt(&block.der, passphrase),
         _ => return Err(unsupported()),
     };

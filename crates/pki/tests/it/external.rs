@@ -28,6 +28,8 @@ fn accepts_external_cas_in_all_common_forms() {
         ("EC, parameters and SEC1", with_key("openssl ecparam -name prime256v1 -genkey -out ca.key")),
         ("EC, PKCS#8", with_key(ec)),
         ("P-384", with_key("openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384 -out ca.key")),
+        ("P-384, parameters and SEC1", with_key("openssl ecparam -name secp384r1 -genkey -out ca.key")),
+        ("P-384, SEC1", with_key("openssl ecparam -name secp384r1 -genkey -noout -out ca.key")),
         ("Ed25519", with_key("openssl genpkey -algorithm ED25519 -out ca.key")),
         ("CRLF", format!("{ec}; {SELF_SIGNED}; sed -i 's/$/\\r/' ca.crt ca.key")),
         ("text around", format!("{ec}; {SELF_SIGNED}; openssl x509 -in ca.crt -text -out t; mv t ca.crt")),
