@@ -116,10 +116,15 @@ fn advise_adoption(cluster: &str, host: &NewHost) -> String {
     if let Some(user) = host.ssh.get("user") {
         login = format!("{user}@{login}");
     }
+    let mut arguments = common::shell::quote(&login).to_string();
+    for key in ["port", "jump", "identity"] {
+        if let Some(value) = host.ssh.get(key) {
+            arguments += &format!(" --{key} {}", common::shell::quote(value));
+        }
+    }
     format!(
         "if etcd already runs on these hosts, adopt that cluster instead:\n  \
-         etcd-ha adopt {} --cluster {cluster} --file {cluster}-adopted.yaml\n",
-        common::shell::quote(&login)
+         etcd-ha adopt {arguments} --cluster {cluster} --file {cluster}-adopted.yaml\n"
     )
 }
 

@@ -219,3 +219,50 @@ fn unread_variables_of_ssh_and_etcd_are_named() {
     assert!(said.stderr.contains(unread) && said.stderr.contains("defaults of Ansible's roles"), "{said:?}");
     assert!(desk.read("etcd.yaml").contains("quota-backend-bytes: 4294967296"));
 }
+
+/// Ansible itself says which of the many places of a variable counts.
+#[test]
+fn the_hosts_are_those_that_ansible_sees() {
+    let desk = Desk::new();
+    for (file, text) in [
+        (
+            "inventory/hosts",
+            "[db]\ndb1 ansible_port=2201\ndb2\ndb3 ip=10.0.0.3\n[etcd:children]\ndb\n[db:vars]\nansible_user=inline\n",
+        ),
+        ("inventory/group_vars/all.yml", "ansible_port: 1\nansible_user: all\n"),
+        ("inventory/group_vars/db.yml", "ansible_user: child\nansible_port: 2202\n"),
+        ("inventory/host_vars/db1.yml", "ip: 10.0.0.9\nansible_host: 192.0.2.1\n"),
+        ("group_vars/all/main.yml", "ansible_port: 2\n"),
+        ("group_vars/etcd.yml", "ansible_user: playbook\netcd_data_dir: /data/etcd\n"),
+        ("host_vars/db1.yml", "ip: 10.0.0.1\n"),
+    ] {
+        std::fs::create_dir_all(desk.path(file).parent().unwrap()).unwrap();
+        desk.write(file, text);
+    }
+    let mut ansible = std::process::Command::new("ansible-inventory");
+    ansible.args(["-i", "inventory/hosts", "--playbook-dir", ".", "--list"]).current_dir(desk.path(""));
+    let listed = match ansible.env("LC_ALL", "C.UTF-8").env("HOME", desk.path("")).output() {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            return eprintln!("skipped: no ansible-inventory");
+        }
+        output => output.unwrap(),
+    };
+    assert!(listed.status.success(), "{listed:?}");
+    let desk_of_list = Desk::new();
+    desk_of_list.write("list.json", &String::from_utf8(listed.stdout).unwrap());
+    assert_eq!(desk_of_list.run("init --from-ansible list.json").status, 0);
+    assert_eq!(desk.run("init --from-ansible inventory/hosts").status, 0);
+    assert_eq!(hosts(&desk, "etcd.yaml"), hosts(&desk_of_list, "etcd.yaml"));
+    assert_eq!(hosts(&desk, "etcd.yaml")[0], "db1 10.0.0.1 playbook@192.0.2.1:2201 ");
+    assert_eq!(load_inventory(&desk.path("etcd.yaml")).unwrap().hosts[0].paths.data, "/data/etcd");
+}
+
+#[test]
+fn the_configuration_has_both_separators_and_comments() {
+    let desk = Desk::new();
+    desk.write("ansible.cfg", "[defaults]\nremote_user: ops\nremote_port = 2222 ; not the usual one\n");
+    desk.write("hosts", "[etcd]\ndb1 ip=db1.internal\n");
+    let said = desk.run("init --from-ansible hosts");
+    assert!(said.status == 0 && said.stderr.contains("`db1.internal` is no IP address"), "{said:?}");
+    assert_eq!(hosts(&desk, "etcd.yaml"), ["db1 db1 ops@:2222 "]);
+}

@@ -52,7 +52,10 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
         describe_problem(path, "", problem)
     })?;
     let folder = if path.is_dir() { path } else { path.parent().unwrap_or(Path::new("")) };
-    groups.add_files(&group, |kind, name| yaml::variables_in(&folder.join(kind), name, &mut notes));
+    let variable_folders = list_variable_folders(path, folder);
+    for variable_folder in &variable_folders {
+        groups.add_files(&group, |kind, name| yaml::variables_in(&variable_folder.join(kind), name, &mut notes));
+    }
     let defaults = defaults(folder, &mut notes);
     let mut convert = |name: &str| {
         let variables = defaults.clone().into_iter().chain(groups.variables_of(name)).collect();
@@ -67,7 +70,9 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     }
     let mut names = groups.list_variable_names();
     for kind in ["group_vars", "host_vars"] {
-        names.extend(yaml::list_variable_names(&folder.join(kind), &mut notes));
+        for variable_folder in &variable_folders {
+            names.extend(yaml::list_variable_names(&variable_folder.join(kind), &mut notes));
+        }
     }
     let member_variables: Vec<_> = members.iter().map(|name| (*name, groups.variables_of(name))).collect();
     let etcd_variables = EtcdVariables::collect(&names, &member_variables);
@@ -78,6 +83,15 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     let mut seen = std::collections::HashSet::new();
     notes.retain(|note| seen.insert(note.clone()));
     Ok(Imported { group, hosts, etcd_variables, notes })
+}
+
+/// The inventory's `folder`, and then the current one, which Ansible takes for that of the playbook. The later one overrides.
+fn list_variable_folders<'a>(inventory: &Path, folder: &'a Path) -> Vec<&'a Path> {
+    let current_folder = Path::new("");
+    let is_current_folder = Path::new(".").join(folder).canonicalize().ok() == Path::new(".").canonicalize().ok();
+    // The output of `ansible-inventory --list` has the values of all folders already.
+    let is_resolved = inventory.extension().is_some_and(|extension| extension == "json");
+    if is_current_folder || is_resolved { vec![folder] } else { vec![folder, current_folder] }
 }
 
 /// Turns the problem of a host into an error with the first file and line that name the host.
@@ -105,7 +119,9 @@ fn defaults(folder: &Path, notes: &mut Vec<String>) -> Variables {
         }
     });
     let variable = |line: &str| {
-        let (key, value) = line.split_once('=')?;
+        // Ansible reads `key = value` and `key: value`, and a semicolon after a space begins a comment.
+        let (key, value) = line.split_once(['=', ':'])?;
+        let value = value.split(" ;").next()?.split("\t;").next()?;
         let name = match key.trim() {
             "remote_user" => "ansible_user",
             "remote_port" => "ansible_port",

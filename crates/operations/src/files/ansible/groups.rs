@@ -23,8 +23,8 @@ pub struct Group {
     hosts: Vec<String>,
     pub children: Vec<String>,
     pub variables: Variables,
-    /// Those in `group_vars`, which override the variables of all groups in the inventory itself.
-    of_files: Variables,
+    /// Those in each `group_vars` folder that was read. They override the variables of all groups in the inventory itself.
+    of_folders: Vec<Variables>,
 }
 
 #[derive(Default)]
@@ -97,7 +97,10 @@ impl Groups {
 
     /// Returns the names of the variables of all groups and hosts.
     pub fn list_variable_names(&self) -> BTreeSet<String> {
-        let of_groups = self.groups.values().flat_map(|group| group.variables.keys().chain(group.of_files.keys()));
+        let of_groups = self
+            .groups
+            .values()
+            .flat_map(|group| group.variables.keys().chain(group.of_folders.iter().flat_map(Variables::keys)));
         let of_hosts = self.hosts.values().flat_map(|host| host.variables.keys());
         of_groups.chain(of_hosts).cloned().collect()
     }
@@ -116,7 +119,8 @@ impl Groups {
         let hosts: Vec<String> = self.hosts_of(group).into_iter().map(str::to_owned).collect();
         let groups: BTreeSet<String> = hosts.iter().flat_map(|host| self.groups_of(host)).map(str::to_owned).collect();
         for name in groups {
-            self.group(&name).of_files = read("group_vars", &name);
+            let variables = read("group_vars", &name);
+            self.group(&name).of_folders.push(variables);
         }
         for (name, host) in self.hosts.iter_mut().filter(|(name, _)| hosts.contains(name)) {
             host.variables.extend(read("host_vars", name));
@@ -125,8 +129,16 @@ impl Groups {
 
     pub fn variables_of(&self, host: &str) -> Variables {
         let groups: Vec<&Group> = self.groups_of(host).into_iter().filter_map(|name| self.groups.get(name)).collect();
-        let of_groups = groups.iter().map(|group| &group.variables).chain(groups.iter().map(|group| &group.of_files));
-        of_groups.chain(self.hosts.get(host).map(|host| &host.variables)).flat_map(Variables::clone).collect()
+        // Later layers override earlier ones. `all` is the first group, and its files of all folders come before any others.
+        let mut layers: Vec<&Variables> = groups.iter().map(|group| &group.variables).collect();
+        if let Some((all, others)) = groups.split_first() {
+            layers.extend(&all.of_folders);
+            for folder in 0..all.of_folders.len() {
+                layers.extend(others.iter().filter_map(|group| group.of_folders.get(folder)));
+            }
+        }
+        layers.extend(self.hosts.get(host).map(|host| &host.variables));
+        layers.into_iter().flat_map(Variables::clone).collect()
     }
 
     /// The groups of a host: `all` first, parents before their children, and otherwise by priority and name.

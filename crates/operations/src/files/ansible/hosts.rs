@@ -47,7 +47,14 @@ pub fn convert(host: &str, variables: &Variables, notes: &mut Vec<String>) -> Re
     let reached = required(&["ansible_ssh_host", "ansible_host"])?.unwrap_or_else(|| host.to_owned());
     // Kubespray and Autobase have these for the members' own network. Autobase also names a host by its address there.
     let is_address = |text: &String| text.parse::<IpAddr>().is_ok();
-    let own = required(&["etcd_access_address", "access_ip", "ip", "bind_address", "private_ip"])?.filter(is_address);
+    let mut own = required(&["etcd_access_address", "access_ip", "ip", "bind_address", "private_ip"])?;
+    if let Some(name) = own.take_if(|text| !is_address(text)) {
+        notes.push(format!(
+            "{} is no IP address, and was left out; check the `address` of {}",
+            quoted(&name),
+            quoted(host)
+        ));
+    }
     let address = own.or(Some(host.to_owned()).filter(is_address)).unwrap_or_else(|| reached.clone());
     let name = required(&["etcd_member_name"])?.unwrap_or_else(|| name_for(host));
     let mut new = NewHost { name, address, ssh: Default::default() };

@@ -29,6 +29,11 @@ pub fn read_sources(path: &Path, notes: &mut Vec<String>) -> Result<Vec<Source>,
         return Ok(vec![read_source(path)?]);
     }
     let mut sources = Vec::new();
+    let unread_inventory = path.join("inventory.cfg");
+    if unread_inventory.is_file() {
+        let name = quoted(&unread_inventory.display().to_string());
+        notes.push(format!("{name} was left out, as Ansible does with `.cfg` in a folder; name the file itself"));
+    }
     for file in list_files(path, MAX_DEPTH, may_have_hosts) {
         if is_plain_inventory(&file) {
             sources.push(read_source(&file)?);
