@@ -85,7 +85,13 @@ impl Router<'_> {
             } else {
                 Jumps { hosts: jumps.hosts[..index].to_vec(), source: jumps.source }
             };
-            let (hop, settings) = Host { target, is_target: false, query, options, local }.resolve(proxy, &before);
+            let (hop, mut settings) = Host { target, is_target: false, query, options, local }.resolve(proxy, &before);
+            // A port or a user in the list of jump hosts has the source of that list.
+            for setting in &mut settings {
+                if matches!(setting.keyword, "Port" | "User") && setting.source == Source::Inventory {
+                    setting.source = jumps.source;
+                }
+            }
             self.settings.push((jump.host.clone(), settings));
             proxy = Proxy::Jump(Box::new(hop));
         }
