@@ -1,8 +1,7 @@
 # shellcheck shell=sh disable=SC2016,SC2164
 # Tests for what the steps of a restore need while the member is down. A path that does not exist passes, unless a test says otherwise.
 #
-# The tests move and write nothing. They set access times instead: the kernel refuses that for the same flags and file systems as a
-# rename or a chown.
+# The tests change nothing, not even a file's times, from which `explain` tells what has changed on a host.
 
 # can_enter FOLDER: whether no other user can redirect the path.
 can_enter() { [ ! -d "$1" ] || (enter "$1"); }
@@ -34,15 +33,27 @@ has_no_mount() {
   done </proc/self/mountinfo
 }
 
+# lists_no_lock: whether no line of `lsattr` in the input has the flag immutable or append-only. Not all file systems have flags.
+lists_no_lock() { ! grep -q '^[A-Za-z-]*[ai][A-Za-z-]* '; }
+
+# is_changeable NAME: the kernel denies root to write if the file system is read-only, or the file is immutable.
+is_changeable() {
+  if [ -L "$1" ]; then return 0; fi
+  if [ "$(id -u)" = 0 ] && ! env test -w "$1"; then return 1; fi
+  lsattr -d "$1" 2>/dev/null | lists_no_lock
+}
+
 # is_changeable_folder FOLDER: whether root can add, rename and delete entries in it.
-is_changeable_folder() { [ ! -d "$1" ] || (cd "$1" && touch -a .); }
+is_changeable_folder() { [ ! -d "$1" ] || (cd "$1" && is_changeable .); }
 
 # is_changeable_entry PATH: whether root can rename or replace it.
-is_changeable_entry() { [ ! -e "$1" ] || (enter "${1%/*}" && touch -a -c -h "./${1##*/}"); }
+is_changeable_entry() { [ ! -e "$1" ] || (enter "${1%/*}" && is_changeable "./${1##*/}"); }
 
 # is_changeable_tree PATH: the same for all that is in it. The member may delete files meanwhile.
 is_changeable_tree() {
-  [ ! -e "$1" ] || (enter "${1%/*}" && find "./${1##*/}" -ignore_readdir_race ! -type l -execdir touch -a -c -h {} +)
+  if [ ! -e "$1" ]; then return 0; fi
+  is_changeable_entry "$1" || return 1
+  (enter "${1%/*}" && find "./${1##*/}" -ignore_readdir_race ! -type l -execdir lsattr -d {} + 2>/dev/null | lists_no_lock)
 }
 
 # is_writable_by USER FOLDER

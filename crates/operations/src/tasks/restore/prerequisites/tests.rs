@@ -17,14 +17,14 @@ for file in data/member/wal/0.wal units/etcd.service units/etcd.service.d/old.co
   kubernetes/manifests/etcd.yaml mountinfo; do : >"$file"; done
 systemctl() { :; }
 as_user() { if [ "$1 ${6:-}" = "${DENIED:-}" ]; then return 1; fi; shift; "$@"; }
-# lock PATH: `touch` fails for that path, as with an immutable flag.
+# lock PATH: `lsattr` shows the immutable flag for that path.
 lock() {
   mkdir programs
   export LOCKED="$PWD/$1"
-  printf '%s\n' '#!/bin/sh' 'for name; do if [ "$name" -ef "$LOCKED" ]; then exit 1; fi; done' >programs/touch
-  chmod +x programs/touch
+  printf '%s\n' '#!/bin/sh' 'for name; do if [ "$name" -ef "$LOCKED" ]; then echo "----i---- $name"; fi; done' >programs/lsattr
+  chmod +x programs/lsattr
   PATH=$PWD/programs:$PATH
-  touch() { "$TOP/programs/touch" "$@"; }
+  lsattr() { "$TOP/programs/lsattr" "$@"; }
 }
 mount_at() { echo "1 1 0:1 / $PWD/$1 rw - tmpfs tmpfs rw" >mountinfo; }
 "#;
