@@ -49,7 +49,7 @@ pub(super) struct Deploy {
     /// Create a new, empty cluster although it has had other members, or has backups.
     #[arg(long, hide_short_help = true)]
     new_cluster: bool,
-    /// Replace the units of an adopted cluster with ours, with one restart per member.
+    /// Replace the units of an adopted cluster with ours, with one restart per member. Also installs etcd around data disks that new systems have kept.
     #[arg(long)]
     take_over: bool,
     /// Allow an outage: to give one or two members new defaults, and to take over two members or etcd 3.1 or 3.2. Includes `--take-over`.

@@ -42,7 +42,7 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let patience = Patience::of_flag(self.timeout, Duration::from_secs(3));
+        let patience = Patience { may_lack_password: true, ..Patience::of_flag(self.timeout, Duration::from_secs(3)) };
         let period = self.period(&context)?;
         let draft = self.save.as_deref().map(draft_of).transpose()?;
         let answer = self.query.ask_with_version(&context, inventory, patience, async |hosts, stop| {

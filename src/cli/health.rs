@@ -32,15 +32,16 @@ impl Health {
         let limit = self.timeout;
         let inventory = self.query.target.load()?;
         let path = inventory.shell_path();
-        let patience = Patience { direct: self.direct, ..Patience::of(limit) };
+        let patience = Patience { direct: self.direct, may_lack_password: true, ..Patience::of(limit) };
         let reporter = || match context.global.detail() {
             detail if detail > Detail::Normal => context.query_reporter(),
             _ => Reporter::new(vec![Box::new(Warnings(context.output.clone()))]),
         };
-        let (health, quorum) =
+        let ((health, quorum), lacks_password) =
             self.query.ask_through(reporter, &context, inventory, patience, async |hosts, _| {
                 hosts.ask_about_new_keys().await;
-                hosts.health(limit).await
+                let answer = hosts.health(limit).await?;
+                Ok::<_, hosts::fleet::TaskError>((answer, hosts.missing_password_warning().await.is_some()))
             })??;
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&health),
@@ -54,11 +55,8 @@ impl Health {
             }
             context.output.err(&causes(&health, &path));
         }
-        Ok(if health.verdict == Verdict::Healthy && health.refusals().is_empty() {
-            ExitStatus::Done
-        } else {
-            ExitStatus::Unhealthy
-        })
+        let is_refused = !health.refusals().is_empty() && !lacks_password;
+        Ok(if health.verdict == Verdict::Healthy && !is_refused { ExitStatus::Done } else { ExitStatus::Unhealthy })
     }
 }
 

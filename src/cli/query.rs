@@ -45,11 +45,20 @@ pub(super) struct Patience {
     pub direct: bool,
     /// Whether a silent host is waited for as long as in a deploy.
     pub needs_all_hosts: bool,
+    /// Whether the members are asked without a login if `auth.password` cannot be read.
+    pub may_lack_password: bool,
 }
 
 impl Default for Patience {
     fn default() -> Self {
-        Self { call: Duration::from_secs(5), connect: None, silence: None, direct: false, needs_all_hosts: false }
+        Self {
+            call: Duration::from_secs(5),
+            connect: None,
+            silence: None,
+            direct: false,
+            needs_all_hosts: false,
+            may_lack_password: false,
+        }
     }
 }
 
@@ -61,13 +70,27 @@ impl Patience {
 
     /// One limit for connections and calls.
     pub const fn of(limit: Duration) -> Self {
-        Self { call: limit, connect: Some(limit), silence: None, direct: false, needs_all_hosts: false }
+        Self {
+            call: limit,
+            connect: Some(limit),
+            silence: None,
+            direct: false,
+            needs_all_hosts: false,
+            may_lack_password: false,
+        }
     }
 
     /// One limit for calls and for a dead host. A host that accepts the TCP connection gets the whole `ssh.connect_timeout`
     /// for the login, since it may only be busy.
     pub const fn allowing_slow_logins(limit: Duration) -> Self {
-        Self { call: limit, connect: None, silence: Some(limit), direct: false, needs_all_hosts: false }
+        Self {
+            call: limit,
+            connect: None,
+            silence: Some(limit),
+            direct: false,
+            needs_all_hosts: false,
+            may_lack_password: false,
+        }
     }
 
     /// The user's `--timeout`. Without one, a dead host costs only `default`, and a busy host gets more time.
@@ -135,6 +158,7 @@ impl Query {
         let mut options = FleetOptions::new(credentials, become_password, patience.call, FORKS.into());
         options.direct = patience.direct;
         options.may_borrow = true;
+        options.may_lack_password = patience.may_lack_password;
         if patience.needs_all_hosts {
             options.silence.set_needed_addresses(inventory.hosts.iter().map(|host| host.address.clone()).collect());
         }
@@ -151,6 +175,9 @@ impl Query {
             }
             if let Some(warning) = hosts.unsigned_admin_warning() {
                 context.output.warn(warning);
+            }
+            if let Some(warning) = hosts.missing_password_warning().await {
+                context.output.warn(&warning);
             }
             hosts.close().await;
             answer

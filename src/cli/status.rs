@@ -51,7 +51,11 @@ impl Status {
         let limit = self.timeout.unwrap_or(Duration::from_secs(20));
         let inventory = self.query.target.load()?;
         let file = inventory.shell_path();
-        let patience = Patience { direct: self.direct, ..Patience::of_flag(self.timeout, Duration::from_secs(2)) };
+        let patience = Patience {
+            direct: self.direct,
+            may_lack_password: true,
+            ..Patience::of_flag(self.timeout, Duration::from_secs(2))
+        };
         let show = async |status: &ClusterStatus, again: bool| {
             let text = shown(status, self.output, &context);
             let clear = if again && context.around.stdout_tty { "\x1b[H\x1b[2J" } else { "" };

@@ -137,7 +137,16 @@ impl Undelete {
         let mut run = Run { context, options, selection, search, pick, commands, asks };
 
         with_writer("undelete", self.query, context, inventory, async |writer| {
-            let mut found = run.find(&writer).await?;
+            let searched = run.find(&writer).await;
+            let has_nothing =
+                searched.as_ref().map_or(true, |found| found.values.is_none() && found.deletions.is_empty());
+            // A restore by hand drops keys without a deletion.
+            if has_nothing {
+                for notice in Box::pin(query::other_data::find_other_data(&writer.hosts)).await {
+                    context.output.err(&notice.text(&writer.hosts.inventory().shell_path()));
+                }
+            }
+            let mut found = searched?;
             if lists {
                 if found.deletions.is_empty() {
                     run.report_no_deletion(&found)?;

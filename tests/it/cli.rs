@@ -352,8 +352,11 @@ fn invalid_command_lines() {
 #[test]
 fn finds_the_inventory() {
     let desk = Desk::with_inventory();
-    let none =
-        said(0, "there are no certificates in prod.pki yet; `etcd-ha deploy` makes them\n", queries::NO_ACCESS_TABLE);
+    let none = said(
+        0,
+        "this machine has no certificates in prod.pki; the first `etcd-ha deploy` makes them\n",
+        queries::NO_ACCESS_TABLE,
+    );
     assert_eq!(desk.run("certs show"), none);
     desk.write("test.yaml", UNREACHABLE);
     assert_eq!(desk.run("certs show").status, 2);

@@ -72,6 +72,8 @@ const CI: &[&str] = &[
     "rollback::a_rollback_after_a_failed",
     "schedule::an_accepted",
     "silent_hosts::a_lone_survivor_opens",
+    "sources_of_data::",
+    "stand_ins::explain_looks",
     "takeover::a_takeover_keeps",
     "undelete::each_key",
     "usage::",

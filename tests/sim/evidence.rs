@@ -122,6 +122,8 @@ impl operations::Site for Sim<'_> {
                 failed_deploys.extend(site.failed_deploy);
                 evidence.cluster.failed_deploys = Some(failed_deploys);
             }
+            Need::KeptDatabases(_) => evidence.cluster.kept_databases = Some([].into()),
+            Need::BasesForLogs(_) => evidence.cluster.hosts_with_base_for_log = Some([].into()),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
                 let (site, own) = (self.site.borrow(), self.content(self.place(&host.address)));

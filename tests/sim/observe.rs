@@ -10,7 +10,6 @@ use crate::outvoted::with_hashes;
 use crate::shared::Decided;
 use diagnosis::why::crash_cause;
 use etcd::api::{CallError, Listed, MemberUrl, Report};
-use etcd::identity::ClusterId;
 use hosts::fleet::TaskError;
 use hosts::probe::Reach;
 use model::cluster::bootstrap::misplaced::set_apart_misplaced;
@@ -51,8 +50,8 @@ impl Sim<'_> {
 
     /// Decides again only if the facts have changed.
     async fn membership(&self) -> Result<Rc<Decided>, TaskError> {
-        if let Some(restore) = &self.scope.restore {
-            return Ok(Rc::new(Ok(Membership::Standing(ClusterId(restore.record.cluster_id)))));
+        if let Some(cluster) = self.scope.given_cluster() {
+            return Ok(Rc::new(Ok(Membership::Standing(cluster))));
         }
         let (mut observations, mut failure) = (Vec::new(), None);
         for (place, host) in self.places() {

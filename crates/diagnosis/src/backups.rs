@@ -2,7 +2,7 @@
 
 use common::text::{some_of, whole_seconds};
 use model::cluster::{Cluster, Fact};
-use model::host::BackupTimer;
+use model::host::{BackupTimer, FailureKind};
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;
@@ -120,25 +120,30 @@ impl BackupStatus {
         let newest = timers().filter(|timer| timer.good.is_some()).max_by_key(|timer| timer.good);
         let due = newest.map_or_else(|| timers().filter_map(|timer| timer.due).min(), |timer| timer.due);
         let good = newest.and_then(|timer| timer.good);
-        let problem =
-            |(host, timer): &(&str, Option<&BackupTimer>)| match timer.filter(|timer| !timer.digest.is_empty()) {
-                None => Some(format!("{host}: its backup timer does not run; `etcd-ha deploy` installs it")),
-                Some(timer) => {
-                    let (what, why) = match (&timer.untried, &timer.failed) {
-                        (_, Some((_, why))) => ("its last backup failed", why),
-                        (Some(why), None) => ("its backup job has not worked yet", why),
-                        (None, None) => return None,
-                    };
-                    Some(format!(
-                        "{host}: {what}: {why}; {}; {}",
-                        BackupTimer::remedy(why),
-                        BackupTimer::describe_next_attempt(is_default_job)
-                    ))
-                }
-            };
+        let is_overdue = due.is_some_and(|due| now - GRACE > due);
+        let has_recent_backup = good.is_some() && !is_overdue;
+        let problem = |(host, timer): &(&str, Option<&BackupTimer>)| match timer
+            .filter(|timer| !timer.digest.is_empty())
+        {
+            None => Some(format!("{host}: its backup timer does not run; `etcd-ha deploy` installs it")),
+            Some(timer) => {
+                let (what, why) = match (&timer.untried, &timer.failed) {
+                    // A reboot ends a job, and nothing needs a repair then.
+                    (None, Some((_, why))) if why.kind() == FailureKind::Stopped && has_recent_backup => return None,
+                    (_, Some((_, why))) => ("its last backup failed", why),
+                    (Some(why), None) => ("its backup job has not worked yet", why),
+                    (None, None) => return None,
+                };
+                Some(format!(
+                    "{host}: {what}: {why}; {}; {}",
+                    BackupTimer::remedy(why),
+                    BackupTimer::describe_next_attempt(is_default_job)
+                ))
+            }
+        };
         Self {
             age: good.map(|good| now.saturating_sub(good).max(0)),
-            overdue: Some(due.is_some_and(|due| now - GRACE > due)),
+            overdue: Some(is_overdue),
             manual_age: None,
             unread: Vec::new(),
             has_read_timers: true,
@@ -192,6 +197,17 @@ mod tests {
                 let problems = BackupStatus::of(&[("a", Some(&timer)), ("b", Some(&works))], false, 1000).problems;
                 assert!(matches!(&problems[..], [one] if one.contains(why) && one.contains(remedy)), "{problems:?}");
             }
+        }
+    }
+
+    #[test]
+    fn a_stopped_job_matters_only_without_a_recent_backup() {
+        let failure = model::host::JobFailure::new("it was stopped".into(), Some("stopped"));
+        let stopped = BackupTimer { digest: "a".into(), failed: Some((500, failure)), ..BackupTimer::default() };
+        for (good, due, problems) in [(Some(900), 1100, 0), (Some(100), 300, 1), (None, 2000, 1)] {
+            let other = BackupTimer { digest: "a".into(), good, due: Some(due), ..BackupTimer::default() };
+            let status = BackupStatus::of(&[("a", Some(&stopped)), ("b", Some(&other))], false, 1000);
+            assert_eq!(status.problems.len(), problems, "{good:?}");
         }
     }
 

@@ -11,7 +11,7 @@ pub use process::ProcessFault;
 use crate::fitness::Objection;
 use crate::refusal::{
     AdoptionObstacle, BackupObstacle, CertificateObstacle, ChangeObstacle, ConnectionObstacle, FirewallObstacle,
-    RestoreObstacle,
+    KeptDiskObstacle, RestoreObstacle,
 };
 use common::text::{count, human_bytes};
 use etcd::api::CallError;
@@ -83,6 +83,10 @@ pub enum Cause {
     UnitRewritten,
     #[error("only its data is left, as after `etcd-ha destroy`")]
     OnlyDataLeft,
+    #[error("only data disks are left: no host has a unit or a configuration of etcd")]
+    KeptDisks,
+    #[error("`{path}` has other data, which no member uses")]
+    OtherData { path: String },
     #[error("its configuration or release is missing or damaged")]
     FilesMissing,
     #[error("the member serves, but the files for its next start are missing")]
@@ -261,6 +265,10 @@ pub enum Cause {
     ClientCertificate(ExpiringClient),
     #[error("the members refuse a client whose certificate has expired; a restart ends its open connections")]
     ClientRefused,
+    #[error("authentication is on, and etcd has no user for the certificate of {}", common::text::some_of(.0))]
+    ClientsWithoutUser(Vec<String>),
+    #[error("{} cannot resolve its name `{name}`", common::text::some_of(.hosts))]
+    NameUnresolved { name: String, hosts: Vec<String> },
     #[error("{warning}")]
     PkiFolder { warning: String },
     #[error("a rotation of the CA is under way: {}", state_of_rotation(*.0))]
@@ -299,7 +307,7 @@ pub enum Cause {
     NotAdopted { host: String },
     #[error("the host rolled back its last change, because the member did not become healthy with it")]
     RolledBack,
-    #[error("the members run different versions: an upgrade is unfinished")]
+    #[error("the members run different versions")]
     MixedVersions,
     #[error("the members run a newer version than the inventory has: an upgrade is unfinished, or this is an old copy")]
     NewerVersion,
@@ -343,6 +351,8 @@ pub enum Cause {
     RestoreObstacle(Box<RestoreObstacle>),
     #[error("{0}")]
     BackupObstacle(Box<BackupObstacle>),
+    #[error("{0}")]
+    KeptDiskObstacle(Box<KeptDiskObstacle>),
     #[error("{0}")]
     AdoptionObstacle(Box<AdoptionObstacle>),
 }
@@ -412,6 +422,8 @@ impl Cause {
             Self::ClientPortClosed { .. } => "client-port-closed",
             Self::SkippedVersion { .. } => "skipped-version",
             Self::NotSetUp | Self::UnitMissing | Self::OnlyDataLeft | Self::NotJoinedYet => "not-set-up",
+            Self::KeptDisks => "kept-disks",
+            Self::OtherData { .. } => "other-data",
             Self::UnitMasked { .. } => "masked",
             Self::UnitInvalid => "bad-unit",
             Self::ProgramReplaced => "replaced",
@@ -476,6 +488,8 @@ impl Cause {
             Self::CertificateEnds { .. } => "certificate-ends",
             Self::ClientCertificate(_) => "client-certificate",
             Self::ClientRefused => "client-refused",
+            Self::ClientsWithoutUser(_) => "client-without-user",
+            Self::NameUnresolved { .. } => "unresolved-name",
             Self::PkiFolder { .. } => "pki-folder",
             Self::Rotation(_) => "rotation",
             Self::BackupsFail => "backups",
@@ -509,6 +523,7 @@ impl Cause {
             | Self::CertificateObstacle(_)
             | Self::RestoreObstacle(_)
             | Self::BackupObstacle(_)
+            | Self::KeptDiskObstacle(_)
             | Self::AdoptionObstacle(_) => "refused",
         }
     }

@@ -21,6 +21,7 @@ pub mod kubeadm;
 pub mod logs;
 pub mod manual_step;
 pub mod observation;
+pub mod other_data;
 pub mod probes;
 pub mod refusal;
 pub mod remedy;

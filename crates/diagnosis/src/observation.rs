@@ -5,6 +5,7 @@ use super::command::{Command, command_line};
 use super::remedy::Remedy;
 use crate::clues::StartInputs;
 use crate::probes::BrokenLink;
+use crate::probes::UnresolvedName;
 use crate::why::Journal;
 use etcd::api::{CallError, Report};
 use model::cluster::bootstrap::split::Split;
@@ -40,8 +41,10 @@ pub struct Details {
     pub start_inputs: BTreeMap<String, StartInputs>,
     /// What could not be read or probed, each with the reason.
     pub unexamined: Vec<String>,
-    /// What fills the database, if it is full.
-    pub key_census: Option<model::cluster::space::KeyCensus>,
+    /// The members' names that a host cannot resolve.
+    pub unresolved_names: Vec<UnresolvedName>,
+    /// Whether the inventory names a password that this machine cannot read.
+    pub lacks_password: bool,
     /// The run that holds the lock.
     pub running: Option<LockHolder>,
     /// `None` for a command that does not report what will need the user's attention later.
@@ -65,6 +68,8 @@ pub struct Upkeep {
     /// The hosts that were down when their members were removed, and still start them.
     pub returned: Vec<model::host::OtherHost>,
     pub users: UserComparison,
+    /// The clients with a valid certificate that etcd refuses, since it has no user for them. Only `explain` looks for them.
+    pub clients_without_user: Vec<String>,
 }
 
 /// How etcd's users, rights and authentication compare with the inventory.

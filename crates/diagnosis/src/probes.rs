@@ -90,12 +90,25 @@ pub struct BrokenLink {
     pub reason: String,
 }
 
+/// The peer address of a member, if another host finds no address for that name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnresolvedName {
+    /// The host that has looked it up.
+    pub on: String,
+    pub member: String,
+    pub name: String,
+}
+
+/// What to do about a name that a host cannot resolve.
+pub const UNRESOLVED_HINT: &str =
+    "add the name to the hosts' DNS or to their /etc/hosts, or set `address` to an IP address";
+
 /// The end of each hint for a closed peer port. A missing route looks the same as a firewall that drops packets.
 pub const ROUTES_HINT: &str = "also check the routes between the hosts (`ip route get ADDRESS`)";
 
 /// What to do about [`PortState::Narrow`].
-pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their interfaces: set \
-                               that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
+pub const NARROW_HINT: &str = "if a plain `ping` loses nothing, a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their \
+                               interfaces: set that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
 
 /// What to do about a client port that a managed firewall keeps closed.
 pub const LIMITED_HINT: &str =

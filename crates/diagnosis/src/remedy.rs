@@ -10,7 +10,7 @@ pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending change
 /// The loss of the choice `certs rotate-ca --allow-outage`.
 pub const NEW_CA: &str = "loses no data, but restarts all members at once, and all clients need new files";
 /// The step if the members have a quorum, but do not answer this machine.
-pub const CHECK_CREDENTIALS: &str = "the data needs no repair; check the password in the inventory's `auth`, and that the PKI folder is the current one";
+pub const CHECK_CREDENTIALS: &str = "the members have a quorum, so do not restore or recover; check the password in the inventory's `auth`, and that the PKI folder is the current one";
 pub(super) const SEE_ATTEMPT: &str = "see why the attempt above failed";
 
 /// A remedy that loses nothing. Those that others depend on come first.

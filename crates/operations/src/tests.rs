@@ -101,6 +101,8 @@ fn decide_with(
             Need::UnsavedOldData => evidence.cluster.unsaved_old_data = Some(Vec::new()),
             Need::Destruction => evidence.cluster.destroyed_at = Some(None),
             Need::Firewalls => evidence.cluster.firewalls = Some(Default::default()),
+            Need::KeptDatabases(_) => evidence.cluster.kept_databases = Some([].into()),
+            Need::BasesForLogs(_) => evidence.cluster.hosts_with_base_for_log = Some([].into()),
             Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }

@@ -10,9 +10,6 @@ use x509_parser::certificate::X509Certificate;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Details {
     pub subject: String,
-    /// The part of the subject that names etcd's user.
-    #[serde(skip)]
-    pub common_name: String,
     /// The subject alternative names.
     pub names: Vec<String>,
     pub issuer: String,
@@ -31,7 +28,6 @@ impl Details {
         let (not_before, not_after) = period(certificate);
         Ok(Self {
             subject: certificate.subject().to_string(),
-            common_name: leaf::common_name(certificate),
             names: leaf::names(certificate)?.iter().map(ToString::to_string).collect(),
             issuer: certificate.issuer().to_string(),
             serial: serial(certificate),

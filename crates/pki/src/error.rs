@@ -63,7 +63,7 @@ pub enum PkiError {
     Frozen { dir: PathBuf, change: String },
     #[error("there is a client certificate `{name}` already: `{file}`")]
     ClientExists { name: String, file: PathBuf },
-    #[error("there is no client certificate `{name}`")]
+    #[error("this PKI folder has no client certificate `{name}`")]
     NoClient { name: String, known: Vec<String> },
     #[error("a client certificate with the common name `root` has all rights once authentication is enabled")]
     RootNotConfirmed,
@@ -156,7 +156,10 @@ impl Explain for PkiError {
             }
             Self::NoClient { name, known } => {
                 let known: Vec<_> = known.iter().map(|name| format!("`{name}`")).collect();
-                return Some(format!("there is {}; `etcd-ha certs issue --name {name}` issues one", known.join(", ")));
+                return Some(format!(
+                    "it has {}; use the copy of the folder that has issued it, or issue one with `etcd-ha certs issue --name {name}`",
+                    known.join(", ")
+                ));
             }
             Self::NothingToRevoke { known, .. } => {
                 let known: Vec<_> = known.iter().map(|name| format!("`{name}`")).collect();

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use hosts::host::{read_resources, sync_times};
 use hosts::probe::rejected_peers;
-use hosts::probe::{misresolved, probe_and_measure};
+use hosts::probe::{find_unresolved_names, misresolved, probe_and_measure};
 use model::cluster::{HostNode, Needs};
 use model::desired::unit::OPEN_FILES;
 use model::host::{HostFacts, Resources};
@@ -49,6 +49,7 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));
     let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], true).await;
     let names = misresolved(fleet, &reached).await;
+    let unresolved_names = Box::pin(find_unresolved_names(fleet)).await;
     let rejected = Box::pin(rejected_peers(fleet, &reached, |_| true)).await;
     let releases = releases(fleet, answers.iter().flatten().map(|answer| &*answer.facts), &progress).await;
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
@@ -78,7 +79,9 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
                 let mut findings = check.judge();
                 let is_managed = fleet.inventory.firewall == Firewall::Manage;
                 let plan = network::FirewallPlan { is_managed, opens_ports };
-                findings.extend(network::judge(host, &reached, &probes, plan));
+                let mut of_ports = network::judge(host, &reached, &probes, plan);
+                network::add_unresolved_names(host, &unresolved_names, &mut of_ports);
+                findings.extend(of_ports);
                 findings.extend(timing::judge(host, &reached, &latencies));
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));

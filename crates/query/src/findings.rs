@@ -1,7 +1,10 @@
 //! `health`, `status` and `explain`: three views of one diagnosis. `limit` is the time limit for a host's answer after the login.
 
 use super::handle::Hosts;
+use crate::access::find_clients_without_user;
 use crate::observe::{examine, survey, upkeep};
+use crate::other_data::find_other_data;
+use crate::start_inputs::add_inputs_of_named_hosts;
 use crate::timeline::Period;
 use common::boxed;
 use diagnosis::cause::Cause;
@@ -71,9 +74,14 @@ impl Hosts {
         let ((cluster, mut details), returned) =
             tokio::join!(examine(fleet, limit), Box::pin(operations::tasks::unretired::returned(fleet)));
         let reach = self.reach(limit).await;
-        details.upkeep = Some(Upkeep { reach, returned, ..upkeep(fleet, &cluster).await });
+        let (upkeep, clients_without_user) = tokio::join!(
+            upkeep(fleet, &cluster),
+            Box::pin(find_clients_without_user(fleet, &cluster, &mut details.unexamined))
+        );
+        details.upkeep = Some(Upkeep { reach, returned, clients_without_user, ..upkeep });
+        let unchecked = diagnose(&Observation::new(&cluster, &details));
+        Box::pin(add_inputs_of_named_hosts(fleet, &cluster, &unchecked, limit, &mut details)).await;
         let observation = Observation::new(&cluster, &details);
-        let unchecked = diagnose(&observation);
         if unchecked.iter().any(|finding| matches!(finding.cause, Cause::NoCredentials | Cause::NotAdopted { .. })) {
             fleet.verdict(Depth::Quick).await?;
         }
@@ -84,6 +92,9 @@ impl Hosts {
         let mut findings = advised.unwrap_or_else(|| leave_commands_to_repair(&observation, unchecked));
         let backups = Vec::from_iter(existing::finding(fleet, &observation).await);
         findings.extend(self.verified(&observation, backups).await);
+        if observation.quorum() == Quorum::Present {
+            findings.extend(Box::pin(find_other_data(self)).await);
+        }
         let explanation = Explanation::of(&observation, findings);
         let evidence = super::timeline::gather(fleet, &cluster, period).await;
         Ok(if past.is_some() {

@@ -80,6 +80,15 @@ impl Hosts {
         self.fleet.controller.unsigned_admin_warning.get().map(String::as_str)
     }
 
+    /// Says so if the members were asked without the inventory's password.
+    pub async fn missing_password_warning(&self) -> Option<String> {
+        if !self.fleet.options.may_lack_password {
+            return None;
+        }
+        let error = self.fleet.controller.login().await.err()?;
+        Some(format!("the members were asked without a login: {}", common::error::line(&error)))
+    }
+
     /// Runs `work` with the cluster's backups. `stop` ends it at once.
     pub async fn with_backups<T>(
         &self,

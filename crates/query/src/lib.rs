@@ -15,6 +15,7 @@ mod host_clusters;
 mod host_keys;
 mod logs;
 pub mod observe;
+pub mod other_data;
 mod queries;
 pub mod scripts;
 pub mod served;

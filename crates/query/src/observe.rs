@@ -8,8 +8,7 @@ use etcd::api::Report;
 use futures::future::join_all;
 use hosts::fleet::users::{read_job_common_name, read_user_table};
 use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
-use hosts::probe::{find_link_faults, probe_client_ports};
-use model::cluster::space::{Database, KeyCensus};
+use hosts::probe::{find_link_faults, find_unresolved_names, probe_client_ports};
 use model::cluster::{Cluster, endpoints};
 use model::host::OtherHost;
 use model::inventory::Host;
@@ -33,7 +32,17 @@ pub async fn survey(fleet: &Fleet, depth: Depth, limit: Duration) -> (Cluster<'_
         }
     };
     let (relayed, in_quorum) = tokio::join!(relayed, in_quorum);
-    (cluster, Details { relayed, in_quorum, not_asked: error.map(|error| line(&error)), ..Details::default() })
+    let lacks_password = fleet.options.may_lack_password && fleet.controller.login().await.is_err();
+    (
+        cluster,
+        Details {
+            relayed,
+            in_quorum,
+            lacks_password,
+            not_asked: error.map(|error| line(&error)),
+            ..Details::default()
+        },
+    )
 }
 
 /// A survey with the journals, the ports and the paths between the hosts.
@@ -62,12 +71,11 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     // of a peer.
     let fits = cluster.unfit_folder().is_none();
     let ports = async { if fits { served(fleet, OffsetDateTime::now_utc()).await } else { Ok(Vec::new()) } };
-    let census = count_keys_of_full_database(fleet, &cluster);
-    let (ports, link_faults, client_ports, census, ()) = tokio::join!(
+    let (ports, link_faults, client_ports, unresolved_names, ()) = tokio::join!(
         ports,
         find_link_faults(fleet),
         Box::pin(probe_client_ports(fleet, &cluster)),
-        census,
+        Box::pin(find_unresolved_names(fleet)),
         Box::pin(add_start_inputs(fleet, &cluster, limit, &mut details))
     );
     match ports {
@@ -82,21 +90,8 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     details.unexamined.extend(client_ports.obstacles.into_iter().map(|reason| format!("the client port ({reason})")));
     details.narrow = link_faults.narrow;
     details.broken_links = link_faults.broken;
-    details.key_census = census;
+    details.unresolved_names = unresolved_names;
     (cluster, details)
-}
-
-/// Asks a member whether history or live keys fill its database. Makes no call unless those two together fill the quota.
-async fn count_keys_of_full_database(fleet: &Fleet, cluster: &Cluster<'_>) -> Option<KeyCensus> {
-    const NEWEST_REVISION: i64 = 0;
-    let is_full = |host: &Host| Database::of(cluster, host).is_some_and(|database| database.needs_compaction());
-    let host = cluster.inventory.hosts.iter().find(|host| cluster.node(host).serves() && is_full(host))?;
-    // Without the numbers, the full database is still reported, with advice for either case.
-    let member = fleet.member(host).await.ok()?;
-    let (revision, live_keys) = tokio::try_join!(member.revision(), member.count_keys(NEWEST_REVISION)).ok()?;
-    let old_revision = revision.saturating_sub_unsigned(live_keys.saturating_mul(2));
-    let is_mostly_history = member.has_revision(old_revision).await.ok()?;
-    Some(KeyCensus { live_keys, is_mostly_history })
 }
 
 /// Reads the PKI folder, and etcd's users.
@@ -124,6 +119,7 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         reach: None,
         manual_backup: None,
         returned: Vec::new(),
+        clients_without_user: Vec::new(),
         users: Box::pin(compare_users(fleet, cluster)).await,
     }
 }

@@ -3,6 +3,7 @@
 use crate::scripts::{StartPathsScript, StartStateScript};
 use common::error::line;
 use diagnosis::clues::{OwnRun, PathStates, StartInputs, StartState, list_inputs, needs_clues};
+use diagnosis::finding::Finding;
 use diagnosis::observation::Details;
 use futures::future::join_all;
 use hosts::fleet::{Fleet, Note, TaskError, read_past_runs};
@@ -13,6 +14,7 @@ use model::inventory::Host;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use time::OffsetDateTime;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 /// Adds the inputs of the members that do not serve, and of those that serve, for a comparison. Asks no host if all members serve.
@@ -33,16 +35,41 @@ pub(crate) async fn add_start_inputs(fleet: &Fleet, cluster: &Cluster<'_>, limit
         }
     }
     for (host, result) in hosts.into_iter().zip(join_all(reads).await) {
-        let reason = match result {
-            Ok(Ok(inputs)) => {
-                details.start_inputs.insert(host.name.clone(), inputs);
-                continue;
-            }
-            Ok(Err(error)) => line(&error),
-            Err(_elapsed) => "no answer in time".to_owned(),
-        };
-        details.unexamined.push(format!("the files of {} ({reason})", host.name));
+        store_inputs(host, result, details);
     }
+}
+
+/// Adds the inputs of the hosts that these findings name, if their members serve, so that `explain` can list what has changed there.
+pub(crate) async fn add_inputs_of_named_hosts(
+    fleet: &Fleet,
+    cluster: &Cluster<'_>,
+    findings: &[Finding],
+    limit: Duration,
+    details: &mut Details,
+) {
+    let mut reads = Vec::new();
+    for (host, facts) in cluster.observed() {
+        let is_named = findings.iter().any(|finding| finding.host() == Some(&host.name));
+        if is_named && facts.login.uid == Some(0) && cluster.node(host).serves() {
+            let is_faulty = true;
+            reads.push(async move { (host, timeout(limit, read_start_inputs(fleet, host, facts, is_faulty)).await) });
+        }
+    }
+    for (host, result) in join_all(reads).await {
+        store_inputs(host, result, details);
+    }
+}
+
+fn store_inputs(host: &Host, result: Result<Result<StartInputs, TaskError>, Elapsed>, details: &mut Details) {
+    let reason = match result {
+        Ok(Ok(inputs)) => {
+            details.start_inputs.insert(host.name.clone(), inputs);
+            return;
+        }
+        Ok(Err(error)) => line(&error),
+        Err(_elapsed) => "no answer in time".to_owned(),
+    };
+    details.unexamined.push(format!("the files of {} ({reason})", host.name));
 }
 
 /// Asks a host how its member is started, and then for the state of each file that the start names.

@@ -32,6 +32,9 @@ pub(super) fn describe_overwritten_keys(keys: &[&[u8]]) -> String {
     }
     let (main_folder, _) = folders[0];
     let outliers: Vec<&&[u8]> = keys.iter().filter(|key| folder_of(key) != main_folder).collect();
+    if outliers.is_empty() {
+        return text + &list_keys("to overwrite:", keys.iter().map(|key| escape(key)), keys.len());
+    }
     let lead = format!("to overwrite, outside {}:", name_folder(main_folder));
     text + &list_keys(&lead, outliers.iter().map(|key| escape(key)), outliers.len())
 }

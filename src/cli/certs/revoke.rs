@@ -31,6 +31,11 @@ impl Revoke {
                     let gap = hosts.find_record_gap(rotation == Some(Stage::Drop)).await;
                     (hosts.know_client(&name).await, is_former_member, gap)
                 });
+                if answers.is_none() {
+                    context
+                        .output
+                        .warn("the hosts could not be asked whether another copy of the PKI folder has issued it");
+                }
                 let (is_recorded, is_former_member, gap) = answers.unwrap_or_default();
                 if is_former_member && !is_recorded {
                     let notes = |_: &Inventory| Ok(vec![format!("the recorded certificates of `{name}` are revoked")]);

@@ -28,7 +28,7 @@ impl Show {
             OutputFormat::Json => as_json(&certificates),
             _ if certificates.is_empty() => {
                 format!(
-                    "there are no certificates in {} yet; `etcd-ha deploy` makes them\n",
+                    "this machine has no certificates in {}; the first `etcd-ha deploy` makes them\n",
                     inventory.pki.dir.display()
                 )
             }
@@ -43,34 +43,23 @@ impl Show {
             }
         };
         context.print(&text)?;
-        print_access(self.query, context, &inventory, &certificates)?;
+        print_access(self.query, context, &inventory)?;
         let all_good = certificates.iter().all(|certificate| certificate.problems.is_empty());
         Ok(if all_good { ExitStatus::Done } else { ExitStatus::Failed })
     }
 }
 
 /// Prints who has access. What cannot be read is a warning, since the command also has to work far from the hosts.
-fn print_access(
-    query: Query,
-    context: &Context,
-    inventory: &Inventory,
-    certificates: &[CertificateInfo],
-) -> Result<(), Error> {
+fn print_access(query: Query, context: &Context, inventory: &Inventory) -> Result<(), Error> {
     const CONNECT: Duration = Duration::from_secs(2);
     let survey = query.ask(context, inventory.clone(), Patience::allowing_slow_logins(CONNECT), async |hosts, _| {
         hosts.ask_about_new_keys().await;
         query::access::survey_access(&hosts).await
     })?;
-    let Some(mut facts) = survey.facts else {
+    let Some(facts) = survey.facts else {
         context.output.warn("who has access is not known, since no host could be asked; `etcd-ha status` says why");
         return Ok(());
     };
-    for certificate in certificates {
-        if let (Some(Kind::Client { client }), Some(details)) = (&certificate.kind, &certificate.details) {
-            // A file with a chain has the client's own certificate first.
-            facts.common_names.entry(client.clone()).or_insert_with(|| details.common_name.clone());
-        }
-    }
     let clients = list_access(inventory, &facts);
     if context.is_json() {
         let mut text: String = clients.iter().map(|client| report::json(&access::as_json(client))).collect();
@@ -188,7 +177,6 @@ mod tests {
 
     fn info(file: &str, kind: Kind, names: &[&str], days_left: i64) -> CertificateInfo {
         let details = Details {
-            common_name: String::new(),
             subject: "CN=node01".to_owned(),
             names: names.iter().map(ToString::to_string).collect(),
             issuer: "CN=prod etcd CA".to_owned(),

@@ -189,7 +189,6 @@ mod tests {
 
     fn served(subject: &str, flaws: Vec<ServedFlaw>) -> Served {
         let certificate = Details {
-            common_name: String::new(),
             subject: subject.to_owned(),
             names: vec![],
             issuer: "CN=prod etcd CA".to_owned(),

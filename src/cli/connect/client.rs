@@ -219,7 +219,7 @@ fn order(inventory: &Inventory, name: &ClientName, common_name: &str) -> String 
         if common_name.is_empty() { "no common name".to_owned() } else { format!("the common name `{common_name}`") };
     let files = pki::client_files(&inventory.pki, name);
     format!(
-        "there is no CA key, so order a certificate with the usage clientAuth and {subject}; save it as `{}`, its key as `{}`, \
+        "this machine has no CA key, so order a certificate with the usage clientAuth and {subject}; save it as `{}`, its key as `{}`, \
          and the CA's certificate as `{}`",
         files.certificate.display(),
         files.key.display(),

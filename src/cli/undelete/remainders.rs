@@ -86,6 +86,13 @@ pub(super) fn advise(found: &Found, commands: &Commands) -> String {
         };
         text += &format!("{}{purpose}:\n  {}\n", group.describe(), group.command(found, commands));
     }
+    if let Some(deletion) = found.deletions.first().filter(|_| found.deleted_beside > 0) {
+        let keys = count(usize::try_from(found.deleted_beside).unwrap_or(usize::MAX), "more key");
+        text += &format!(
+            "the same request deleted {keys}; without a prefix, `etcd-ha undelete --revision {}` brings all back\n",
+            deletion.first
+        );
+    }
     if let Some(searched) = &found.searched {
         text += &format!(
             "other deletions were looked for only between revisions {} and {}; to look further:\n  {}\n",

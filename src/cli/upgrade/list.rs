@@ -53,7 +53,7 @@ pub(super) fn run(
         return Ok(ExitStatus::Done);
     }
     let Some(last) = targets.iter().rfind(|target| target.stopovers.is_ok()) else {
-        context.output.out(&format!("{cluster} runs etcd {lowest}; there is no newer release\n"))?;
+        context.output.out(&format!("{cluster} runs etcd {lowest}; no newer release is known\n"))?;
         return Ok(ExitStatus::Done);
     };
     let defects: String = version::defects(lowest).map(|defect| format!("\n  {defect}")).collect();

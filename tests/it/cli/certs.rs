@@ -185,8 +185,8 @@ fn rejected_exports() {
     let desk = Desk::with_inventory();
     assert_eq!(desk.run("certs export -i prod.yaml"), said(1, "", NO_PKI));
     desk.make_certificates();
-    let unknown = "error: there is no client certificate `app9`\n\n\
-                   hint: there is `admin`; `etcd-ha certs issue --name app9` issues one\n";
+    let unknown = "error: this PKI folder has no client certificate `app9`\n\n\
+                   hint: it has `admin`; use the copy of the folder that has issued it, or issue one with `etcd-ha certs issue --name app9`\n";
     assert_eq!(desk.run("certs export -i prod.yaml --name app9"), said(2, "", unknown));
     std::fs::copy(desk.path("prod.pki/node01-peer-key.pem"), desk.path("prod.pki/admin-key.pem")).unwrap();
     let mixed = "error: `prod.pki/admin.pem` cannot be used: its key belongs to another certificate\n\n\

@@ -112,7 +112,11 @@ fn certificates() {
     let empty = desk.run("certs show -i prod.yaml");
     assert_eq!(
         empty,
-        said(0, "there are no certificates in prod.pki yet; `etcd-ha deploy` makes them\n", NO_ACCESS_TABLE)
+        said(
+            0,
+            "this machine has no certificates in prod.pki; the first `etcd-ha deploy` makes them\n",
+            NO_ACCESS_TABLE
+        )
     );
     assert_eq!(desk.run("-o json certs show -i prod.yaml"), said(0, "", NO_ACCESS_TABLE));
     desk.make_certificates();

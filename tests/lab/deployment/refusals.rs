@@ -253,7 +253,9 @@ pub fn a_deploy_does_not_touch_data_of_another_cluster() {
         let script = "systemctl disable --now --quiet etcd; rm -r /etc/etcd /etc/systemd/system/etcd.service; systemctl daemon-reload";
         site.lab.read(&node(host), script);
     }
-    let foreign = format!("data dir `/var/lib/etcd` holds a member of cluster {cluster} that etcd-ha did not set up");
+    let foreign = format!(
+        "data dir `/var/lib/etcd` holds a member of cluster {cluster}, and the host has no unit or configuration"
+    );
     let before: Vec<_> = (1..=3).map(data).collect();
     refused(&site, 4, &[&format!("error: node01: {foreign}"), &format!("error: node03: {foreign}")]);
     assert_eq!((1..=3).map(data).collect::<Vec<_>>(), before);

@@ -178,3 +178,19 @@ pub fn the_controller_is_a_member() {
     run("destroy --data --yes-destroy lab").exits(0);
     site.lab.read("node01", "! pgrep -x etcd && test -e /root/lab.pki/ca-key.pem && etcd-ha --version");
 }
+
+pub fn a_server_certificate_without_client_usage_breaks_the_gateway() {
+    let site = Site::up(1).with_release();
+    let names = format!("IP:{}", site.lab.address(1));
+    hand_out(&site, &names, "serverAuth,clientAuth");
+    site.lab.read("node01", "cd /srv; mv member.pem peer.pem; mv member-key.pem peer-key.pem");
+    hand_out(&site, &names, "serverAuth");
+    let mut inventory = site.inventory(1..=1);
+    inventory.sections += "auth: { enabled: false }\n";
+    inventory.hosts[0].2 = "certificates: { ca: /srv/root.pem, cert: /srv/member.pem, key: /srv/member-key.pem, \
+        peer_cert: /srv/peer.pem, peer_key: /srv/peer-key.pem }"
+        .to_owned();
+    site.write(&inventory);
+    site.run("check --no-disk").says(&["gateway"]);
+    site.run("deploy --dry-run").exits(0).says(&["gateway"]);
+}

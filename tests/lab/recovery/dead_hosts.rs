@@ -42,7 +42,8 @@ pub fn two_dead_hosts_of_five_are_replaced_in_a_full_cluster() {
     lose_two_hosts(&site, &format!("{etcdctl} get before"));
 
     // Writes come back before any host is replaced.
-    let explained = site.run("explain").exits(3).says(&["history probably fills it", "etcd-ha repair -i lab.yaml"]);
+    let explained =
+        site.run("explain").exits(3).says(&["keys and their history fill it", "etcd-ha repair -i lab.yaml"]);
     eprintln!("{}", explained.report());
     site.run("repair").exits(3).says(&["--with NAME=ADDRESS"]);
     members.etcdctl(1, "put between kept");

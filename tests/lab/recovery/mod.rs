@@ -12,5 +12,7 @@ pub mod power;
 pub mod processes;
 pub mod repair;
 pub mod silent_hosts;
+pub mod sources_of_data;
+pub mod stand_ins;
 pub mod two_clusters;
 pub mod wrong_data;

@@ -1,6 +1,7 @@
 //! What a controller can do with an old PKI folder, with only the CA, or with nothing.
 
 use super::colleague::{Colleague, move_ca_to_repository};
+use super::team_rotation::begin_rotation;
 use crate::members::Members;
 use crate::site::{Inventory, Site, shell};
 
@@ -16,6 +17,20 @@ pub fn the_ca_is_enough_and_a_plan_needs_no_key() {
     check_failing_key_command(&site, inventory.clone());
     site.write(&inventory);
     check_plan_with_authentication(&site, &owner);
+}
+
+/// The members trust both CAs and present certificates of the old one, and a colleague has only the new one.
+pub fn the_new_ca_is_enough_in_the_middle_of_a_rotation() {
+    let site = Site::deployed();
+    move_ca_to_repository(&site, 3);
+    let (owner, colleague) = (Colleague::with_key(&site, "owner"), Colleague::with_key(&site, "colleague"));
+    for words in ["user add root --no-password", "user grant-role root root", "auth enable"] {
+        owner.run(&format!("etcdctl {words}")).exits(0);
+    }
+    begin_rotation(&site, &owner);
+    colleague.run("status").exits(0).says(&["healthy"]).never_says(&["unhealthy"]);
+    colleague.run("backup").exits(0);
+    assert_eq!(colleague.run("etcdctl user list").exits(0).stdout.lines().last(), Some("root"));
 }
 
 /// Returns the member's process ID, and the digests of its configuration and certificates.

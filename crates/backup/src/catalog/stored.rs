@@ -93,7 +93,9 @@ impl Stored {
             content: one_line(&content),
             taken: self.taken(),
             cluster: self.entry().point.cluster,
+            applied: self.manifest.as_ref().and_then(|manifest| manifest.applied),
             is_left_out: false,
+            doubt_about_newer: None,
         }
     }
 

@@ -178,7 +178,7 @@ fn choose_reaction(doubt: Doubt, purpose: Purpose) -> DoubtReaction {
 }
 
 /// Completes the sentence "the newest backup ...".
-fn describe_doubt(doubt: Doubt) -> String {
+pub(super) fn describe_doubt(doubt: Doubt) -> String {
     match doubt {
         Doubt::Abandoned => "is from a stray member, or from a cluster that was replaced".to_owned(),
         Doubt::Damaged => "is marked as damaged".to_owned(),

@@ -1,7 +1,7 @@
 //! Quick searches for commands that only mention backups.
 
 use super::doubt::{Doubt, find_doubt_about_newest};
-use super::latest::pick_one_copy_of_each;
+use super::latest::{describe_doubt, pick_one_copy_of_each};
 use crate::catalog::name::BackupKind;
 use crate::catalog::{Catalog, Stored};
 use common::boxed;
@@ -68,9 +68,12 @@ fn rank_copies(backups: &[Stored], snapshot_places: &[Place]) -> BackupSearch {
     let newest_cluster = newest.as_ref().and_then(|copy| copy.entry().point.cluster);
     let mut since_last_backup = newest_first.iter().take_while(|copy| is_left_out(copy));
     let replaced = since_last_backup.find(|copy| copy.entry().point.cluster != newest_cluster).cloned();
-    let mut best = Vec::new();
-    for copy in [pick_best_backup(newest_first), newest, replaced, latest].iter().flatten().map(describe) {
-        if !best.contains(&copy) {
+    let mut best: Vec<DataCopy> = Vec::new();
+    if let Some((alternative, doubt)) = find_alternative_to_newest(&newest_first) {
+        best.push(DataCopy { doubt_about_newer: Some(describe_doubt(doubt)), ..describe(alternative) });
+    }
+    for copy in [newest, replaced, latest].iter().flatten().map(describe) {
+        if best.iter().all(|known| known.name != copy.name) {
             best.push(copy);
         }
     }
@@ -102,16 +105,15 @@ fn drop_backups_before_adoption(backups: &mut Vec<Stored>, inventory: &Inventory
     }
 }
 
-/// Picks the newest backup or, if that one is in doubt because it is damaged or has lost data, the best alternative, if any.
-fn pick_best_backup(newest_first: Vec<Stored>) -> Option<Stored> {
+/// Finds the best alternative, if the newest backup is damaged or has lost data.
+fn find_alternative_to_newest(newest_first: &[Stored]) -> Option<(&Stored, Doubt)> {
     let unknown_live_cluster = None;
+    let (doubt, position) = find_doubt_about_newest(newest_first, unknown_live_cluster)?;
     // A settled doubt does not count: a restore has caused the loss, or the data is back.
-    if let Some((objection, Some(alternative_position))) = find_doubt_about_newest(&newest_first, unknown_live_cluster)
-        && !matches!(objection, Doubt::Settled(_))
-    {
-        return newest_first.into_iter().nth(alternative_position);
+    if matches!(doubt, Doubt::Settled(_)) {
+        return None;
     }
-    newest_first.into_iter().next()
+    Some((newest_first.get(position?)?, doubt))
 }
 
 #[cfg(test)]

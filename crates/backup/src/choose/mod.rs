@@ -188,8 +188,10 @@ async fn find_by_file_name(catalog: &Catalog<'_>, file: &str) -> Result<Vec<Stor
 fn no_such_backup(name: &str, searched: &[Place]) -> TaskError {
     let problem = if name == LATEST {
         format!("there is no backup of this cluster in {}", quote_places(searched))
+    } else if name.contains('/') {
+        format!("there is no backup at `{name}`, or it cannot be accessed")
     } else {
-        format!("there is no backup `{name}`")
+        format!("there is no backup `{name}` in {}", quote_places(searched))
     };
     let hint = "`etcd-ha backup list` shows the backups, and `latest` is the newest; name one of another place by its path or URL. \
                 For deleted keys, `etcd-ha undelete` often needs no backup";

@@ -2,6 +2,7 @@
 
 use super::replayed::{RestoreSource, describe_replayed_copy};
 use crate::catalog::Catalog;
+use crate::rewind::replay_log_on_backup;
 use crate::snapshot::Opened;
 use crate::take::replay::{apply_log_to_copy, download_replayed_copy, replay_current_log};
 use crate::take::salvage::{
@@ -14,7 +15,8 @@ use diagnosis::refusal::RestoreObstacle;
 use etcd::wal::Wal;
 use futures::future::join_all;
 use hosts::fleet::{
-    Connections, FactsCache, Fleet, TaskError, check_backup_identity, is_log_cut, read_member_wal, read_wal_in_folder,
+    Connections, FactsCache, Fleet, TaskError, check_backup_identity, has_usable_database, is_log_cut, read_member_wal,
+    read_wal_in_folder,
 };
 use model::cluster::transfer::Download;
 use model::host::{HostFacts, RestoreRecord, USER};
@@ -59,11 +61,37 @@ pub async fn salvage_survivor(
     };
     let mut snapshot = match downloaded {
         Ok(snapshot) => with_working_copy(snapshot, &files),
-        Err(log_error) => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
+        Err(log_error) => match replace_lost_database(fleet, workspace, host, &facts).await {
+            Some(snapshot) => snapshot,
+            None => fall_back_to_database(fleet, workspace, host, &facts, &log_error).await?,
+        },
     };
-    snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
+    if snapshot.manifest.is_none() {
+        snapshot.manifest = Some(make_unconfirmed_manifest(fleet, workspace.notifier, &snapshot, host).await?);
+    }
     store_copy_of_survivor(fleet, workspace, &mut snapshot).await?;
     Ok(RestoreSource::OnController(Box::new(snapshot)))
+}
+
+/// Applies the member's log to a backup, if its database is damaged or gone. A failure is a warning, since a part of the database
+/// may still be of use.
+async fn replace_lost_database(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    host: &Host,
+    facts: &HostFacts,
+) -> Option<Opened> {
+    if has_usable_database(facts) {
+        return None;
+    }
+    workspace.notifier.step(format!("the database of {} cannot be used, so its log is applied to a backup", host.name));
+    let reason = match replay_log_on_backup(fleet, workspace, &host.name).await {
+        Ok(Some(snapshot)) => return Some(snapshot),
+        Ok(None) => "it continues no backup".to_owned(),
+        Err(error) => line(&error),
+    };
+    workspace.notifier.warn(format!("the log of {} cannot be applied: {reason}", host.name));
+    None
 }
 
 /// Stores a snapshot with a manifest among the copies of survivors, and names it by its new path.

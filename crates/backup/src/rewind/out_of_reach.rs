@@ -72,7 +72,7 @@ async fn find_replayable_range(
 /// `None` if the cause is instead a replay that differed from the members' data, which `logs.problems` explains already.
 fn explain_missing_replay(logs: &Logs<'_>) -> Option<String> {
     let chains = logs.build_gapless_chains();
-    let Some(newest) = chains.first() else { return Some("there is no intact log up to the present".to_owned()) };
+    let Some(newest) = chains.first() else { return Some("no intact log up to the present could be read".to_owned()) };
     if newest.log.upgrade().is_some() {
         return Some("a replay does not cross a change of etcd's minor version".to_owned());
     }

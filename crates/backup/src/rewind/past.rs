@@ -243,7 +243,7 @@ async fn explain_missing_history(first_revision: i64, logs: Logs<'_>) -> Option<
         return Some(Unseen { before: first_revision, causes: logs.failures, is_fixable: true });
     }
     let cause = if begins_with_restore {
-        "the cluster was restored then, and no host has the log from before".to_owned()
+        "the cluster was restored then, and the log from before was not found on any host that could be read".to_owned()
     } else {
         explain_limit_of_replay(&logs)
     };
@@ -253,7 +253,7 @@ async fn explain_missing_history(first_revision: i64, logs: Logs<'_>) -> Option<
 /// Says why a replay of the newest write-ahead log cannot begin earlier.
 fn explain_limit_of_replay(logs: &Logs<'_>) -> String {
     let chains = logs.build_gapless_chains();
-    let Some(newest) = chains.first() else { return "there is no intact log up to the present".to_owned() };
+    let Some(newest) = chains.first() else { return "no intact log up to the present could be read".to_owned() };
     let no_backup = format!("no earlier backup in {} is continued by the log", quote_searched_places(logs));
     if newest.log.upgrade().is_some() {
         return format!("a replay does not cross a change of etcd's minor version, and {no_backup}");

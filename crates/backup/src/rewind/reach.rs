@@ -4,17 +4,19 @@ use super::bases::manifest_if_of_cluster;
 use super::download::LogPlace;
 use super::logs::MIN_REWIND_VERSION;
 use super::present::{LogHolders, find_log_holders, find_oldest_running_version};
-use crate::catalog::Catalog;
 use crate::catalog::member_folders::Unreachable;
+use crate::catalog::{Catalog, Stored};
 use crate::workspace::{StateFolder, Workspace};
 use common::boxed;
 use etcd::snapshot::manifest::Manifest;
 use etcd::wal::Log;
 use futures::future::join_all;
-use hosts::fleet::{Connections, FactsCache, Fleet};
+use hosts::fleet::{Connections, FactsCache, Fleet, read_cluster_from_database};
 use model::cluster::Reach;
+use model::cluster::bootstrap::Found;
 use model::inventory::{Host, Place};
 use semver::Version;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The beginning of a member's log.
@@ -105,6 +107,40 @@ async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Pl
         return Reach::Unknown;
     }
     estimate
+}
+
+/// Names those of the `hosts` whose log can be applied to something: to an older database on that host, to a backup, or to nothing
+/// because it has all writes.
+#[boxed(?Send)]
+pub async fn find_hosts_with_base_for_log(fleet: &Fleet, catalog: &Catalog<'_>, hosts: &[Host]) -> BTreeSet<String> {
+    const LISTING_LIMIT: Duration = Duration::from_secs(4);
+    let lists = catalog.sample_backups_with_timeout(&catalog.discover_places().await, LISTING_LIMIT).await;
+    let backups: Vec<_> = lists.into_iter().flatten().flatten().collect();
+    let mut names = BTreeSet::new();
+    for host in hosts {
+        if has_base_for_log(fleet, catalog, host, &backups).await == Some(true) {
+            names.insert(host.name.clone());
+        }
+    }
+    names
+}
+
+/// `None` if the host or its log cannot be read.
+async fn has_base_for_log(fleet: &Fleet, catalog: &Catalog<'_>, host: &Host, backups: &[Stored]) -> Option<bool> {
+    let facts = fleet.facts(host).await.ok()?;
+    let version = find_oldest_running_version(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, &[host]).await;
+    let start =
+        find_log_start(&fleet.connections, &fleet.facts_cache, &catalog.workspace.folder, host, version.minor).await?;
+    if facts.may_have_database() {
+        let connection = fleet.connection(host).await.ok()?;
+        let database = read_cluster_from_database(&connection, &host.paths.data).await.ok()?;
+        if database.is_some_and(|database| database.index > 0 && database.index >= start.required_index) {
+            return Some(true);
+        }
+    }
+    let cluster_id = Found::on(host, &facts).cluster()?.to_string();
+    let manifests = backups.iter().filter_map(|backup| manifest_if_of_cluster(backup, &cluster_id));
+    Some(version >= MIN_REWIND_VERSION && compute_reach(vec![start], manifests, version.minor) != Reach::Nothing)
 }
 
 /// Finds out where each member's write-ahead log begins, and skips unreadable logs.

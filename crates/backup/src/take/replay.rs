@@ -142,9 +142,43 @@ async fn replay_log(
     }
     connection.run(Script::new("copy the member's data", &copy_script).extend_limit(time_limit)).await?;
 
+    let first_error = match start_etcd_with_copy(connections, files).await {
+        Ok(replay) => return Ok(replay),
+        Err(error) => error,
+    };
+    if !drop_snapshots_ahead_of_database(connections, files).await.unwrap_or(false) {
+        return Err(first_error);
+    }
+    workspace.notifier.step(format!(
+        "the database of {} is older than its raft snapshot, so its log is applied from there",
+        host.name
+    ));
+    start_etcd_with_copy(connections, files).await
+}
+
+async fn start_etcd_with_copy(connections: &Connections, files: &MemberFiles<'_>) -> Result<Replay, TaskError> {
     let replay = build_replay_script(connections, files).await?;
-    let answer = connection.run(Script::new("apply the log", &replay).extend_limit(time_limit)).await?;
+    let script = Script::new("apply the log", &replay).extend_limit(salvage_time_limit(files.host));
+    let answer = connections.get(files.host).await?.run(script).await?;
     Ok(Replay::parse(&answer))
+}
+
+/// Deletes from the working copy the raft snapshots that are ahead of its database. Returns whether there were any.
+async fn drop_snapshots_ahead_of_database(
+    connections: &Connections,
+    files: &MemberFiles<'_>,
+) -> Result<bool, TaskError> {
+    let connection = connections.get(files.host).await?;
+    let Some(database) = read_cluster_from_database(&connection, &copy_folder(files.host)).await? else {
+        return Ok(false);
+    };
+    // etcd has created this database in the place of a missing one. The log of a restored cluster lacks the restored keys.
+    if database.index == 0 {
+        return Ok(false);
+    }
+    let text = script(files, &format!("drop_later_snapshots {}", database.index));
+    let dropped = connection.run(Script::new("drop later raft snapshots from the copy", &text)).await?;
+    Ok(!dropped.is_empty())
 }
 
 /// Builds the script that has etcd apply the whole write-ahead log in the working copy of a member's data.

@@ -53,6 +53,16 @@ copy() {
   fi
 }
 
+# drop_later_snapshots INDEX: deletes from the copy the raft snapshots after that entry, and prints their names. With an earlier
+# snapshot, etcd applies the log to a database that is behind them.
+drop_later_snapshots() {
+  systemctl reset-failed "$private" 2>/dev/null || :
+  in_copy sh -ec 'for file in member/snap/????????????????-????????????????.snap; do
+    index=${file##*-}
+    if [ -f "$file" ] && [ $((0x${index%.snap})) -gt "$1" ]; then rm "$file"; echo "$file"; fi
+  done' sh "$1"
+}
+
 # replay LENGTH RECORD [QUERY]: ends the log with a record that commits all entries, and has etcd apply them. It has no certificates
 # and no port, so it cannot meet other members or clients. A short election timeout saves a wait for itself. Prints what
 # the function QUERY prints while etcd runs, and then the size of the database.

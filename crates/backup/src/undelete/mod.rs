@@ -60,6 +60,8 @@ pub struct Found {
     pub doubt: Option<Doubt>,
     /// The cause of the doubt.
     pub unseen: Option<Unseen>,
+    /// How many keys outside of the selection the same request has deleted, if the members' history still shows that.
+    pub deleted_beside: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -102,6 +104,20 @@ impl Finder<'_> {
         let deleted = (self.pick != Pick::List && !deletions.is_empty())
             .then(|| Deleted::of(&deletions, self.selection, self.pick));
         (Found { deletions, doubt, ..Found::default() }, deleted)
+    }
+
+    /// Compares the numbers of all keys before and after a deletion that took one request.
+    async fn count_keys_deleted_beside(&self, found: &Found) -> Result<u64, TaskError> {
+        let [deletion] = &found.deletions[..] else { return Ok(0) };
+        if found.values.is_none() || deletion.first != deletion.last || self.selection.prefix.is_empty() {
+            return Ok(0);
+        }
+        let client = &self.live.client;
+        match tokio::try_join!(client.count_keys(deletion.first - 1), client.count_keys(deletion.first)) {
+            Ok((before, after)) => Ok(before.saturating_sub(after).saturating_sub(deletion.keys)),
+            Err(source) if source.is_compacted_revision() => Ok(0),
+            Err(source) => Err(TaskError::Member { member: self.live.host.name.clone(), source }),
+        }
     }
 
     /// Whether no dearer source is needed.
@@ -345,7 +361,8 @@ pub async fn find_deleted(
     let first_result =
         if is_before_restore { finder.empty_result() } else { Box::pin(finder.search_recent_history()).await? };
     if finder.is_answered(&first_result) {
-        return Ok(first_result);
+        let deleted_beside = finder.count_keys_deleted_beside(&first_result).await?;
+        return Ok(Found { deleted_beside, ..first_result });
     }
     Box::pin(finder.search_all_logs_and_backups(first_result)).await
 }

@@ -12,7 +12,7 @@ pub enum ProcessFault {
     StaysFrozen,
     #[error("etcd is defragmenting its database, and answers again afterwards")]
     Defragmenting,
-    #[error("etcd does not answer, since it waits for its disk")]
+    #[error("etcd does not answer, and probably waits for its disk")]
     WaitsForDisk,
     #[error("the file system with its data is read-only")]
     ReadOnlyDisk,

@@ -31,6 +31,8 @@ fn examples() -> Vec<Cause> {
         Cause::ProgramReplaced,
         Cause::UnitRewritten,
         Cause::OnlyDataLeft,
+        Cause::KeptDisks,
+        Cause::OtherData { path: "/var/lib/etcd.bak/member".into() },
         Cause::FilesMissing,
         Cause::ServesWithoutFiles,
         Cause::NoPermission { path: "/var/lib/etcd".into(), has_our_unit: true },
@@ -136,6 +138,8 @@ fn examples() -> Vec<Cause> {
         Cause::CertificateEnds { name: "server".into(), date: END.date(), has_expired: false },
         Cause::ClientCertificate(ExpiringClient { name: "patroni".parse().unwrap(), not_after: END, expired: true }),
         Cause::ClientRefused,
+        Cause::ClientsWithoutUser(vec!["app".into()]),
+        Cause::NameUnresolved { name: "db3.lab.test".into(), hosts: vec!["node01".into(), "node02".into()] },
         Cause::PkiFolder { warning: "`prod.pki` has no usable admin certificate".into() },
         Cause::Rotation(Stage::Clients),
         Cause::BackupsFail,
@@ -174,6 +178,7 @@ fn examples() -> Vec<Cause> {
         Cause::CertificateObstacle(CertificateObstacle::NoCaKey.into()),
         Cause::RestoreObstacle(RestoreObstacle::NoEarlierLog.into()),
         Cause::BackupObstacle(BackupObstacle::NoTimeMarks.into()),
+        Cause::KeptDiskObstacle(KeptDiskObstacle::SeveralClusters.into()),
         Cause::AdoptionObstacle(AdoptionObstacle::NoVersion.into()),
     ]
 }

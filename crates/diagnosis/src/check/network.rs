@@ -2,8 +2,8 @@
 
 use super::finding::{CheckResult, Source, Verdict};
 use crate::probes::{
-    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, firewall_commands,
-    peer_port_hint,
+    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, UNRESOLVED_HINT,
+    UnresolvedName, firewall_commands, peer_port_hint,
 };
 use model::inventory::Host;
 
@@ -34,6 +34,18 @@ pub fn wrong_name(problem: &str) -> CheckResult {
     CheckResult::new("names", Verdict::Failed, problem)
         .expected("each leads to its member's host", Source::ETCD_HA)
         .hint(MISRESOLVED_HINT)
+}
+
+/// Adds the names that the host cannot resolve. They explain why it reaches no port there, so no firewall is suspected.
+pub fn add_unresolved_names(host: &Host, names: &[UnresolvedName], findings: &mut Vec<CheckResult>) {
+    let mut own_names = names.iter().filter(|name| name.on == host.name).peekable();
+    if own_names.peek().is_some() {
+        findings.iter_mut().for_each(|finding| finding.hint = None);
+    }
+    for UnresolvedName { name, member, .. } in own_names {
+        let problem = format!("it cannot resolve `{name}`, the name of {member}");
+        findings.push(CheckResult::new("names", Verdict::Failed, problem).hint(UNRESOLVED_HINT));
+    }
 }
 
 /// The finding if the member cannot listen on its port, or if that could not be probed.

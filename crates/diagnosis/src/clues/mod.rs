@@ -58,14 +58,18 @@ pub(crate) struct Clues {
 }
 
 impl Clues {
-    /// Collects the evidence for a fault of a member that does not serve. A finding with a certain cause gets only the changes.
+    /// Collects the evidence for a finding about a host. If the member serves, or the cause is certain, that is only the changes.
     pub fn of(observation: &Observation<'_>, finding: &Finding) -> Option<Self> {
         let cluster = observation.cluster;
         let node = observation.nodes().find(|node| finding.host() == Some(&node.host.name))?;
-        if !finding.is_fault() || !needs_clues(cluster, node.host, node.facts) {
+        let own = observation.details.start_inputs.get(&node.host.name)?;
+        if !needs_clues(cluster, node.host, node.facts) {
+            let changes = changes::list_changes(&node, own).keep_only_if_since_last_ready();
+            return Some(Self { obstacles: Vec::new(), changes, differences: Vec::new() });
+        }
+        if !finding.is_fault() {
             return None;
         }
-        let own = observation.details.start_inputs.get(&node.host.name)?;
         if has_certain_cause(finding) {
             let changes = changes::list_changes(&node, own).keep_only_if_since_last_ready();
             return Some(Self {

@@ -142,7 +142,7 @@ pub fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         found(Subject::Foreign, message);
     }
     for path in &facts.path_problems.non_regular_files {
-        found(Subject::Foreign, format!("`{path}` is not a file (is the unit masked?)"));
+        found(Subject::Foreign, format!("`{path}` is not a file (is the unit masked?); if so, run `systemctl unmask`"));
     }
     let releases = format!("{}/releases/", host.paths.install);
     for binary in BINARIES {

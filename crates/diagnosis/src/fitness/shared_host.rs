@@ -69,7 +69,8 @@ mod tests {
         };
         let mut facts = HostFacts::default();
         facts.neighbours.specs.push(SpecRecord { format: 1, states: vec![state] });
-        facts.neighbours.process = Some(OtherEtcd { process: 7, uses_data: false, group: String::new() });
+        facts.neighbours.process =
+            Some(OtherEtcd { process: 7, uses_data: false, is_main_process: false, group: String::new() });
         facts
     }
 

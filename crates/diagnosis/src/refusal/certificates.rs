@@ -15,7 +15,7 @@ pub enum CertificateObstacle {
     NoIssuerKey { path: String, host: String },
     #[error("`{path}` of its `certificates` is missing")]
     FileMissing { path: String },
-    #[error("it has no `certificates` in the inventory, and there is no CA key to issue them")]
+    #[error("it has no `certificates` in the inventory, and this machine has no CA key to issue them")]
     NoCaKey,
     #[error("{}{since}", PkiError::NotTrusted(.ca.clone()))]
     NotTrusted { ca: PathBuf, since: String },

@@ -63,7 +63,7 @@ pub enum ConnectionObstacle {
     #[error("`auth.enabled: false` would let every client read and write all keys")]
     AuthWouldEnd,
     #[error(
-        "authentication would lock etcd-ha out: its certificate is no user with the role `root`, and there is no CA key"
+        "authentication would lock etcd-ha out: its certificate is no user with the role `root`, and this machine has no CA key"
     )]
     AuthLocksOut,
     #[error("etcd's user `{name}` was created with `--no-password`, and can never get one")]
@@ -277,6 +277,7 @@ pub enum ConflictKind {
     CipherSuites,
     ServerCertificate,
     AllowedClientName,
+    GatewayUsage,
     PeerUsage,
     AllowedPeerCommonName,
     AllowedPeerName,
@@ -293,6 +294,9 @@ impl ConflictKind {
             Self::ServerCertificate => "get one with that name and the usage serverAuth",
             Self::AllowedClientName => {
                 "the client certificates of etcd-ha have no host names; remove that setting, and deploy"
+            }
+            Self::GatewayUsage => {
+                "Patroni and other clients of that gateway need one with the usages serverAuth and clientAuth"
             }
             Self::PeerUsage => "name one with the usages serverAuth and clientAuth in `certificates.peer_cert`",
             Self::AllowedPeerCommonName => {

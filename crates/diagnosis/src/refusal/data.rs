@@ -105,6 +105,14 @@ impl From<BootstrapError> for Refusal {
                      longer needed, {STOP_FIRST}, then move `{data_dir}` aside and run again"
                 ),
             ),
+            DataProblem::KeptDisk(_) => refusal
+                .run(Also, "if the hosts have got new systems, ", Command::TakeOver, " installs etcd around that data")
+                .text(
+                    Sentence,
+                    format!(
+                        "a deploy never deletes data: if it is no longer needed, move `{data_dir}` on `{host}` aside"
+                    ),
+                ),
             DataProblem::Unrecorded { other_host, .. } => refusal.text(
                 Also,
                 format!(

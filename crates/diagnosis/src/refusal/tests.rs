@@ -136,6 +136,7 @@ fn closed_gates() {
         (Closed::NoSsh(host(), margin), None),
         (Closed::MayBeDown(host(), Consequence::QuorumLost, margin), None),
         (Closed::NoTls(host(), margin), None),
+        (Closed::NoAnswer(host(), margin), None),
         (Closed::AlreadyDown(host(), Consequence::QuorumLost, margin), Some(FirstStep::Start(host()))),
         (Closed::Down(host(), Consequence::NoJoin, margin), Some(FirstStep::RepairOrReplace(host()))),
         (Closed::OutsiderDown(outsider(), margin), Some(FirstStep::Prune)),
@@ -171,6 +172,7 @@ fn data_dirs() {
     let examples = [
         DataProblem::NotEtcd,
         DataProblem::Foreign(cluster),
+        DataProblem::KeptDisk(cluster),
         DataProblem::Unrecorded { cluster, other_host: other_host() },
         DataProblem::Different { cluster, other_host: other_host(), other },
         DataProblem::SameMember { member, other_host: other_host() },

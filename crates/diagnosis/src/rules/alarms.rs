@@ -11,7 +11,7 @@ use etcd::api::{CORRUPT, NOSPACE};
 use model::cluster::gate::may_free_space_without;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;
-use model::cluster::space::{Database, KeyCensus, choose_quota_for, has_room, quota_in_use, setting_for};
+use model::cluster::space::{Database, choose_quota_for, has_room, quota_in_use, setting_for};
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
@@ -119,7 +119,7 @@ fn find_voter_needed_to_free_space<'h>(observation: &Observation<'_>, members: &
     None
 }
 
-/// Adds whether free pages, history or live keys fill the database. Only live keys need a person to make room.
+/// Adds whether free pages fill the database, or keys and their history. Only live keys need a person to make room.
 fn add_what_fills_database(observation: &Observation<'_>, finding: Finding) -> Finding {
     let cluster = observation.cluster;
     let databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
@@ -131,15 +131,6 @@ fn add_what_fills_database(observation: &Observation<'_>, finding: Finding) -> F
         return finding.because([format!("free pages fill it: keys and their history take only {in_use}")]);
     }
     let make_room = "if live keys fill it, delete some; `etcd-ha usage` shows the largest prefixes";
-    let Some(KeyCensus { live_keys, is_mostly_history }) = observation.details.key_census else {
-        return finding.by_hand(ManualStep::MakeRoom, make_room);
-    };
-    if is_mostly_history {
-        let evidence =
-            format!("history probably fills it: it has over twice as many revisions as live keys ({live_keys})");
-        // Numbers are no sizes: a few large keys may fill it all the same.
-        return finding.because([evidence]).if_fix_fails(make_room);
-    }
-    let evidence = format!("live data probably fills it: it has fewer old revisions than live keys ({live_keys})");
+    let evidence = "keys and their history fill it; `etcd-ha usage` measures how much is history".to_owned();
     finding.because([evidence]).by_hand(ManualStep::MakeRoom, make_room)
 }

@@ -19,7 +19,8 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         let cause = Cause::ClientCertificate(client.clone());
         // An expired certificate is harmless if no program uses it.
         let finding = if client.expired && !refused.is_empty() {
-            Finding::fault(cause).because(refused.clone())
+            let doubt = "etcd does not log which certificate a refused client has used".to_owned();
+            Finding::fault(cause).because(refused.clone()).because([doubt])
         } else {
             Finding::notice(cause)
         };

@@ -2,7 +2,7 @@
 
 use crate::cause::Cause;
 use crate::command::Command;
-use crate::finding::{Finding, Subject};
+use crate::finding::{Finding, Severity, Subject};
 use crate::observation::{Observation, Quorum};
 use crate::remedy::{Fix, NEW_CA, Remedy};
 use model::cluster::health::AccessDenial;
@@ -17,6 +17,10 @@ fn finding(observation: &Observation<'_>, refusal: &AccessDenial) -> Finding {
     let has_quorum = observation.quorum() == Quorum::Present;
     let finding = Finding::fault(Cause::Credentials { refusal: refusal.clone(), has_quorum });
     match (refusal, cluster.unfit_folder()) {
+        (AccessDenial::Rights, _) if observation.details.lacks_password => {
+            let step = "the health needs no login; other commands need the password that `auth.password` names";
+            Finding { severity: Severity::Notice, ..finding }.outside(step)
+        }
         (AccessDenial::Admin { .. } | AccessDenial::Rights, Some(pki)) if !pki.new_ca => finding.outside(format!(
             "the PKI folder does not fit the members' CA{}. Get the current PKI folder; if that is lost, move this one away",
             pki.since()

@@ -4,6 +4,7 @@ use super::adopted_units::{has_member_with_force_option, offer_stop_of_forced_me
 use super::host::unit_state;
 use super::logged;
 use super::misplaced::diagnose_misplaced_data;
+use super::moved_data::advise_return_of_data;
 use super::running_process::should_save_open_files;
 use crate::cause::Cause;
 use crate::command::Command;
@@ -60,6 +61,12 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         return None;
     }
     if let Some(finding) = diagnose_misplaced_data(observation, node) {
+        return Some(finding);
+    }
+    // With a quorum, the others send the data, and a copy may be behind what the member has acknowledged.
+    if !observation.can_change_members()
+        && let Some(finding) = advise_return_of_data(observation, node)
+    {
         return Some(finding);
     }
     let mut finding =
@@ -255,9 +262,10 @@ pub(super) fn with_new_member(
 
 /// The finding if the host has data that no command moves aside.
 pub(super) fn unclear(node: &HostNode<'_>) -> Option<Finding> {
-    use DataProblem::{Foreign, SameMember, Unrecorded};
+    use DataProblem::{Foreign, KeptDisk, SameMember, Unrecorded};
     let errors = data_problems(node);
     let mut own = errors.iter().filter(|error| error.host == node.host.name);
-    let error = own.find(|error| matches!(error.problem, Foreign(_) | SameMember { .. } | Unrecorded { .. }))?;
+    let error =
+        own.find(|error| matches!(error.problem, Foreign(_) | KeptDisk(_) | SameMember { .. } | Unrecorded { .. }))?;
     Some(Finding::of(node.host, Cause::UnclearData(error.problem.clone())).next([Remedy::hint_of(error.clone())]))
 }

@@ -3,7 +3,7 @@
 use super::adopted_units::replace_unsafe_starts;
 use super::{
     access, addresses, admission, adopted_certificates, alarms, clients, credentials, data, host, journals, links,
-    logged, member_list, misplaced, notices, pods, ports, process, quorum, root_causes, upkeep,
+    logged, member_list, misplaced, names, notices, pods, ports, process, quorum, root_causes, upkeep,
 };
 use crate::cause::Cause;
 use crate::finding::{Finding, Severity};
@@ -79,6 +79,7 @@ fn with_faults_of_cluster(observation: &Observation<'_>, mut of_hosts: Vec<Findi
     findings.extend(alarms::findings(observation));
     findings.extend(ports::small_mtu(observation));
     links::add_broken_links(observation, &mut findings);
+    names::add_unresolved_names(observation, &mut findings);
     if let Some(health) = &observation.health
         && health.verdict != Verdict::Healthy
         && !findings.iter().any(Finding::is_fault)

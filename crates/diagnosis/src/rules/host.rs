@@ -27,7 +27,7 @@ pub(super) fn unit_state(facts: &HostFacts) -> String {
 pub(super) fn obstacles(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding> {
     let HostNode { host, facts, .. } = *node;
     let mut findings = Vec::new();
-    if facts.mounts.space.get(&host.paths.data).is_some_and(Space::is_full) {
+    if facts.mounts.space.get(choose_fuller_folder(node)).is_some_and(Space::is_full) {
         let down = (!facts.unit.ready()).then(|| unit_state(facts));
         let finding = Finding::of(host, Cause::DiskFull).because(disk_usage(observation, node)).because(down);
         findings.push(finding.next(make_room(observation, node)));
@@ -63,11 +63,20 @@ fn data_in_use(observation: &Observation<'_>, node: &HostNode<'_>, other: &Other
         .next(node.facts.unit.stopped().then_some(Remedy::REPAIR))
 }
 
-/// The usage of the disk with the data directory.
+/// The data folder or, if its disk has less room, the folder of the write-ahead log.
+pub(super) fn choose_fuller_folder<'n>(node: &HostNode<'n>) -> &'n String {
+    let paths = &node.host.paths;
+    let Some(wal) = &paths.wal else { return &paths.data };
+    let room = |folder: &String| node.facts.mounts.space.get(folder).map(|space| (!space.is_full(), space.free));
+    if room(wal).is_some() && room(wal) < room(&paths.data) { wal } else { &paths.data }
+}
+
+/// The usage of the disk with that folder.
 pub(super) fn disk_usage(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<String> {
-    let data = &node.host.paths.data;
+    let data = choose_fuller_folder(node);
     let Space { free, mount, free_inodes, .. } = node.facts.mounts.space.get(data)?;
     let size = observation.close_up(node.host).and_then(|close_up| close_up.data_disk);
+    let size = size.filter(|_| *data == node.host.paths.data);
     let size = size.map_or_else(String::new, |size| format!(" of {}", human_bytes(size)));
     let inodes =
         free_inodes.filter(|inodes| *inodes < 1000).map_or_else(String::new, |inodes| format!(", {inodes} inodes"));
@@ -77,17 +86,22 @@ pub(super) fn disk_usage(observation: &Observation<'_>, node: &HostNode<'_>) -> 
 
 /// The steps that make room on the disk.
 pub(super) fn make_room(observation: &Observation<'_>, node: &HostNode<'_>) -> [Remedy; 2] {
-    let data = &node.host.paths.data;
+    let data = choose_fuller_folder(node);
+    let kept = if *data == node.host.paths.data { format!("{data}/member") } else { data.clone() };
     // Other programs may share the disk.
     let mount = node.facts.mounts.space.get(data).map_or(data, |space| &space.mount);
     let lacks_inodes = node.facts.mounts.space.get(data).is_some_and(|space| space.free_inodes == Some(0));
     let measure = if lacks_inodes { "-x --inodes" } else { "-xh" };
     let depth = if mount == data { 1 } else { 2 };
+    let has_defragmentation_file =
+        observation.close_up(node.host).is_some_and(|close_up| close_up.has_defragmentation_file);
+    let exception =
+        if has_defragmentation_file { ", except snap/db.tmp.* of a defragmentation that has failed" } else { "" };
     [
         Remedy::Manual(
             ManualStep::RemoveObstacle,
             format!(
-                "free some space there, but keep {data}/member; etcd then starts again by itself. This shows what uses the space:"
+                "free some space there, but keep {kept}{exception}; etcd then starts again by itself. This shows what uses the space:"
             ),
         ),
         observation.exec(node.host, &format!("du {measure} --max-depth={depth} {}", common::shell::quote(mount))),
@@ -95,13 +109,20 @@ pub(super) fn make_room(observation: &Observation<'_>, node: &HostNode<'_>) -> [
 }
 
 pub(super) fn rewritten_unit(node: &HostNode<'_>) -> Option<Finding> {
-    if node.facts.installation() != Installation::Rewritten {
+    let runs_stranger = node.cluster.runs_stranger(node.host, node.facts);
+    if node.facts.installation() != Installation::Rewritten && !runs_stranger {
         return None;
     }
-    let evidence = "the tool that set the members up may still run; turn it off for these hosts".to_owned();
+    let unit_file = node.layout().unit_file();
+    let mut evidence = vec![format!("another tool has written {unit_file}; turn that tool off for these hosts")];
+    if runs_stranger {
+        evidence.push(
+            "its etcd runs, and does not answer as this member; clients may be writing to a second cluster".to_owned(),
+        );
+    }
     Some(
         Finding::of(node.host, Cause::UnitRewritten)
-            .because([evidence])
+            .because(evidence)
             .run([Fix::RestoreFiles])
             .if_fix_fails(SEE_ATTEMPT),
     )

@@ -109,11 +109,14 @@ fn diagnose_oom_kill(observation: &Observation<'_>, node: &HostNode<'_>) -> Opti
             return Some(Finding::of(node.host, Cause::Process(ProcessFault::Memory { limit })).because([evidence]));
         }
         OomKill::Unit { limit } => describe_memory_limit(observation, node, limit)
-            .because(["the kernel has killed its last process at that limit".to_owned()]),
+            .because(["the kernel has killed its last process for lack of memory".to_owned()]),
         OomKill::OuterGroup { limit } => describe_obstacle(node, ProcessFault::OuterMemory { limit }),
         OomKill::Host => describe_obstacle(node, ProcessFault::HostMemory),
     };
-    Some(finding)
+    let is_assumed = node.facts.limits.oom_kill.is_none();
+    let doubt =
+        "without the kernel's log, it is unknown whether the limit was that of the unit, a container or the host";
+    Some(finding.because(is_assumed.then(|| doubt.to_owned())))
 }
 
 /// Finds out whether etcd was killed for lack of memory, and at which limit. The kernel's log says both. Without that log, as in a

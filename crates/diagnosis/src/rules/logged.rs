@@ -65,6 +65,9 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
                 "leave every data dir as it is, and check the addresses in the inventory. This compares the hosts:",
             )
             .next([observation.line("plan", "")]),
+        Message::BrokenDb if logged.line.summary.contains("fatal error: fault") => {
+            plain.because(["a failing disk or memory gives the same message; `dmesg` would show that".to_owned()])
+        }
         Message::BrokenDb | Message::BrokenWal | Message::DbMissing => plain,
         Message::WrongName | Message::WrongDnsName => {
             let address = logged.from.clone().unwrap_or_else(|| host.address.clone());
@@ -118,7 +121,8 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
         Message::BadUnit | Message::NoUser | Message::UnknownFlag
             if !facts.unit.drop_ins.is_empty() && !facts.installation().is_foreign() =>
         {
-            let advice = format!("remove the drop-ins that change the unit ({}), then:", facts.unit.drop_ins);
+            let advice =
+                format!("if one of the unit's drop-ins causes that ({}), correct it, then:", facts.unit.drop_ins);
             plain.outside(advice).next([observation.exec(host, "systemctl daemon-reload"), observation.deploy("")])
         }
         Message::NoUser if !facts.installation().is_foreign() => plain.next(new_files(signature.next)),

@@ -119,8 +119,10 @@ fn add_return_of_data(finding: Finding, node: &HostNode<'_>, owner: &HostNode<'_
     } else {
         format!("put any data of {owner_name} aside, move {} to {owner_name}", name_data_folders(node.host))
     };
+    let is_swapped = matches!(finding.cause, Cause::Misplaced(Misplacement::Swapped { .. }));
+    let condition = if is_swapped { "" } else { "if that is the member's newest data, and no older copy, " };
     let step = format!(
-        "this loses nothing: stop etcd on {holder_name} and {owner_name}, {movement}, and run `etcd-ha explain` again"
+        "{condition}this loses nothing: stop etcd on {holder_name} and {owner_name}, {movement}, and run `etcd-ha explain` again"
     );
     finding.by_hand(ManualStep::ReturnData, step)
 }

@@ -17,6 +17,8 @@ mod links;
 mod logged;
 mod member_list;
 mod misplaced;
+mod moved_data;
+mod names;
 mod notices;
 mod pods;
 mod ports;

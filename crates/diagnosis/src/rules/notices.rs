@@ -1,6 +1,6 @@
 //! Unfinished work, and conditions of the hosts that do no harm yet.
 
-use super::host::disk_usage;
+use super::host::{choose_fuller_folder, disk_usage};
 use crate::cause::Cause;
 use crate::command::{Command, adopt_again};
 use crate::finding::Finding;
@@ -76,7 +76,7 @@ fn clock(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> 
 }
 
 fn little_space(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    let data = &node.host.paths.data;
+    let data = choose_fuller_folder(node);
     let space = node.facts.mounts.space.get(data)?;
     let size = observation.close_up(node.host).and_then(|close_up| close_up.data_disk);
     let needed = size.map_or(MIN_SPACE, |size| (size / 10).clamp(MIN_SPACE, MIN_SPACE_OF_LARGE_DISK));
@@ -169,7 +169,7 @@ fn versions(observation: &Observation<'_>) -> Option<Finding> {
     }
     // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
     let newest = hosts.keys().filter_map(|version| version.parse::<Version>().ok()).max();
-    let lead = |version: &Version| format!("complete the upgrade to {version}:");
+    let lead = |version: &Version| format!("if all members are meant to run {version}:");
     let next = match newest.filter(|newest| *newest > inventory.version) {
         Some(newest) => Remedy::run(lead(&newest), Command::Upgrade(newest)),
         None if hosts.len() > 1 => observation.deploy(&lead(&inventory.version)),

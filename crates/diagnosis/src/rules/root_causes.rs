@@ -11,7 +11,7 @@ use crate::manual_step::ManualStep;
 use crate::observation::{Observation, has_no_unit};
 use crate::split;
 use crate::unusable_data::name_data_folders;
-use model::cluster::bootstrap::{Found, STALE_INVENTORY};
+use model::cluster::bootstrap::{Found, STALE_INVENTORY, wal_head};
 use model::cluster::health::Verdict;
 use model::cluster::left_out::outside;
 use model::desired::Membership;
@@ -32,6 +32,9 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         not_adopted(observation).or_else(|| not_deployed(observation)).or_else(|| hosts_removed(observation))
     {
         return vec![finding];
+    }
+    if cluster.has_only_kept_disks() {
+        return diagnose_kept_disks(observation);
     }
     let retired = retired_without_successor(observation);
     if !retired.is_empty() {
@@ -94,6 +97,25 @@ fn diagnose_replaced_data_of_only_member(observation: &Observation<'_>) -> Vec<F
     findings
 }
 
+/// The planner adds the choices, which depend on the disks' logs and on the backups.
+fn diagnose_kept_disks(observation: &Observation<'_>) -> Vec<Finding> {
+    let mut finding = Finding::fault(Cause::KeptDisks);
+    let mut findings = Vec::new();
+    for host in &observation.cluster.inventory.hosts {
+        let Ok(facts) = observation.cluster.facts.of(&host.name).required() else {
+            findings.push(access::finding(observation, host));
+            continue;
+        };
+        let (name, data) = (&host.name, &host.paths.data);
+        finding.evidence.push(match wal_head(facts) {
+            Some(head) => format!("{name} has a member of cluster {} in {data}", head.cluster),
+            None => format!("{name} has no member in {data}; check that its disk is mounted"),
+        });
+    }
+    findings.push(finding);
+    findings
+}
+
 /// What keeps a restore from finishing. The members cannot be asked meanwhile.
 fn obstacles_to_restore(observation: &Observation<'_>) -> Vec<Finding> {
     let cluster = observation.cluster;
@@ -139,7 +161,8 @@ fn not_deployed(observation: &Observation<'_>) -> Option<Finding> {
     if !cluster.inventory.hosts.iter().all(|host| cluster.node(host).facts().is_known_and(is_empty)) {
         return None;
     }
-    Some(Finding::fault(Cause::NotDeployed).choose(Command::DEPLOY, STARTS_EMPTY))
+    let doubt = "only `paths.data` was read; if these hosts had a cluster, its disks may not be mounted".to_owned();
+    Some(Finding::fault(Cause::NotDeployed).because([doubt]).choose(Command::DEPLOY, STARTS_EMPTY))
 }
 
 /// The finding if the first deploy has not ended.

@@ -39,10 +39,19 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     }
     findings.extend(near_quota(observation));
     findings.extend(report_drift_of_users(observation, upkeep));
+    if !upkeep.clients_without_user.is_empty() {
+        let notice = Finding::notice(Cause::ClientsWithoutUser(upkeep.clients_without_user.clone()));
+        let step =
+            "such a client gets `permission denied`; declare it under `clients`, and deploy. This lists all clients:";
+        findings.push(notice.outside(step).next([observation.line("certs show", "")]));
+    }
     findings
 }
 
 fn failing_backups(observation: &Observation<'_>) -> Option<Finding> {
+    if observation.cluster.has_only_kept_disks() {
+        return None;
+    }
     let backups = BackupStatus::of_cluster(observation.cluster)?;
     if !backups.is_overdue() && backups.problems.is_empty() {
         return None;
@@ -62,6 +71,10 @@ fn stale_endpoints(observation: &Observation<'_>, upkeep: &Upkeep) -> Vec<Findin
     let hosts: Vec<Host> = cluster.inventory.hosts.iter().map(served).collect();
     let mut findings = Vec::new();
     for client in &upkeep.connected {
+        let declared = cluster.inventory.users.clients.iter().find(|declared| declared.name == client.name.to_string());
+        if declared.is_some_and(|declared| declared.is_absent) {
+            continue;
+        }
         let stale: Vec<String> = endpoints::stale(client, &hosts).into_iter().map(str::to_owned).collect();
         // A client that has only got a certificate may use other endpoints than the printed ones.
         let is_only_issued = client.kind == pki::Connected::CERTIFICATE;

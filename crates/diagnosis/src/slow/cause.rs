@@ -123,9 +123,8 @@ impl SlownessCause {
             Self::OomKill(_) | Self::Memory(_) => {
                 ("add memory, raise the limit of etcd, or move other programs away", None)
             }
-            Self::Crash(_) | Self::Stop(_) | Self::HostDown(_) => {
-                ("look for a reboot or a power cut, and read the last messages:", logs)
-            }
+            Self::Crash(_) | Self::Stop(_) => ("read the last messages:", logs),
+            Self::HostDown(_) => ("look for a reboot or a power cut, and read the last messages:", logs),
             Self::NoLeader { .. } => {
                 ("look for power, storage or a network that the members share, and read the messages:", logs)
             }

@@ -141,7 +141,12 @@ impl ClusterStatus {
             findings: findings.iter().filter(|finding| finding.severity != Severity::Effect).cloned().collect(),
             problems: Vec::new(),
             warnings: Vec::new(),
-            refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),
+            refused: match health {
+                // The command warns of that, and no login was expected to work.
+                Some(_) if observation.details.lacks_password => Vec::new(),
+                Some(health) => health.refusal_lines(),
+                None => Vec::new(),
+            },
             access_hint: find_access_hint(&cluster.facts.errors),
             backups: BackupStatus::of_cluster(cluster).map(|backups| {
                 let taken = observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.manual_backup);

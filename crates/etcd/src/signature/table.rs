@@ -153,7 +153,7 @@ pub(super) const SIGNATURES: &[Signature] = &[
     cause(Message::OtherCa, "other-ca", &["certificate signed by unknown authority"],
         "a member's certificate is from another CA than the trusted one",
         "all members have to trust the CA before certificates from it are used: deploy from the PKI folder of the others").with_inventory()
-        .of_member("its certificate is from another CA than the trusted one"),
+        .of_member("its certificate is from another CA than the one that a peer trusts"),
     cause(Message::ToldOtherCa, "told-other-ca", &["unknown certificate authority"],
         "the other side does not trust the CA of the member's certificate",
         "all members have to trust the CA before certificates from it are used: deploy from the PKI folder of the others").with_inventory().ambiguous(),
@@ -232,7 +232,7 @@ pub(super) const SIGNATURES: &[Signature] = &[
         "the database file is damaged",
         "leave its data directory in place: the member needs the data of the others, or a restore").of_data(),
     cause(Message::DbMissing, "db-missing", &["failed to recover v3 backend from snapshot"],
-        "the database file is missing",
+        "the database file is missing, or older than the newest raft snapshot",
         "leave its data directory in place: the member needs the data of the others, or a restore").of_data(),
 
     // Options.

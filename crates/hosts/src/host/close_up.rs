@@ -118,6 +118,7 @@ mod tests {
                 .into(),
             data_disk: Some(2 << 20),
             data_empty: Some(false),
+            has_defragmentation_file: false,
         };
         assert_eq!(CloseUp::of(answer.as_bytes()), expected);
         assert_eq!(CloseUp::of(b"\xff\0journal !!!"), CloseUp::default());

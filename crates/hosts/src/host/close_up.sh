@@ -11,6 +11,9 @@ if [ -d "$DATA" ]; then
     if [ -e "$entry" ] && ! of_disk "${entry##*/}"; then empty=no; break; fi
   done
   v data-empty "$empty"
+  for entry in "$DATA"/member/snap/db.tmp.*; do
+    if [ -s "$entry" ]; then v defragmentation-file yes; fi
+  done
   df --output=size -k "$DATA" 2>/dev/null | while IFS= read -r line; do v size "$line"; done || :
 fi
 # Sockets by inode, then the processes that have them open. Other users choose the names of files and processes: `ls -b`

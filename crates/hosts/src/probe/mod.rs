@@ -16,5 +16,5 @@ pub(crate) use early::{EarlyProbes, probe_ports_early};
 pub use names::misresolved;
 pub use peer_certificates::rejected_peers;
 pub use ports::{LinkFaults, find_link_faults, listen_address, probe_and_measure, probe_ports, socket};
-pub use reach::{Reach, probe_peers};
+pub use reach::{Reach, find_unresolved_names, probe_peers};
 pub use writer::{Tally, Writer};

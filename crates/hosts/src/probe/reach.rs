@@ -7,8 +7,8 @@ use crate::host::Script;
 use crate::host::scripts::IsNameKnownScript;
 use common::error::ExitStatus;
 use diagnosis::probes::{
-    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, firewall_commands,
-    peer_port_hint,
+    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, ROUTES_HINT, UNRESOLVED_HINT,
+    UnresolvedName, firewall_commands, peer_port_hint,
 };
 use model::desired::addresses::peer_url;
 use model::inventory::{Firewall, Host};
@@ -24,10 +24,6 @@ pub struct Reach {
     /// What to do about a failure.
     pub hint: Option<String>,
 }
-
-/// What to do about a name that a host cannot resolve.
-const UNRESOLVED_HINT: &str =
-    "add the name to the hosts' DNS or to their /etc/hosts, or set `address` to an IP address";
 
 impl Reach {
     /// Fails if a host does not reach another one.
@@ -131,6 +127,22 @@ fn closed_client_port(hosts: &[&Host], to: usize, probes: &[PortProbe], firewall
         "host `{from}` does not reach the client port of `{name}`. Clients may not either, and each member takes its own \
          scheduled backups. {advice}"
     ))
+}
+
+/// Has each observed host look up the names of the other members. Asks no host if all members have IP addresses.
+pub async fn find_unresolved_names(fleet: &Fleet) -> Vec<UnresolvedName> {
+    let mut lookups = Vec::new();
+    for (host, _) in fleet.facts_cache.observed_hosts().await {
+        for member in fleet.inventory.hosts.iter().filter(|member| member.name != host.name) {
+            lookups.push(async move {
+                let name = member.peer_address();
+                let unresolved =
+                    UnresolvedName { on: host.name.clone(), member: member.name.clone(), name: name.to_owned() };
+                if resolves(fleet, host, name).await { None } else { Some(unresolved) }
+            });
+        }
+    }
+    futures::future::join_all(lookups).await.into_iter().flatten().collect()
 }
 
 /// Whether the host can resolve a name. An address needs no resolving.

@@ -67,8 +67,10 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
     };
     // A cluster that was restored from a snapshot has another ID than the recorded one. It is right if every host has its data.
     let restored = members.len() == found.len();
-    let ours =
-        |(host, wal): &&(&Found, WalHead)| host.recorded().is_some_and(|recorded| recorded == wal.cluster || restored);
+    let ours = |(host, wal): &&(&Found, WalHead)| match host.recorded() {
+        Some(recorded) => recorded == wal.cluster || restored,
+        None => host.is_kept_disk && found.iter().any(|other| other.recorded() == Some(wal.cluster)),
+    };
     for (host, wal) in &members {
         if wal.cluster != head.cluster {
             let (cluster, other_host, other) = (wal.cluster, first.host.clone(), head.cluster);
@@ -81,6 +83,7 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
         problems.push(host.error(match (host.recorded(), of_ours.filter(|(_, own)| own.cluster == cluster)) {
             (Some(_), _) => DataProblem::Mismatch(cluster),
             (None, Some((other, _))) => DataProblem::Unrecorded { cluster, other_host: other.host.clone() },
+            (None, None) if host.is_kept_disk => DataProblem::KeptDisk(cluster),
             (None, None) => DataProblem::Foreign(cluster),
         }));
     }

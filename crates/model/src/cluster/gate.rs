@@ -12,11 +12,13 @@ pub use absent::{
 };
 pub use closed::{Closed, Consequence, FirstStep, Margin};
 
+use super::Cluster;
 use super::bootstrap::misplaced::can_stop_misplaced_member;
 use super::changes::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
-use crate::host::UnitState;
+use crate::host::{HostFacts, UnitState};
+use crate::inventory::Host;
 use etcd::api::{CallError, NOSPACE};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,6 +77,13 @@ impl Gate {
 }
 
 impl Process {
+    /// The process of the host's member. It has none if its unit runs a stranger.
+    #[must_use]
+    pub fn on(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, stuck: bool) -> Self {
+        let unit = if cluster.runs_stranger(host, facts) { UnitState::default() } else { facts.unit.clone() };
+        Self { unit, stuck }
+    }
+
     /// Whether the member does not serve, and is not starting either.
     #[must_use]
     pub fn is_down(&self) -> bool {
@@ -197,6 +206,11 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             }
             Some(HealthIssue::Unreachable(CallError::Tls(_))) => {
                 return Gate::refuse(Closed::NoTls(name.clone(), margin));
+            }
+            Some(HealthIssue::Unreachable(_))
+                if !health.proves_quorum() && scene.processes.get(name).is_some_and(|process| process.unit.ready()) =>
+            {
+                return Gate::refuse(Closed::NoAnswer(name.clone(), margin));
             }
             Some(HealthIssue::Unreachable(_)) => {
                 let so = match quorum(voters) {

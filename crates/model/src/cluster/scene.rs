@@ -265,6 +265,7 @@ impl Scene {
                 has_successor: false,
                 restore: self.restore.as_ref(),
                 downgrade: self.downgrade,
+                kept_cluster: None,
             },
             facts: self.facts.iter().map(|(host, facts)| (host.as_str(), facts.clone())).collect(),
             desired: self

@@ -2,6 +2,7 @@
 
 use super::restore::Restore;
 use crate::inventory::{Host, Inventory};
+use etcd::identity::ClusterId;
 use std::sync::Arc;
 
 /// The cluster that a pass works towards.
@@ -17,6 +18,8 @@ pub struct Scope {
     pub restore: Option<Restore>,
     /// Whether members may go down a minor version by etcd's downgrade procedure.
     pub downgrade: bool,
+    /// The cluster of the kept disks around which the pass installs etcd.
+    pub kept_cluster: Option<ClusterId>,
 }
 
 /// What a [`Scope`] asks for beside its inventory, as checks read it in [`Cluster::pass`](super::Cluster::pass).
@@ -26,13 +29,30 @@ pub struct Goal<'a> {
     pub has_successor: bool,
     pub restore: Option<&'a Restore>,
     pub downgrade: bool,
+    pub kept_cluster: Option<ClusterId>,
 }
 
 impl Scope {
     /// Only the inventory: no member leaves, no data is restored, and no version goes down.
     #[must_use]
     pub fn of(inventory: &Arc<Inventory>) -> Self {
-        Self { inventory: inventory.clone(), leaving: None, has_successor: false, restore: None, downgrade: false }
+        Self {
+            inventory: inventory.clone(),
+            leaving: None,
+            has_successor: false,
+            restore: None,
+            downgrade: false,
+            kept_cluster: None,
+        }
+    }
+
+    /// The cluster to which the hosts belong in this pass, whatever their files say.
+    #[must_use]
+    pub fn given_cluster(&self) -> Option<ClusterId> {
+        match &self.restore {
+            Some(restore) => Some(ClusterId(restore.record.cluster_id)),
+            None => self.kept_cluster,
+        }
     }
 
     #[must_use]
@@ -42,6 +62,7 @@ impl Scope {
             has_successor: self.has_successor,
             restore: self.restore.as_ref(),
             downgrade: self.downgrade,
+            kept_cluster: self.kept_cluster,
         }
     }
 

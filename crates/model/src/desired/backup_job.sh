@@ -99,7 +99,7 @@ started_with=$(job_files)
 # A backup does not fail for its metrics. Prometheus alerts if they are old.
 trap 'report || :' EXIT
 # systemd ends a run that hangs.
-trap 'note failed "$(date +%s) it was stopped, or took too long" other; exit 1' TERM
+trap 'note failed "$(date +%s) it was stopped, or took too long" stopped; exit 1' TERM
 set +e
 messages=$(set -e; prints_kinds=yes; "$work" 2>&1)
 code=$?

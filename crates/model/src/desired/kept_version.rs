@@ -23,6 +23,15 @@ impl Evidence {
     }
 }
 
+/// The release for data of this minor version: `preferred` if it fits, and else the newest one. `None` for an unsupported version.
+#[must_use]
+pub fn release_for_data(version_of_data: &Version, preferred: &Version) -> Option<Version> {
+    if version_of_data.minor == preferred.minor {
+        return Some(preferred.clone());
+    }
+    Some(etcd::version::series(version_of_data)?.newest.clone())
+}
+
 /// The version to keep, and a warning if the members differ. Then it is the newest one: that finishes an interrupted upgrade,
 /// and takes no member back. Only a new cluster gets the `default`.
 #[must_use]

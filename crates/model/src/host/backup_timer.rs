@@ -95,7 +95,7 @@ impl BackupTimer {
                 "make `backup.member_folder` writable for root, or for the user that a share maps root to, but not for all"
             }
             FailureKind::Data => "repair the member that has the wrong data, as `etcd-ha explain` says",
-            FailureKind::Other => {
+            FailureKind::Stopped | FailureKind::Other => {
                 "check that the member is healthy, and that the certificate of any `backup.client` is valid"
             }
         }

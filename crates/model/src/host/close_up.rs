@@ -20,6 +20,8 @@ pub struct CloseUp {
     pub data_disk: Option<u64>,
     /// Whether the data directory is empty. `None` if it does not exist.
     pub data_empty: Option<bool>,
+    /// Whether a defragmentation is under way, or has left its file.
+    pub has_defragmentation_file: bool,
 }
 
 /// A line of the journal.
@@ -59,6 +61,7 @@ impl CloseUp {
                     journal = String::from_utf8_lossy(&bytes).into_owned();
                 }
                 "data-empty" => near.data_empty = Some(value == "yes"),
+                "defragmentation-file" => near.has_defragmentation_file = true,
                 "size" => {
                     near.data_disk =
                         value.trim().parse::<u64>().ok().map(|size| size.saturating_mul(1024)).or(near.data_disk)

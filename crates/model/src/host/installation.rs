@@ -1,7 +1,7 @@
 //! How etcd got onto a host. That decides what can be done there.
 
 use super::layout::{FOUND, LAYOUT1_MARK, USER};
-use crate::host::facts::UnitOwner;
+use crate::host::facts::{KeptDisk, UnitOwner};
 use crate::host::{HostFacts, StaticPod, digest_of};
 use crate::inventory::Host;
 use semver::Version;
@@ -90,6 +90,9 @@ impl HostFacts {
         if let Some(pod) = self.managed_pod() {
             return pod.user();
         }
+        if let Some(disk) = self.kept_disk() {
+            return disk.owner.clone();
+        }
         let owns_folder =
             self.files.get(&host.paths.data).is_some_and(|data| data.owner.starts_with(&format!("{USER}:")));
         if !self.installation().has_other_unit()
@@ -99,6 +102,16 @@ impl HostFacts {
             return USER.to_owned();
         }
         self.service.started.as_ref().map_or(0, |started| started.owner.0).to_string()
+    }
+
+    /// The member's data, if the host has neither a configuration, a unit nor a process for it.
+    #[must_use]
+    pub fn kept_disk(&self) -> Option<&KeptDisk> {
+        let is_in_use = self.neighbours.process.as_ref().is_some_and(|other| other.uses_data);
+        if self.installation() != Installation::None || self.unit.is_loaded() || self.unit.runs() || is_in_use {
+            return None;
+        }
+        self.data_files.kept_disk.as_ref()
     }
 
     #[must_use]

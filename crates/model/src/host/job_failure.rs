@@ -15,6 +15,8 @@ pub enum FailureKind {
     Folder,
     /// The member's data or cluster is not that of the others.
     Data,
+    /// A shutdown or the time limit has ended the job.
+    Stopped,
     Other,
 }
 
@@ -28,6 +30,7 @@ impl FailureKind {
             "space" => Self::Space,
             "folder" => Self::Folder,
             "data" => Self::Data,
+            "stopped" => Self::Stopped,
             _ => Self::Other,
         }
     }

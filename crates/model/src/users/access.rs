@@ -91,11 +91,29 @@ pub fn list_access(inventory: &Inventory, facts: &AccessFacts) -> Vec<Access> {
     all
 }
 
+/// The clients with a valid certificate and without a user. A deploy creates those of the inventory, and Prometheus needs none.
+#[must_use]
+pub fn list_clients_without_user(inventory: &Inventory, facts: &AccessFacts, now: OffsetDateTime) -> Vec<String> {
+    let valid_clients = facts.record.list_valid_clients(&facts.revoked, now);
+    let mut names = Vec::new();
+    for client in list_access(inventory, facts) {
+        let only_reads_metrics =
+            facts.connected.iter().any(|known| known.kind == "prometheus" && known.name.to_string() == client.name);
+        let needs_user =
+            client.origin == Origin::Command && valid_clients.contains(&client.name) && !only_reads_metrics;
+        if needs_user && client.rights == Rights::NoUser {
+            names.push(client.name);
+        }
+    }
+    names
+}
+
 fn describe_client(name: &str, inventory: &Inventory, facts: &AccessFacts) -> Access {
     let declared = inventory.users.find_client(name);
     let user = match declared {
         Some(client) => client.user.as_str(),
-        None => facts.common_names.get(name).map_or(name, String::as_str),
+        // A client of the gateway has no common name, and logs in with its own name and a password.
+        None => facts.common_names.get(name).filter(|user| !user.is_empty()).map_or(name, String::as_str),
     };
     let mut certificates = Vec::new();
     for (owner, serial, not_after) in facts.record.list_client_certificates() {
@@ -166,6 +184,7 @@ mod tests {
         );
         let revoked: Vec<_> = all[1].certificates.iter().map(|one| (one.serial.as_str(), one.is_revoked)).collect();
         assert_eq!(revoked, [("0B", false), ("0A", true)]);
+        assert_eq!(list_clients_without_user(&inventory, &facts, OffsetDateTime::UNIX_EPOCH), ["old"]);
         facts.table = None;
         assert!(list_access(&inventory, &facts).iter().all(|row| row.rights == Rights::Unknown));
     }

@@ -49,7 +49,14 @@ pub(super) fn answer_need(
             }
         }
         Need::Answers(hosts) => answer_relayed_calls(known.evidence, hosts, answers)?,
-        Need::Logs | Need::Backup | Need::FailedDeploys | Need::Destruction => return Err(Gap::Ask(need)),
+        Need::Logs
+        | Need::BasesForLogs(_)
+        | Need::KeptDatabases(_)
+        | Need::Backup
+        | Need::FailedDeploys
+        | Need::Destruction => {
+            return Err(Gap::Ask(need));
+        }
 
         // These take long, so assume that nothing stands in the way: no clients, and no v2 keys.
         Need::Clients => answers.clients = Some(Vec::new()),

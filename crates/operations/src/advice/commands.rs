@@ -69,9 +69,9 @@ fn why_not(lead: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evid
     Ok(format!("{lead}: {why}"))
 }
 
-/// Whether the command keeps the data of some members at the cost of the others' writes, unlike the restore of a backup.
+/// Whether the command keeps the data of members, unlike the restore of a backup.
 fn is_choice_of_surviving_data(command: &Command) -> bool {
-    matches!(command, Command::Restore(Source::Survivor(_), _) | Command::ReplaceDiscarding(_))
+    matches!(command, Command::Restore(Source::Survivor(_), _) | Command::ReplaceDiscarding(_) | Command::TakeOver)
 }
 
 /// Takes the commands that would be refused out of a finding. If none is left, the finding says why.

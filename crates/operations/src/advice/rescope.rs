@@ -2,7 +2,7 @@
 
 use super::stand_ins::{is_fresh_host, make_up_fresh_facts};
 use etcd::api::{CallError, Report};
-use etcd::identity::{ClusterId, MemberId};
+use etcd::identity::MemberId;
 use model::cluster::health::{ClusterHealth, MemberProbe};
 use model::cluster::problem::Problem;
 use model::cluster::{Cluster, Facts, Scope};
@@ -25,8 +25,8 @@ pub(super) fn view_in_scope<'a>(observed: &Cluster<'a>, scope: &'a Scope) -> Clu
         let without_host = ClusterHealth::clone(health).after_leaving(leaving_host);
         cluster.members = Some(Arc::new(carry_over_findings(health, without_host)));
     }
-    if let Some(restore) = &scope.restore {
-        cluster.membership = Some(Ok(Membership::Standing(ClusterId(restore.record.cluster_id))));
+    if let Some(given_cluster) = scope.given_cluster() {
+        cluster.membership = Some(Ok(Membership::Standing(given_cluster)));
     }
     cluster
 }

@@ -72,12 +72,12 @@ impl<W: World> Steps<'_, W> {
     pub fn processes(&self, cluster: &Cluster<'_>) -> BTreeMap<String, Process> {
         let mut all_stuck = self.stuck.borrow_mut();
         let processes = cluster.observed().map(|(host, facts)| {
-            let (host, unit) = (&host.name, &facts.unit);
+            let (name, unit) = (&host.name, &facts.unit);
             // systemd starts a member that crashes at every start again and again, so it has a process now and then.
             if unit.crashed() && !unit.comes_up() {
-                all_stuck.insert(host.clone());
+                all_stuck.insert(name.clone());
             }
-            (host.clone(), Process { unit: unit.clone(), stuck: all_stuck.contains(host) })
+            (name.clone(), Process::on(cluster, host, facts, all_stuck.contains(name)))
         });
         processes.collect()
     }

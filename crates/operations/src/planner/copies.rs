@@ -10,12 +10,13 @@ use model::cluster::bootstrap::Found;
 use model::cluster::{BackupSearch, Cluster, DataCopy};
 use model::host::Stage;
 use model::inventory::Inventory;
+use time::OffsetDateTime;
 
 /// A restore that advice can name.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum RestoreChoice {
     Latest,
-    /// A copy that `latest` leaves out, with what its restore loses.
+    /// A copy that `latest` leaves out or would refuse to take, with what its restore loses.
     LeftOut {
         source: Source,
         loss: String,
@@ -33,17 +34,49 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
     let mut copies: Vec<&DataCopy> = search.best.iter().collect();
     copies.sort_by_key(|copy| is_of_other_cluster(cluster, copy));
     let mut choices = Vec::new();
+    let is_latest_refused = copies.iter().any(|copy| !copy.is_left_out && copy.doubt_about_newer.is_some());
     for copy in copies {
-        let choice = if copy.is_left_out { choose_left_out(cluster, copy) } else { RestoreChoice::Latest };
+        let needs_name = copy.is_left_out || copy.doubt_about_newer.is_some();
+        if !needs_name && is_latest_refused {
+            continue;
+        }
+        let choice = if needs_name { choose_left_out(cluster, copy) } else { RestoreChoice::Latest };
         if !choices.contains(&choice) {
             choices.push(choice);
         }
     }
+    if let Some((folder, last_write)) = choose_newest_other_folder(cluster) {
+        let is_older = |copy: &DataCopy| copy.taken.is_some_and(|taken| taken.unix_timestamp() < last_write);
+        let place = if search.best.iter().all(is_older) { 0 } else { choices.len() };
+        choices.insert(place, folder);
+    }
     let may_have_unseen_backup = choices.is_empty() || search.problem.is_some();
-    if may_have_unseen_backup && !choices.contains(&RestoreChoice::Latest) {
+    if may_have_unseen_backup && !is_latest_refused && !choices.contains(&RestoreChoice::Latest) {
         choices.push(RestoreChoice::Latest);
     }
     Ok(choices)
+}
+
+/// The restore of the data folder that was written last, of those that no member uses, with the time of that write.
+pub(super) fn choose_newest_other_folder(cluster: &Cluster<'_>) -> Option<(RestoreChoice, i64)> {
+    let mut folders = Vec::new();
+    for (host, facts) in cluster.observed() {
+        let own_cluster = Found::on(host, facts).cluster();
+        for folder in &facts.data_files.other_folders {
+            // A folder that is far from the member's may be that of any etcd.
+            let is_near = folder.database.starts_with(&host.paths.data);
+            if is_near || folder.head.is_some_and(|head| Some(head.cluster) == own_cluster) {
+                folders.push((host, folder));
+            }
+        }
+    }
+    let (host, folder) = folders.into_iter().max_by_key(|(_, folder)| folder.last_write)?;
+    let time = pki::format_time(OffsetDateTime::from_unix_timestamp(folder.last_write).ok()?);
+    let loss =
+        format!("loses the writes after that database, which no member uses; by its file's time, that is {time}");
+    let name = folder.backup_name(&host.name);
+    let source = if cluster.last_restore().is_some() { Source::BackupAgain(name) } else { Source::Backup(name) };
+    Some((RestoreChoice::LeftOut { source, loss }, folder.last_write))
 }
 
 /// Whether the hosts belong to a cluster, and the copy is not known to be of that one.
@@ -55,7 +88,12 @@ fn is_of_other_cluster(cluster: &Cluster<'_>, copy: &DataCopy) -> bool {
 /// Members go on serving after a snapshot, even after that of a `destroy`, so no copy is known to have all writes.
 fn choose_left_out(cluster: &Cluster<'_>, copy: &DataCopy) -> RestoreChoice {
     let saved = copy.taken.map(|taken| format!(", saved {}", pki::format_time(taken))).unwrap_or_default();
-    let mut loss = format!("loses the writes after this copy, which `latest` leaves out ({}{saved})", copy.content);
+    let mut loss = match &copy.doubt_about_newer {
+        Some(doubt) if !copy.is_left_out => {
+            format!("loses the writes after this backup ({}{saved}); the newest one {doubt}", copy.content)
+        }
+        _ => format!("loses the writes after this copy, which `latest` leaves out ({}{saved})", copy.content),
+    };
     if is_of_other_cluster(cluster, copy) {
         loss += "; it has the data of another cluster ID than the hosts, as from before a restore";
     }

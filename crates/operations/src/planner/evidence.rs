@@ -15,6 +15,7 @@ use crate::tasks::{ChangePki, Inspections};
 use backup::{PutBack, Wanted};
 use etcd::api::Report;
 use etcd::snapshot::Auth;
+use etcd::snapshot::StoredCluster;
 use etcd::wal::Wal;
 use hosts::fleet::{TaskError, V2Keys};
 use model::cluster::Needs;
@@ -70,6 +71,10 @@ pub struct ClusterEvidence {
     pub logs: Option<BTreeMap<String, Wal>>,
     /// Why a host has not sent its log, if sudo would have recorded it.
     pub withheld_log: Option<Arc<TaskError>>,
+    /// The answer to [`Need::BasesForLogs`].
+    pub hosts_with_base_for_log: Option<BTreeSet<String>>,
+    /// The answer to [`Need::KeptDatabases`], by host. It lacks those that cannot be read.
+    pub kept_databases: Option<BTreeMap<String, StoredCluster>>,
     /// The highest revision of the members that answer.
     pub revision: Option<i64>,
     /// The cluster's authentication now, if a member tells it.
@@ -228,6 +233,14 @@ impl Evidence {
 
     pub(crate) fn ask_for_readable_raft_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
         or_ask(self.cluster.logs.as_ref(), || Need::Logs)
+    }
+
+    pub(crate) fn ask_for_hosts_with_base_for_log(&self, hosts: Vec<Host>) -> Result<&BTreeSet<String>, Halt> {
+        or_ask(self.cluster.hosts_with_base_for_log.as_ref(), || Need::BasesForLogs(hosts))
+    }
+
+    pub(crate) fn ask_for_kept_databases(&self, hosts: Vec<Host>) -> Result<&BTreeMap<String, StoredCluster>, Halt> {
+        or_ask(self.cluster.kept_databases.as_ref(), || Need::KeptDatabases(hosts))
     }
 
     pub(crate) fn ask_for_highest_revision(&self) -> Result<i64, Halt> {

@@ -69,9 +69,7 @@ fn require_defragmentation_allowed(
 pub(crate) fn processes(cluster: &Cluster<'_>) -> BTreeMap<String, Process> {
     cluster
         .observed()
-        .map(|(host, facts)| {
-            (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
-        })
+        .map(|(host, facts)| (host.name.clone(), Process::on(cluster, host, facts, facts.unit.keeps_crashing())))
         .collect()
 }
 

@@ -45,7 +45,8 @@ fn a_member_that_waits_for_its_quorum_is_no_other_etcd() {
 
         host.replace(&format!("/proc/{etcd_pid}/cgroup"), "/etcd.service", "/old-etcd.service");
         let other = observe(&host).neighbours.process.unwrap();
-        assert_eq!((other.service(), other.uses_data), (Some("old-etcd.service"), true), "{system}");
+        assert!(other.group.ends_with("/old-etcd.service") && other.uses_data, "{system}");
+        assert_eq!(other.service(), None, "{system}: the service has another main process");
     }
 }
 

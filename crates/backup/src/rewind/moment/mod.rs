@@ -88,6 +88,28 @@ pub async fn rewind_to(
     rewind_without_replay(moment, goal, replay_error, &mut backups, logs).await
 }
 
+/// Makes a snapshot with all writes in the log of `member`, from a backup instead of its database. `None` if no backup fits.
+///
+/// # Errors
+/// The log cannot be downloaded, or this machine cannot run the replay.
+#[boxed(?Send)]
+pub(crate) async fn replay_log_on_backup(
+    fleet: &Fleet,
+    workspace: &Workspace<'_>,
+    member: &str,
+) -> Result<Option<Opened>, TaskError> {
+    let search = Search { is_dry: true, ..Search::default() };
+    let mut logs = Logs::download_and_save(fleet, workspace, &search).await?;
+    let own_chains = logs.build_gapless_chains().into_iter().filter(|chain| chain.member == member);
+    let Some(chain) = own_chains.max_by_key(|chain| chain.log.last().index) else { return Ok(None) };
+    let goal = Goal::Entry(chain.log.last().index, logs.present.time);
+    let mut backups = find_and_keep_base_backups(&mut logs).await;
+    let Some(mut data) = replay_on_newest_base(&chain, goal, &mut backups, &mut logs).await? else { return Ok(None) };
+    let hash = data.snapshot.hash_keys(workspace.notifier).await?;
+    data.snapshot.manifest = Some(make_rewound_manifest(fleet, &data, hash, &logs.present).await);
+    Ok(Some(data.snapshot))
+}
+
 /// The fallback when no replay of the log reaches `moment`: takes the keys from the old revisions in a later snapshot.
 /// That works only if the goal is a revision, since etcd stores no times.
 ///

@@ -63,6 +63,23 @@ fn backups() {
 }
 
 #[test]
+fn kept_disks() {
+    let examples = [
+        KeptDiskObstacle::SeveralClusters,
+        KeptDiskObstacle::NoQuorum { disks: 1, voters: 3 },
+        KeptDiskObstacle::LaterBackup { copy: "COPY".into(), restore: crate::command::Command::restore_latest() },
+        KeptDiskObstacle::UnsupportedVersion(semver::Version::new(3, 3, 0)),
+        KeptDiskObstacle::NotProvenOurs {
+            host: "node02".into(),
+            data_dir: "/var/lib/etcd".into(),
+            peer_urls: vec!["http://localhost:2380".into()],
+        },
+    ];
+    assert_complete(include_str!("../kept_disks.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
 fn restores() {
     let examples = [
         RestoreObstacle::SurvivorUnusable { log_error: "WHY".into(), database_error: "WHY".into() },

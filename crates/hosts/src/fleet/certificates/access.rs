@@ -169,9 +169,13 @@ impl MemberCredentials {
         }
         let facts = self.facts_cache.get_or_observe(host).await?;
         let host_ca = facts.tls.certificates.get("ca");
-        if let Ok(access) = &folder_access
+        if let Ok(access) = &mut folder_access
             && host_ca.is_none_or(|host_ca| have_common_ca(host_ca, &access.ca))
         {
+            // In a rotation, this machine may have only one of the member's two CAs.
+            if let Some(host_ca) = host_ca.filter(|host_ca| host_ca.contains(access.ca.trim())) {
+                access.ca.clone_from(host_ca);
+            }
             return folder_access;
         }
         if let Ok(host_access) = self.borrow_from(host).await {

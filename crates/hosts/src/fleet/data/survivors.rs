@@ -17,6 +17,14 @@ fn has_only_database(facts: &HostFacts) -> bool {
     facts.data_files.lacks_wal() && facts.config.join.is_none()
 }
 
+/// Whether nothing shows that the member's database is damaged, missing or too old for its log.
+#[must_use]
+pub fn has_usable_database(facts: &HostFacts) -> bool {
+    let crashes_for_database =
+        crash_cause(facts).is_some_and(|cause| matches!(cause.message, Message::BrokenDb | Message::DbMissing));
+    facts.may_have_database() && !crashes_for_database
+}
+
 /// The survivors, the best one first: by the end of their logs, as raft would elect them.
 #[must_use]
 pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
@@ -30,11 +38,9 @@ pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec
             damage: found
                 .damage
                 .map(Damage::describe)
-                .or(crash)
-                .or(has_only_database(facts).then_some("the write-ahead log is gone")),
-            has_database: facts.may_have_database()
-                && crash_cause(facts)
-                    .is_none_or(|cause| !matches!(cause.message, Message::BrokenDb | Message::DbMissing)),
+                .or(has_only_database(facts).then_some("the write-ahead log is gone"))
+                .or(crash),
+            has_database: has_usable_database(facts),
             cluster: found.cluster(),
             moved: url.is_some_and(|url| url != peer_url(host)),
         }

@@ -4,7 +4,6 @@ use crate::fleet::{FactsCache, TaskError};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
 use model::cluster::bootstrap::{BootstrapError, Found, membership, membership_of_some};
-use model::cluster::restore::Restore;
 use model::desired::{Founding, Membership};
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -23,8 +22,8 @@ enum UnclearMembership {
 /// Keeps the decision until the facts about a host change.
 pub(crate) struct MembershipCache {
     facts_cache: Arc<FactsCache>,
-    /// The cluster that the run's restore creates.
-    restored_cluster: Option<ClusterId>,
+    /// The cluster that the run's restore creates, or that of the kept disks which it takes over.
+    given_cluster: Option<ClusterId>,
     new_cluster_settings: Founding,
     cached: Mutex<Option<CachedMembership>>,
 }
@@ -48,12 +47,12 @@ impl MembershipCache {
     /// Creates an empty cache. `new_cluster_settings` apply if the hosts turn out to have no cluster yet.
     pub(crate) fn new(
         facts_cache: &Arc<FactsCache>,
-        restore: Option<&Restore>,
+        given_cluster: Option<ClusterId>,
         new_cluster_settings: &Founding,
     ) -> Self {
         Self {
             facts_cache: facts_cache.clone(),
-            restored_cluster: restore.map(|restore| ClusterId(restore.record.cluster_id)),
+            given_cluster,
             new_cluster_settings: new_cluster_settings.clone(),
             cached: Mutex::default(),
         }
@@ -84,7 +83,7 @@ impl MembershipCache {
     /// Decides whether the hosts belong to an existing ("standing") cluster, or are to form a new one.
     async fn decide_membership(&self) -> Result<Membership, UnclearMembership> {
         // During a restore, the hosts have data of two clusters. The restored one counts as the existing cluster.
-        if let Some(cluster_id) = self.restored_cluster {
+        if let Some(cluster_id) = self.given_cluster {
             return Ok(Membership::Standing(cluster_id));
         }
         self.decide_from_data_dirs().await

@@ -5,7 +5,7 @@ use common::error::{ExitStatus, line};
 use etcd::version;
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, Needs, Scope};
-use model::desired::kept_version::{Evidence, kept_version};
+use model::desired::kept_version::{Evidence, kept_version, release_for_data};
 use model::inventory::DocumentError;
 use report::Event;
 use semver::Version;
@@ -86,7 +86,20 @@ async fn collect_version_evidence(
     if evidence.members.is_empty() && evidence.installed.is_empty() {
         evidence.recorded = read_last_installed_versions(fleet, cluster).await;
     }
+    if evidence.is_empty() {
+        evidence.recorded = choose_releases_for_kept_disks(fleet, cluster).await;
+    }
     evidence
+}
+
+/// Returns a release of the minor version that the database on each kept disk requires.
+async fn choose_releases_for_kept_disks(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<Version> {
+    let mut releases = Vec::new();
+    for disk in cluster.list_kept_disks() {
+        let Some(version_of_data) = fleet.facts_cache.read_version_in_database(disk.host).await else { continue };
+        releases.extend(release_for_data(&version_of_data, &version::recommended()));
+    }
+    releases
 }
 
 /// Returns the etcd version of the restore that this run makes, or else of a restore that an earlier run left unfinished.

@@ -130,7 +130,7 @@ impl Fleet {
         let controller = Arc::new(Controller::new(&inventory, &reporter, &options, &shared.pki_memory));
         let connections = Arc::new(Connections::new(&inventory, &reporter, &options, links, &shared.connection_rules));
         let facts_cache = Arc::new(FactsCache::new(&inventory, &controller, &connections, cached_hosts));
-        let membership = MembershipCache::new(&facts_cache, scope.restore.as_ref(), &shared.founding);
+        let membership = MembershipCache::new(&facts_cache, scope.given_cluster(), &shared.founding);
         let credentials =
             Arc::new(MemberCredentials::new(&inventory, &options, &controller, &connections, &facts_cache));
         let clients =

@@ -36,7 +36,7 @@ fn only_a_process_outside_of_the_unit_is_another_etcd() {
         ("a login", 0, "/user.slice/user-0.slice/session-4.scope", true),
         ("a container", 0, "/system.slice/containerd.service/kubepods.slice:cri-containerd:0123", true),
     ] {
-        let expected = if is_other { format!("other-etcd 7|data|{group}\n") } else { String::new() };
+        let expected = if is_other { format!("other-etcd 7|data||{group}\n") } else { String::new() };
         let inputs = format!("UNIT=etcd.service DATA={} pid={main_pid} active_state=activating", at("data").display());
         for (layout, lines) in LAYOUTS {
             fs::write(at("proc/7/cgroup"), lines.replace("GROUP", group)).unwrap();

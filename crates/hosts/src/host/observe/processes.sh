@@ -118,6 +118,12 @@ is_in_member_unit() {
   return 1
 } 2>/dev/null
 
+# print_main_if_main_process PID: a process that was started over SSH or by cron is in the control group of that service, too.
+print_main_if_main_process() {
+  case $control_group in *.service) ;; *) return 0;; esac
+  if [ "$(systemctl show -p MainPID "${control_group##*/}" 2>/dev/null)" = "MainPID=$1" ]; then echo main; fi
+}
+
 # report_if_other_etcd PID: reports a process outside the member's unit that has the member's database open. While the member has no
 # process, it also reports any other process that is called `etcd`.
 report_if_other_etcd() {
@@ -130,9 +136,9 @@ report_if_other_etcd() {
   if is_in_member_unit "$1"; then return 0; fi
   find_control_group "$1"
   if has_database_open "/proc/$1"; then
-    v other-etcd "$1|data|$control_group"
+    v other-etcd "$1|data|$(print_main_if_main_process "$1")|$control_group"
   elif [ "$process_name" = etcd ] && [ "$pid" = 0 ]; then
-    v other-etcd "$1||$control_group"
+    v other-etcd "$1||$(print_main_if_main_process "$1")|$control_group"
   fi
 }
 

@@ -47,6 +47,9 @@ pub enum DataProblem {
     NotEtcd,
     #[error("holds a member of cluster {0} that etcd-ha did not set up")]
     Foreign(ClusterId),
+    /// No host has a configuration that names the cluster.
+    #[error("holds a member of cluster {0}, and the host has no unit or configuration for it")]
+    KeptDisk(ClusterId),
     /// The environment file is missing, but the member belongs to the same cluster as that of another host.
     #[error("holds a member of cluster {cluster}, as that of `{other_host}` does, but its etcd.conf is gone")]
     Unrecorded { cluster: ClusterId, other_host: String },

@@ -58,6 +58,8 @@ pub struct Found {
     pub left_out: Vec<String>,
     /// The SHA-256 of the CA certificates in its active generation.
     pub ca: Option<String>,
+    /// Whether the data is all that the host has of its member, as under a new system.
+    pub is_kept_disk: bool,
     /// Whether the member was removed from its cluster.
     pub retired: bool,
     /// Whether a run has uploaded files that it has not activated yet.
@@ -112,6 +114,7 @@ impl Found {
             restored: restored.map(|record| record.number),
             left_out: facts.restores.left_out.iter().map(|other| other.address.clone()).collect(),
             ca: facts.generation().and_then(|active| active.sha256("ssl/ca.pem")).map(str::to_owned),
+            is_kept_disk: facts.kept_disk().is_some(),
             retired: facts.is_retired(),
             has_staged_files: facts.has_leftovers(),
         }

@@ -50,6 +50,18 @@ fn standing(token: &str) -> Result<Membership, Vec<BootstrapError>> {
 }
 
 #[test]
+fn a_kept_disk_counts_only_beside_a_host_that_names_its_cluster() {
+    let ours = |n| member(n, "t1", true, true);
+    let kept = |n, token| Found { environment: None, runs: false, is_kept_disk: true, ..member(n, token, true, true) };
+    assert_eq!(membership(&[ours(1), kept(2, "t1"), kept(3, "t1")], fresh()), standing("t1"));
+    assert_eq!(membership(&[without_data(ours(1)), kept(2, "t1"), kept(3, "t1")], fresh()), standing("t1"));
+    assert!(membership(&[ours(1), kept(2, "t2"), kept(3, "t2")], fresh()).is_err());
+    let problems = membership(&[kept(1, "t1"), kept(2, "t1"), empty(3)], fresh()).unwrap_err();
+    let problems: Vec<_> = problems.into_iter().map(|error| error.problem).collect();
+    assert_eq!(problems, vec![DataProblem::KeptDisk(founding("t1").cluster_id()); 2]);
+}
+
+#[test]
 fn the_cluster_that_hosts_form_or_belong_to() {
     let starting = |n| Found { wal: None, ..member(n, "t1", false, false) };
     for (what, hosts, want) in [

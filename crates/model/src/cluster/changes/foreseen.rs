@@ -281,6 +281,9 @@ impl Cluster<'_> {
     /// Decides from the hosts' data directories to which cluster they belong. `None` if too few hosts were observed to tell.
     #[must_use]
     pub fn decide_membership(&self) -> Option<Result<Membership, Vec<BootstrapError>>> {
+        if let Some(cluster) = self.pass.kept_cluster {
+            return Some(Ok(Membership::Standing(cluster)));
+        }
         let data_dirs = self.found();
         let new_cluster = Founding::of(self.inventory, String::new());
         if data_dirs.len() == self.inventory.hosts.len() {

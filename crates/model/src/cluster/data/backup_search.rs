@@ -23,8 +23,12 @@ pub struct DataCopy {
     pub content: String,
     pub taken: Option<OffsetDateTime>,
     pub cluster: Option<u64>,
+    /// The last raft entry that it contains.
+    pub applied: Option<u64>,
     /// Whether only the controller's state folder has it, which `latest` does not search.
     pub is_left_out: bool,
+    /// Why `restore latest` would not take it, if a newer backup is damaged or lacks data.
+    pub doubt_about_newer: Option<String>,
 }
 
 /// The name, with what tells it from other copies.

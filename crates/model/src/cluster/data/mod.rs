@@ -2,6 +2,7 @@
 
 pub(super) mod backup_search;
 pub mod compare;
+pub mod kept_disks;
 pub mod own_writes;
 pub(super) mod reach;
 pub mod restore;

@@ -79,14 +79,6 @@ impl Database {
     }
 }
 
-/// How the history compares with the live keys. etcd tells only their numbers; their sizes would take a whole snapshot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeyCensus {
-    pub live_keys: u64,
-    /// Whether the history has at least twice as many revisions as there are live keys.
-    pub is_mostly_history: bool,
-}
-
 /// A database that is too large for a quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the database is full: it has {} MiB of a quota of {} MiB", .size >> 20, .quota >> 20)]

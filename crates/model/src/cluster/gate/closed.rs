@@ -31,6 +31,8 @@ pub enum Closed {
     HostNeeded(String),
     #[error("TLS to `{0}` fails, so it is unknown whether it votes ({1})")]
     NoTls(String, Margin),
+    #[error("`{0}` runs, but does not answer this machine, so it is unknown whether it votes ({1})")]
+    NoAnswer(String, Margin),
     #[error("`{0}` is already down, and {1} ({2})")]
     AlreadyDown(String, Consequence, Margin),
     #[error("`{0}` is down, and {1} ({2})")]

@@ -114,6 +114,15 @@ fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
     if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours }
 }
 
+/// Whether a member that etcd-ha has set up for `cluster` still has its files, and something else has replaced its unit.
+fn has_unit_in_place_of_ours(host: &Host, cluster: &str, facts: &HostFacts) -> bool {
+    let has_our_files = facts.generation().is_some_and(|active| active.sha256("etcd.service").is_some());
+    let has_other_unit =
+        facts.unit.is_loaded() && facts.service.unit_text.as_deref().is_some_and(|text| !is_ours(text));
+    let is_of_cluster = crate::cluster::bootstrap::Found::on(host, facts).cluster_name() == Some(cluster);
+    has_our_files && has_other_unit && is_of_cluster && !facts.is_retired()
+}
+
 /// Describes an adopted member of the cluster with this name like one of ours. Any other etcd stays foreign.
 #[must_use]
 pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
@@ -123,6 +132,9 @@ pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts
     let Some(adopted) = host.adopted.filter(|adopted| host.is_pod() || is_member(host, *adopted, cluster, &facts))
     else {
         facts.service.started = None;
+        if host.adopted.is_none() && has_unit_in_place_of_ours(host, cluster, &facts) {
+            facts.service.unit_owner = UnitOwner::Rewritten;
+        }
         return facts;
     };
     facts.service.unit_owner = unit_owner(adopted, &facts);

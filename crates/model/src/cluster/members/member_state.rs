@@ -7,9 +7,9 @@ use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, HostNode};
 use crate::desired::Membership;
 use crate::desired::addresses::{has_place_of, peer_url};
-use crate::host::HostFacts;
+use crate::host::{HostFacts, Installation};
 use crate::inventory::Host;
-use etcd::api::Listed;
+use etcd::api::{CallError, Listed};
 use etcd::identity::MemberId;
 
 /// What a cluster and a host know of each other.
@@ -113,6 +113,16 @@ impl Cluster<'_> {
     #[must_use]
     pub fn found(&self) -> Vec<Found> {
         self.observed().map(|(host, facts)| Found::on(host, facts)).collect()
+    }
+
+    /// Whether the member's unit runs a process that another unit file has started, and that does not answer as the member.
+    #[must_use]
+    pub fn runs_stranger(&self, host: &Host, facts: &HostFacts) -> bool {
+        let is_set_up_by_us = matches!(facts.installation(), Installation::Ours | Installation::Rewritten);
+        let is_started_otherwise = facts.process.as_ref().is_some_and(|process| process.generation.is_none());
+        let Some(member) = self.members.as_ref().and_then(|members| members.member(&host.name)) else { return false };
+        let is_no_member = matches!(member.probe.report, Err(CallError::Tcp(_) | CallError::Tls(_)));
+        is_set_up_by_us && facts.unit.ready() && is_started_otherwise && is_no_member
     }
 
     /// Whether the cluster existed before this run.

@@ -1,6 +1,7 @@
 //! The facts about a member's data.
 
 use crate::host::{BackupTimer, HostRestore, OtherHost, UnreadRestore};
+use etcd::identity::WalHead;
 
 /// What restores have left on a host.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -58,7 +59,7 @@ pub struct DataDir {
 }
 
 /// The state of the files that a member needs for its start.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DataFiles {
     pub wal: FileHealth,
     pub database: FileHealth,
@@ -66,6 +67,48 @@ pub struct DataFiles {
     pub wal_count: u64,
     /// The size of the database in bytes, as etcd counts it. It is only read while the member is not ready, and else 0.
     pub database_size: u64,
+    /// Only known if the host has a log, and no configuration.
+    pub kept_disk: Option<KeptDisk>,
+    /// The copies of a member's data that no unit uses, and that etcd-ha has not put aside.
+    pub other_folders: Vec<DataFolder>,
+    /// Whether `member` is a link to nothing. This and the next field are only known for a member that has lost its log.
+    pub has_dangling_link: bool,
+    /// Whether a mount at the data folder hides a database.
+    pub has_data_below_mount: bool,
+}
+
+/// A member's data on a host whose system may have been installed anew.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeptDisk {
+    /// `UID:GID`. The new system may have no account for those numbers.
+    pub owner: String,
+    /// In seconds since the epoch.
+    pub last_write: i64,
+}
+
+/// A copy of a member's data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DataFolder {
+    /// The path of its database.
+    pub database: String,
+    /// In seconds since the epoch.
+    pub last_write: i64,
+    /// `None` without a readable log.
+    pub head: Option<WalHead>,
+}
+
+impl DataFolder {
+    /// The name by which commands open its database like a backup.
+    #[must_use]
+    pub fn backup_name(&self, host: &str) -> String {
+        format!("{host}:{}", self.database)
+    }
+
+    /// The folder with `snap` and `wal` or, for a database without one, that file.
+    #[must_use]
+    pub fn path(&self) -> &str {
+        self.database.strip_suffix("/snap/db").unwrap_or(&self.database)
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

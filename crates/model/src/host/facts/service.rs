@@ -57,15 +57,17 @@ pub struct OtherEtcd {
     pub process: u32,
     /// Whether it uses the data directory of the inventory.
     pub uses_data: bool,
+    /// Whether it is the main process of the service that its control group names.
+    pub is_main_process: bool,
     /// Its control group, which names the unit or the pod: `/system.slice/etcd-main.service`.
     pub group: String,
 }
 
 impl OtherEtcd {
-    /// The systemd service that runs it.
+    /// The systemd service that exists to run it.
     #[must_use]
     pub fn service(&self) -> Option<&str> {
-        self.group.rsplit('/').next().filter(|name| name.ends_with(".service"))
+        self.group.rsplit('/').next().filter(|name| self.is_main_process && name.ends_with(".service"))
     }
 }
 

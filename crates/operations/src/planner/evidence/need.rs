@@ -39,6 +39,10 @@ pub enum Need {
     Backup,
     /// A backup with later writes than this host's member has, or than the revision if that is known.
     NewerBackup(Box<Host>, Option<i64>),
+    /// Which of these hosts, whose databases are unusable, have a log that continues a backup or an older database.
+    BasesForLogs(Vec<Host>),
+    /// What the databases on the kept disks say about their clusters.
+    KeptDatabases(Vec<Host>),
     OwnWrites(Box<Suspect>),
     FailedDeploys,
     /// When the user has destroyed the cluster.

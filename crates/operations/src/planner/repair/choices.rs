@@ -1,12 +1,11 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
+use super::sources::{list_restores, list_sources};
 use super::suspects::find_own_writes;
-use crate::planner::copies::{RestoreChoice, list_restore_choices};
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
 use crate::planner::guards::found_certificates::stays_without_certificates;
-use common::text::some_of;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
@@ -14,10 +13,8 @@ use diagnosis::kubeadm::has_read_only_pods;
 use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::needs_new_member;
-use diagnosis::survivors::best;
 use hosts::fleet::survivors;
 use model::cluster::bootstrap::split::Split;
-use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::OwnWrites;
 use model::cluster::restore::Unfinished;
@@ -60,8 +57,9 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
                 finding.remedies.splice(..0, list_restores(cluster, Vec::new(), evidence)?);
             }
             Cause::DifferentData | Cause::DifferentClusters if !has_move => {
-                finding.remedies.extend(for_recovery(cluster, evidence)?)
+                finding.remedies.extend(list_sources(cluster, evidence)?)
             }
+            Cause::KeptDisks => finding.remedies.extend(list_sources(cluster, evidence)?),
             Cause::Split(split) => {
                 finding.evidence.extend(compare_sides(cluster, split, evidence)?);
                 finding.remedies.extend(for_split(cluster, split, evidence)?);
@@ -69,7 +67,7 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
             // That quorum may accept writes.
             Cause::TooFewServe { .. } if !is_corrupt => {}
             cause if cause.is_of_quorum() && is_stuck && !has_move && !has_read_only_pods(cluster.inventory) => {
-                let choices = for_recovery(cluster, evidence)?;
+                let choices = list_sources(cluster, evidence)?;
                 if !choices.is_empty() {
                     finding
                         .remedies
@@ -141,29 +139,6 @@ pub(super) fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Optio
     Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
 }
 
-/// The restores of backups and snapshots, the one that loses least first.
-fn list_restores(cluster: &Cluster<'_>, without: Vec<String>, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
-    if evidence.ask_whether_backup_exists()? {
-        let mut restores = Vec::new();
-        for choice in list_restore_choices(cluster)? {
-            let (source, loss) = match choice {
-                RestoreChoice::Latest => (Source::Latest, "loses the writes since the last backup".to_owned()),
-                RestoreChoice::LeftOut { source, loss } => (source, loss),
-            };
-            restores.push(Remedy::Choose(Command::Restore(source, without.clone()), loss));
-        }
-        return Ok(restores);
-    }
-    let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
-    let unread: Vec<String> = unread.map(|host| host.name.clone()).collect();
-    let lead = if unread.is_empty() {
-        "no backup was found; if you have one elsewhere:".to_owned()
-    } else {
-        format!("no backup was found (not searched: {}); if you have one:", some_of(&unread))
-    };
-    Ok(vec![Remedy::run(lead, Command::Restore(Source::File { again: false }, without))])
-}
-
 /// A sentence for each side with writes that another side lacks.
 fn compare_sides(cluster: &Cluster<'_>, split: &Split, evidence: &Evidence) -> Result<Vec<String>, Halt> {
     let mut sentences = Vec::new();
@@ -232,39 +207,4 @@ fn too_few_have_data(cluster: &Cluster<'_>) -> bool {
         .observed()
         .filter(|&(host, facts)| !needs_new_member(&HostNode { cluster, host, facts, turn: None, probe: None }));
     !members.has_quorum() && usable.count() < quorum(members.voters())
-}
-
-/// The choices if there is no quorum, or the members contradict each other.
-fn for_recovery(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Remedy>, Halt> {
-    let mut choices = Vec::new();
-    if evidence.describe_unseen_quorum(cluster)?.is_some() {
-        return Ok(choices);
-    }
-    let Some(without) = silent(cluster, evidence)? else { return Ok(choices) };
-    let recover = |from: Option<&String>, loss| {
-        Remedy::Choose(Command::Restore(Source::Survivor(from.cloned()), without.clone()), loss)
-    };
-    let survivors = survivors(cluster, evidence.ask_for_readable_raft_logs()?);
-    let mut last_choices = Vec::new();
-    let has_intact = survivors.iter().any(|survivor| survivor.damage.is_none());
-    if has_intact && best(cluster, &survivors, 0, None).is_ok() {
-        choices.push(recover(None, "loses the writes that only the lost members had".to_owned()));
-    } else {
-        // A database with a damaged or shorter log still has more than a backup.
-        let usable = survivors
-            .iter()
-            .filter(|survivor| if has_intact { survivor.damage.is_none() } else { survivor.has_database });
-        let hosts_of_other_clusters = strays(&cluster.found());
-        for name in usable.map(|survivor| &survivor.host.name) {
-            if let Some(other_cluster) = hosts_of_other_clusters.get(name) {
-                let loss = format!("replaces this cluster's data with that of cluster {other_cluster}");
-                last_choices.push(recover(Some(name), loss));
-            } else {
-                choices.push(recover(Some(name), format!("loses the writes that {name} lacks")));
-            }
-        }
-    }
-    choices.extend(list_restores(cluster, without, evidence)?);
-    choices.extend(last_choices);
-    Ok(choices)
 }

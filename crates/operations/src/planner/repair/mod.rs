@@ -7,6 +7,7 @@ mod findings;
 mod own_writes;
 mod passes;
 mod report;
+mod sources;
 mod start_order;
 mod suspects;
 mod takeover;

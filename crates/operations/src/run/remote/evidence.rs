@@ -19,6 +19,7 @@ use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use etcd::snapshot::{Auth, Manifest};
 use futures::future::join_all;
+use hosts::fleet::read_cluster_from_database;
 use hosts::fleet::{
     Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, list_connected_clients,
     read_all_wals,
@@ -28,6 +29,7 @@ use model::cluster::transfer::SnapshotSources;
 use model::host::{ComparedBy, OtherHost};
 use model::inventory::{Host, Inventory};
 use report::ReportError;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Remote<'_> {
@@ -190,6 +192,21 @@ impl Remote<'_> {
                     self.own_writes(&suspect, evidence.effort).await?
                 };
                 evidence.cluster.own_writes.push((*suspect, found));
+            }
+            Need::BasesForLogs(hosts) => {
+                let workspace = self.workspace(self.tell)?;
+                let catalog = Catalog::new(fleet, &workspace);
+                let names = backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts).await;
+                evidence.cluster.hosts_with_base_for_log = Some(names);
+            }
+            Need::KeptDatabases(hosts) => {
+                let mut databases = BTreeMap::new();
+                for host in hosts {
+                    let connection = fleet.connection(&host).await?;
+                    let stored = read_cluster_from_database(&connection, &host.paths.data).await?;
+                    databases.extend(stored.map(|stored| (host.name, stored)));
+                }
+                evidence.cluster.kept_databases = Some(databases);
             }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             // Only a run has a user to ask.

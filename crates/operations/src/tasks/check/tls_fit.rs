@@ -32,6 +32,8 @@ struct Setup {
     server: Option<Profile>,
     peer: Option<Profile>,
     admin: Option<Profile>,
+    /// Whether the member asks its clients for certificates.
+    checks_clients: bool,
 }
 
 #[derive(Debug)]
@@ -46,6 +48,15 @@ impl Setup {
     /// Whether the option is a list of which no entry fits.
     fn excludes(&self, option: &str, fits: impl Fn(&str) -> bool) -> bool {
         self.options.get(option).is_some_and(|list| !list.is_empty() && !list.split(',').map(str::trim).any(fits))
+    }
+
+    /// Whether the member refuses its own gateway, which presents the server certificate unless it has one of its own.
+    fn has_gateway_without_certificate(&self) -> bool {
+        let is_gateway_off = self.options.get("enable-grpc-gateway").is_some_and(|value| value == "false");
+        if !self.checks_clients || is_gateway_off || self.options.contains_key("client-cert-file") {
+            return false;
+        }
+        self.server.as_ref().is_some_and(|server| !server.client_auth)
     }
 
     fn lacks_suite(&self, certificate: &Profile) -> bool {
@@ -78,6 +89,13 @@ fn conflicts(all: &[Setup]) -> Vec<Conflict> {
                 .is_some_and(|admin| own.excludes("client-cert-allowed-hostname", |name| admin.covers(name))),
             format!("`client-cert-allowed-hostname` of `{host}` refuses the admin certificate"),
             ConflictKind::AllowedClientName,
+        );
+        add(
+            own.has_gateway_without_certificate(),
+            format!(
+                "the server certificate of `{host}` is not valid for clients, and the JSON gateway is a client of its own member"
+            ),
+            ConflictKind::GatewayUsage,
         );
         let Some(peer) = own.peer.as_ref().filter(|_| all.len() > 1) else { continue };
         let others = || all.iter().filter(|other| other.host != *host);
@@ -204,6 +222,7 @@ pub(crate) fn require_tls_fit(
             server: certificate("server").filter(|_| host.tls.serves_https()),
             peer: certificate("peer").filter(|_| host.tls.peers == PeerScheme::Https),
             admin: None,
+            checks_clients: host.tls.client_certificates != ClientCertificates::Ignore,
         };
         let next = issued_for(host, cluster, issued);
         lost.extend(require_names(cluster, inventory, host, facts, next.as_ref())?);
@@ -222,7 +241,10 @@ pub(crate) fn require_tls_fit(
         cluster.pass.restore.is_some()
             || known.iter().any(|old| old.kind == new.kind && (joins || old.host == new.host))
     };
-    match next.iter().find(|conflict| !is_known(conflict)) {
+    // Clients of gRPC work without the gateway.
+    let needs_gateway = inventory.users.present_clients().any(|client| client.uses_gateway);
+    let is_harmless = |conflict: &Conflict| conflict.kind == ConflictKind::GatewayUsage && !needs_gateway;
+    match next.iter().find(|conflict| !is_known(conflict) && !is_harmless(conflict)) {
         Some(new) => {
             Err(TaskError::refused(ConnectionObstacle::TlsConflict { why: new.problem.to_string(), kind: new.kind }))
         }
@@ -256,6 +278,7 @@ mod tests {
                 let member = pki::Member { name: host.clone(), names: vec![host.clone(), "*.example".into()] };
                 let (own, options) = (Some(Profile::planned(&member, key)), [(option.into(), value.into())].into());
                 Setup {
+                    checks_clients: false,
                     address: host.clone(),
                     host,
                     options,

@@ -52,7 +52,9 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     let found = Found::on(node.host, node.facts);
     let mut problems = of_others(std::slice::from_ref(&found), &node.cluster.inventory.cluster, true);
     // Damaged data and another address are reasons for a restore.
-    problems.retain(|error| found.environment.is_none() || matches!(error.problem, DataProblem::OtherName { .. }));
+    // The planner has checked whose a kept disk is.
+    let is_unclaimed = found.environment.is_none() && !(found.is_kept_disk && found.wal.is_some());
+    problems.retain(|error| is_unclaimed || matches!(error.problem, DataProblem::OtherName { .. }));
     if !problems.is_empty() {
         return Err(problems.into());
     }

@@ -142,6 +142,10 @@ impl HostTask for Restart {
             return super::pod::restart_pod(node, context).await.map(drop);
         }
         if node.turn.is_some_and(|turn| turn.without_quorum) {
+            if node.cluster.runs_stranger(node.host, node.facts) {
+                let stop = format!("systemctl stop {}", common::shell::quote(&node.layout().unit));
+                context.run(Script::new("stop the other etcd", &stop).extend_limit(super::stop::LIMIT)).await?;
+            }
             // The member becomes ready only with a quorum, which may need members that are changed later.
             return start(node, context).await.map(drop);
         }

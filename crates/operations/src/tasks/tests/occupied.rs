@@ -84,7 +84,7 @@ pub(super) fn cases() -> Vec<Case> {
     listens.inventory.hosts[0].listen = vec![elsewhere];
     foreign("an address of another host", listens, "the host does not have the address 10.19.0.99 of its `listen`");
     let other = |uses_data, group: &str| {
-        let other = OtherEtcd { process: 5896, uses_data, group: group.into() };
+        let other = OtherEtcd { process: 5896, uses_data, is_main_process: true, group: group.into() };
         Scene {
             membership: Some(Err(vec![data_error("node01", DataProblem::Foreign(ClusterId(0xabc)))])),
             ..Scene::fresh()
@@ -114,7 +114,8 @@ pub(super) fn cases() -> Vec<Case> {
         Scene::deployed().facts(|facts| {
             starting(facts, None);
             facts.network.listening = [2380].into();
-            facts.neighbours.process = Some(OtherEtcd { process: 5896, uses_data: true, group: "/".into() });
+            facts.neighbours.process =
+                Some(OtherEtcd { process: 5896, uses_data: true, is_main_process: false, group: "/".into() });
         }),
         "another etcd runs there (process 5896), and uses `/var/lib/etcd`",
     );
@@ -148,7 +149,7 @@ pub(super) fn cases() -> Vec<Case> {
         "a masked unit",
         Scene::fresh()
             .facts(|facts| facts.path_problems.non_regular_files = vec!["/etc/systemd/system/etcd.service".into()]),
-        "`/etc/systemd/system/etcd.service` is not a file (is the unit masked?)",
+        "`/etc/systemd/system/etcd.service` is not a file (is the unit masked?); if so, run `systemctl unmask`",
     );
     foreign(
         "a binary",

@@ -198,7 +198,8 @@ impl MemberCredentials {
             return false;
         }
         let Some(of_admin) = self.sign_admin_once().await else { return false };
-        *borrowed = BorrowedAccess::Available(of_admin);
+        // In a rotation, this machine may have only the new CA, while the members still present certificates of the old one.
+        *borrowed = BorrowedAccess::Available(Access { ca: of_member.ca.clone(), ..of_admin });
         true
     }
 

@@ -46,13 +46,17 @@ pub(super) fn read_neighbours(facts: &mut HostFacts, key: &str, value: &str) {
         }
         "running-service" => facts.neighbours.running_services.extend(units_in(value)),
         "other-etcd" => {
-            let parts: Vec<&str> = value.splitn(3, '|').collect();
-            if let [process, uses, group] = parts[..]
+            let parts: Vec<&str> = value.splitn(4, '|').collect();
+            if let [process, uses, main, group] = parts[..]
                 && let Ok(process) = process.parse()
                 && facts.neighbours.process.as_ref().is_none_or(|other| !other.uses_data)
             {
-                facts.neighbours.process =
-                    Some(OtherEtcd { process, uses_data: !uses.is_empty(), group: group.into() });
+                facts.neighbours.process = Some(OtherEtcd {
+                    process,
+                    uses_data: !uses.is_empty(),
+                    is_main_process: !main.is_empty(),
+                    group: group.into(),
+                });
             }
         }
         "never-started" => facts.neighbours.never_started = Some(value.to_owned()),

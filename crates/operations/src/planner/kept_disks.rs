@@ -1,0 +1,105 @@
+//! Hosts with new systems and old data disks. No file says whose data that is, so the member lists in the databases have to.
+
+use super::copies::{ask_for_backup_search, restore};
+use super::evidence::{Halt, refused};
+use super::next_pass::Remark;
+use super::pass::{Pass, Step};
+use super::planning::Planning;
+use crate::playbook::Playbook;
+use crate::request::{Intent, TakeOver};
+use diagnosis::refusal::KeptDiskObstacle;
+use etcd::snapshot::StoredCluster;
+use model::cluster::bootstrap::misplaced::list_misplaced_data;
+use model::cluster::health::quorum;
+use model::cluster::kept_disks::DiskOnHost;
+use model::desired::addresses::{has_place_of, peer_url};
+use model::desired::kept_version::release_for_data;
+use semver::Version;
+use std::sync::Arc;
+
+/// Whether the request is to install etcd around the disks.
+pub(super) fn takes_disks_over(planning: &Planning<'_>) -> bool {
+    let has_consent = planning.request.take_over != TakeOver::No;
+    has_consent && planning.cluster.has_only_kept_disks()
+}
+
+/// Plans the pass that starts a member with each disk.
+pub(super) fn plan_takeover_of_disks(planning: &mut Planning<'_>, playbook: &Playbook) -> Result<Pass, Halt> {
+    let inventory = &planning.request.inventory;
+    let disks = planning.cluster.list_kept_disks();
+    let Some(newest_disk) = disks.first() else {
+        return Err(refused(KeptDiskObstacle::NoQuorum { disks: 0, voters: 1 }));
+    };
+    if disks.iter().any(|disk| disk.cluster != newest_disk.cluster) {
+        return Err(refused(KeptDiskObstacle::SeveralClusters));
+    }
+    if let Some(problem) = list_misplaced_data(&planning.cluster.found(), None).into_iter().next() {
+        return Err(refused(problem));
+    }
+    let database = require_own_database(planning, newest_disk)?;
+    let voters = database.members.iter().filter(|member| !member.learner).count();
+    if disks.len() < quorum(voters) {
+        return Err(refused(KeptDiskObstacle::NoQuorum { disks: disks.len(), voters }));
+    }
+    let copies = &ask_for_backup_search(planning.cluster)?.best;
+    if let Some(copy) = copies.iter().find(|copy| newest_disk.is_superseded_by(copy)) {
+        return Err(refused(KeptDiskObstacle::LaterBackup { copy: copy.to_string(), restore: restore(copy) }));
+    }
+    let release = choose_release(database.version.as_ref(), &inventory.version)?;
+    if release != inventory.version {
+        planning.remarks.push(Remark::Warning(format!(
+            "the data needs etcd {release}, so the members get that; the next deploy leads to {}",
+            inventory.version
+        )));
+    }
+    let mut pass = Pass::new(Step::TakeOver, playbook.clone(), &Arc::new(inventory.at(release)));
+    pass.scope.kept_cluster = Some(newest_disk.cluster);
+    Ok(pass)
+}
+
+/// Keeps the minor version of the data. etcd would take a later one for an upgrade of all members at once.
+fn choose_release(version_of_data: Option<&Version>, desired: &Version) -> Result<Version, Halt> {
+    let Some(version_of_data) = version_of_data else { return Ok(desired.clone()) };
+    match release_for_data(version_of_data, desired) {
+        Some(release) => Ok(release),
+        None => Err(refused(KeptDiskObstacle::UnsupportedVersion(version_of_data.clone()))),
+    }
+}
+
+/// Keeps a restore from putting another cluster's data aside.
+pub(super) fn refuse_restore_over_foreign_disks(planning: &Planning<'_>) -> Result<(), Halt> {
+    if !matches!(planning.request.intent, Intent::Restore { .. }) {
+        return Ok(());
+    }
+    let found = planning.cluster.found();
+    for disk in planning.cluster.list_kept_disks() {
+        let is_recorded_elsewhere = found.iter().any(|other| other.recorded() == Some(disk.cluster));
+        if !is_recorded_elsewhere {
+            require_own_database(planning, &disk)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the newest database of the disk's cluster whose member list has the host that it is on.
+fn require_own_database<'e>(planning: &Planning<'e>, disk: &DiskOnHost<'_>) -> Result<&'e StoredCluster, Halt> {
+    let all_disks = planning.cluster.list_kept_disks();
+    let databases =
+        planning.evidence.ask_for_kept_databases(all_disks.iter().map(|disk| disk.host.clone()).collect())?;
+    let mut own_databases = Vec::new();
+    let mut other_urls = Vec::new();
+    for same_cluster in all_disks.iter().filter(|other| other.cluster == disk.cluster) {
+        let Some(database) = databases.get(&same_cluster.host.name) else { continue };
+        let urls: Vec<String> = database.members.iter().flat_map(|member| member.peer_urls.clone()).collect();
+        if has_place_of(&urls, &peer_url(same_cluster.host)) {
+            own_databases.push(database);
+        } else {
+            other_urls = urls;
+        }
+    }
+    let newest = own_databases.into_iter().max_by_key(|database| database.index);
+    newest.ok_or_else(|| {
+        let (host, data_dir) = (disk.host.name.clone(), disk.host.paths.data.clone());
+        refused(KeptDiskObstacle::NotProvenOurs { host, data_dir, peer_urls: other_urls })
+    })
+}
