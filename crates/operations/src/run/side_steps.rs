@@ -180,7 +180,10 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
     if has_changed_anything && last_restore.is_some_and(Restore::may_drop_writes) {
         steps.push(SideStep::CompleteSnapshot);
     }
-    if outcome.run.plan.changes_endpoints() || outcome.passes.iter().any(|planned| restores_data(&planned.pass)) {
+    // A member that is rebuilt with its host's files has its history, too.
+    let plan = &outcome.run.plan;
+    let adds_host = plan.changes_endpoints() && plan.pending.iter().any(|pending| pending.task == "stage_config");
+    if adds_host || outcome.passes.iter().any(|planned| restores_data(&planned.pass)) {
         steps.push(SideStep::ShareHistory);
     }
     if outcome.needs_base {
