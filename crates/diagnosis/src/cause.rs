@@ -83,8 +83,11 @@ pub enum Cause {
     UnitRewritten,
     #[error("only its data is left, as after `etcd-ha destroy`")]
     OnlyDataLeft,
-    #[error("only data disks are left: no host has a unit or a configuration of etcd")]
+    #[error("only data disks are left: no host that answers has a unit or a configuration of etcd")]
     KeptDisks,
+    /// `last_write` is in seconds since the epoch.
+    #[error("the member's folder has no data, but there is some {place}")]
+    DataMoved { place: String, last_write: i64 },
     #[error("`{path}` has other data, which no member uses")]
     OtherData { path: String },
     #[error("its configuration or release is missing or damaged")]
@@ -423,6 +426,7 @@ impl Cause {
             Self::SkippedVersion { .. } => "skipped-version",
             Self::NotSetUp | Self::UnitMissing | Self::OnlyDataLeft | Self::NotJoinedYet => "not-set-up",
             Self::KeptDisks => "kept-disks",
+            Self::DataMoved { .. } => "data-lost",
             Self::OtherData { .. } => "other-data",
             Self::UnitMasked { .. } => "masked",
             Self::UnitInvalid => "bad-unit",

@@ -87,6 +87,7 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(rejected.iter().filter(|(own, _)| own.name == host.name).map(|(_, why)| why.finding()));
                 findings.extend(peer_certificates::unusable_files(host, &facts));
+                findings.extend(peer_certificates::check_gateway(cluster.inventory, host, &facts));
                 if let Err(error) = Box::pin(CheckBackupJob::try_on_host(fleet, &node)).await {
                     findings.push(CheckResult {
                         hint: error.hint(),

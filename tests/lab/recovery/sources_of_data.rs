@@ -92,10 +92,18 @@ pub fn data_disks_outlive_their_systems() {
     site.run("repair").exits(0);
     assert_eq!((value_on(3), list_ids()), ("first".to_owned(), ids.clone()));
 
+    // Two of the disks are from before the last write, and must not outvote the third.
+    for host in ["node01", "node02"] {
+        site.lab.read(host, "systemctl stop etcd; cp -a /var/lib/etcd/member /root/stale; systemctl start etcd");
+    }
+    members.etcdctl(3, "put key acknowledged");
     (1..=3).for_each(|host| install_new_system(&site, host));
+    for host in ["node01", "node02"] {
+        site.lab.read(host, "rm -r /var/lib/etcd/member; mv /root/stale /var/lib/etcd/member");
+    }
     site.run("deploy").exits(4).says(&["--take-over"]).never_says(&["did not set up"]);
     assert!(follow_first_choice(&site, &site.run("explain").exits(3)).ends_with("--take-over"));
-    assert_eq!((value_on(2), list_ids()), ("first".to_owned(), ids));
+    assert_eq!((value_on(2), list_ids()), ("acknowledged".to_owned(), ids));
     site.run("plan --detailed-exitcode").exits(0);
 
     // One disk is no quorum, and still has more than the backup.
@@ -142,7 +150,8 @@ pub fn another_data_folder_is_found() {
         site.lab.read("node01", &format!("systemctl stop etcd; cd /var/lib/etcd; {accident}"));
         let advice = site.run("explain").exits(3).says(&["loses nothing"]);
         let finding = advice.stdout.split("\n\n").find(|finding| finding.contains("loses nothing")).unwrap();
-        for command in finding.lines().filter_map(|line| line.trim().strip_prefix("etcd-ha ")) {
+        let first_advice = finding.split("only if it is an older copy").next().unwrap();
+        for command in first_advice.lines().filter_map(|line| line.trim().strip_prefix("etcd-ha ")) {
             site.run_printed_line(command).exits(0);
         }
         assert_eq!(value_of("late"), "yes", "{accident}");

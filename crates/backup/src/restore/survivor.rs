@@ -73,7 +73,7 @@ pub async fn salvage_survivor(
     Ok(RestoreSource::OnController(Box::new(snapshot)))
 }
 
-/// Applies the member's log to a backup, if its database is damaged or gone. A failure is a warning, since a part of the database
+/// Applies the member's log to a backup, if its database is damaged or gone, or its host has no etcd. A failure is a warning, since a part of the database
 /// may still be of use.
 async fn replace_lost_database(
     fleet: &Fleet,
@@ -81,10 +81,13 @@ async fn replace_lost_database(
     host: &Host,
     facts: &HostFacts,
 ) -> Option<Opened> {
-    if has_usable_database(facts) {
+    let has_etcd = facts.kept_disk().is_none();
+    if has_usable_database(facts) && has_etcd {
         return None;
     }
-    workspace.notifier.step(format!("the database of {} cannot be used, so its log is applied to a backup", host.name));
+    workspace
+        .notifier
+        .step(format!("{} cannot apply its log to its database, so that log is applied to a backup", host.name));
     let reason = match replay_log_on_backup(fleet, workspace, &host.name).await {
         Ok(Some(snapshot)) => return Some(snapshot),
         Ok(None) => "it continues no backup".to_owned(),

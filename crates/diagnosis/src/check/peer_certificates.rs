@@ -6,7 +6,7 @@
 use super::finding::{CheckResult, Source, Verdict};
 use crate::refusal::ConflictKind;
 use model::host::HostFacts;
-use model::inventory::{Host, PeerScheme};
+use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
 use pki::Profile;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -72,6 +72,32 @@ pub fn unusable_files(host: &Host, facts: &HostFacts) -> Option<CheckResult> {
         );
     }
     None
+}
+
+/// The problem if a member that asks for client certificates refuses its own gateway. That presents the `server` certificate, unless
+/// the options name another one.
+#[must_use]
+pub fn describe_broken_gateway(host: &str, server: &Profile, options: &BTreeMap<String, String>) -> Option<String> {
+    let is_gateway_off = options.get("enable-grpc-gateway").is_some_and(|value| value == "false");
+    if server.client_auth || is_gateway_off || options.contains_key("client-cert-file") {
+        return None;
+    }
+    Some(format!(
+        "the server certificate of `{host}` is not valid for clients, and the JSON gateway is a client of its own member"
+    ))
+}
+
+/// The finding for that problem, with the host's `certificates`. It is a failure if a declared client needs the gateway.
+#[must_use]
+pub fn check_gateway(inventory: &Inventory, host: &Host, facts: &HostFacts) -> Option<CheckResult> {
+    if !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore {
+        return None;
+    }
+    let server = Profile::of(&facts.tls.sources.get("server.pem")?.certificates)?;
+    let problem = describe_broken_gateway(&host.name, &server, &host.settings)?;
+    let needs_gateway = inventory.users.present_clients().any(|client| client.uses_gateway);
+    let verdict = if needs_gateway { Verdict::Failed } else { Verdict::Warning };
+    Some(CheckResult::new("gateway", verdict, problem).hint(ConflictKind::GatewayUsage.hint()))
 }
 
 /// The member's peer certificate with its chain, if that comes from elsewhere.

@@ -10,6 +10,8 @@ use semver::Version;
 pub enum KeptDiskObstacle {
     #[error("the data disks belong to several clusters")]
     SeveralClusters,
+    #[error("a takeover of data disks needs all hosts, since any of them may have the newest data")]
+    NotAllHosts,
     #[error("only {disks} of the cluster's {voters} voters have their data, which is no quorum")]
     NoQuorum { disks: usize, voters: usize },
     #[error("the backup {copy} is of a later cluster than the data disks")]
@@ -35,6 +37,7 @@ impl From<KeptDiskObstacle> for Refusal {
             KeptDiskObstacle::SeveralClusters => {
                 refusal.text(Also, "`etcd-ha explain` lists the copies of the data, the one that loses least first")
             }
+            KeptDiskObstacle::NotAllHosts => refusal.text(Also, "bring all hosts back, and run this without `--limit`"),
             KeptDiskObstacle::NoQuorum { .. } => refusal.text(Also, "mount the other disks").run(
                 Or,
                 "if they are gone, ",
@@ -50,8 +53,8 @@ impl From<KeptDiskObstacle> for Refusal {
             KeptDiskObstacle::NotProvenOurs { host, data_dir, .. } => refusal.text(
                 Also,
                 format!(
-                    "check the addresses in the inventory. To use that data with other addresses, move `{data_dir}/member` to \
-                     `{data_dir}/member.old` on each host, and run `etcd-ha restore {host}:{data_dir}/member.old/snap/db --other-cluster`"
+                    "check the addresses in the inventory. If the hosts are right, move `{data_dir}/member` to `{data_dir}/member.old` \
+                     on each, and any `paths.wal` aside; `etcd-ha restore` then takes a backup, or `{host}:{data_dir}/member.old/snap/db`"
                 ),
             ),
         }

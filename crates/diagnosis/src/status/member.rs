@@ -197,9 +197,11 @@ fn state_for(cause: &Cause, facts: Option<&HostFacts>) -> Option<MemberState> {
         {
             MemberState::NotDeployed
         }
-        Cause::LogLost { .. } | Cause::DatabaseLost { .. } | Cause::LogDamaged { .. } | Cause::DatabaseDamaged => {
-            MemberState::NoData
-        }
+        Cause::DataMoved { .. }
+        | Cause::LogLost { .. }
+        | Cause::DatabaseLost { .. }
+        | Cause::LogDamaged { .. }
+        | Cause::DatabaseDamaged => MemberState::NoData,
         Cause::Removed { has_data: false } => MemberState::Removed,
         Cause::Removed { has_data: true } | Cause::NotListed if facts?.unit.runs() => MemberState::NotListed,
         _ => return None,

@@ -29,6 +29,7 @@ if [ -d /run/systemd/system ]; then
   with_lines "$member_environment" report_variables
   report_adopted_member
   report_runtime
+  report_stranger
   report_other_etcd_processes
   report_crash_journal
   report_oom_kill

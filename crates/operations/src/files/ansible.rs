@@ -85,7 +85,8 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     Ok(Imported { group, hosts, etcd_variables, notes })
 }
 
-/// The inventory's `folder`, and then the current one, which Ansible takes for that of the playbook. The later one overrides.
+/// Lists the folders with variables: the inventory's `folder`, and then the working directory, where a playbook usually is. The later
+/// folder overrides the earlier one.
 fn list_variable_folders<'a>(inventory: &Path, folder: &'a Path) -> Vec<&'a Path> {
     let current_folder = Path::new("");
     let is_current_folder = Path::new(".").join(folder).canonicalize().ok() == Path::new(".").canonicalize().ok();

@@ -45,10 +45,10 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
             choices.push(choice);
         }
     }
-    if let Some((folder, last_write)) = choose_newest_other_folder(cluster) {
-        let is_older = |copy: &DataCopy| copy.taken.is_some_and(|taken| taken.unix_timestamp() < last_write);
-        let place = if search.best.iter().all(is_older) { 0 } else { choices.len() };
-        choices.insert(place, folder);
+    if let Some(folder) = choose_newest_other_folder(cluster) {
+        let is_older = |copy: &DataCopy| copy.taken.is_some_and(|taken| taken.unix_timestamp() < folder.last_write);
+        let is_first = !folder.is_of_other_cluster && search.best.iter().all(is_older);
+        choices.insert(if is_first { 0 } else { choices.len() }, choose_other_folder(cluster, &folder));
     }
     let may_have_unseen_backup = choices.is_empty() || search.problem.is_some();
     if may_have_unseen_backup && !is_latest_refused && !choices.contains(&RestoreChoice::Latest) {
@@ -57,26 +57,46 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
     Ok(choices)
 }
 
-/// The restore of the data folder that was written last, of those that no member uses, with the time of that write.
-pub(super) fn choose_newest_other_folder(cluster: &Cluster<'_>) -> Option<(RestoreChoice, i64)> {
+/// A copy of a member's data that no member uses.
+pub(super) struct OtherFolder {
+    /// As `restore` takes it.
+    name: String,
+    /// In seconds since the epoch.
+    last_write: i64,
+    is_of_other_cluster: bool,
+}
+
+/// Finds the one that was written last. Those of the hosts' own cluster come first.
+pub(super) fn choose_newest_other_folder(cluster: &Cluster<'_>) -> Option<OtherFolder> {
     let mut folders = Vec::new();
     for (host, facts) in cluster.observed() {
         let own_cluster = Found::on(host, facts).cluster();
         for folder in &facts.data_files.other_folders {
+            let is_of_own_cluster = folder.head.is_some_and(|head| Some(head.cluster) == own_cluster);
             // A folder that is far from the member's may be that of any etcd.
-            let is_near = folder.database.starts_with(&host.paths.data);
-            if is_near || folder.head.is_some_and(|head| Some(head.cluster) == own_cluster) {
-                folders.push((host, folder));
+            if is_of_own_cluster || folder.database.starts_with(&host.paths.data) {
+                folders.push(OtherFolder {
+                    name: folder.backup_name(&host.name),
+                    last_write: folder.last_write,
+                    is_of_other_cluster: folder.head.is_some() && !is_of_own_cluster,
+                });
             }
         }
     }
-    let (host, folder) = folders.into_iter().max_by_key(|(_, folder)| folder.last_write)?;
-    let time = pki::format_time(OffsetDateTime::from_unix_timestamp(folder.last_write).ok()?);
-    let loss =
-        format!("loses the writes after that database, which no member uses; by its file's time, that is {time}");
-    let name = folder.backup_name(&host.name);
+    folders.into_iter().max_by_key(|folder| (!folder.is_of_other_cluster, folder.last_write))
+}
+
+fn choose_other_folder(cluster: &Cluster<'_>, folder: &OtherFolder) -> RestoreChoice {
+    let mut loss = "loses the writes after that database, which no member uses".to_owned();
+    if let Ok(time) = OffsetDateTime::from_unix_timestamp(folder.last_write) {
+        loss += &format!(" (last written {})", pki::format_time(time));
+    }
+    if folder.is_of_other_cluster {
+        loss += "; it may be another cluster's, since no host has its cluster ID";
+    }
+    let name = folder.name.clone();
     let source = if cluster.last_restore().is_some() { Source::BackupAgain(name) } else { Source::Backup(name) };
-    Some((RestoreChoice::LeftOut { source, loss }, folder.last_write))
+    RestoreChoice::LeftOut { source, loss }
 }
 
 /// Whether the hosts belong to a cluster, and the copy is not known to be of that one.

@@ -26,6 +26,10 @@ pub(super) fn takes_disks_over(planning: &Planning<'_>) -> bool {
 /// Plans the pass that starts a member with each disk.
 pub(super) fn plan_takeover_of_disks(planning: &mut Planning<'_>, playbook: &Playbook) -> Result<Pass, Halt> {
     let inventory = &planning.request.inventory;
+    let has_all_hosts = planning.cluster.observed().count() == inventory.hosts.len();
+    if !has_all_hosts || !planning.request.limit.is_empty() {
+        return Err(refused(KeptDiskObstacle::NotAllHosts));
+    }
     let disks = planning.cluster.list_kept_disks();
     let Some(newest_disk) = disks.first() else {
         return Err(refused(KeptDiskObstacle::NoQuorum { disks: 0, voters: 1 }));
@@ -74,14 +78,20 @@ pub(super) fn refuse_restore_over_foreign_disks(planning: &Planning<'_>) -> Resu
     let found = planning.cluster.found();
     for disk in planning.cluster.list_kept_disks() {
         let is_recorded_elsewhere = found.iter().any(|other| other.recorded() == Some(disk.cluster));
-        if !is_recorded_elsewhere {
+        if is_recorded_elsewhere {
+            continue;
+        }
+        let copies = &ask_for_backup_search(planning.cluster)?.best;
+        let has_backup = copies.iter().any(|copy| copy.cluster == Some(disk.cluster.0));
+        if !has_backup {
             require_own_database(planning, &disk)?;
         }
     }
     Ok(())
 }
 
-/// Returns the newest database of the disk's cluster whose member list has the host that it is on.
+/// Returns the newest database on the kept disks of that disk's cluster. A database counts only if it lists its own host as a
+/// member. Refuses if none does.
 fn require_own_database<'e>(planning: &Planning<'e>, disk: &DiskOnHost<'_>) -> Result<&'e StoredCluster, Halt> {
     let all_disks = planning.cluster.list_kept_disks();
     let databases =

@@ -31,14 +31,10 @@ pub(super) struct DifferingLogs {
 impl DifferingLogs {
     /// Returns `None` if the order of the starts does not matter.
     pub fn find(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Self>, Halt> {
-        let Some(health) = cluster.members.as_deref() else { return Ok(None) };
-        let is_one_cluster = matches!(cluster.membership, Some(Ok(Membership::Standing(_))));
-        if health.has_quorum() || !is_one_cluster || cluster.unfinished_restore().is_some() {
-            return Ok(None);
-        }
+        let Some(voters) = count_voters_without_quorum(cluster) else { return Ok(None) };
         let mut members: Vec<_> =
             cluster.observed().filter(|(_, facts)| facts.has_wal() && !facts.is_retired()).collect();
-        let quorum_size = quorum(health.voters());
+        let quorum_size = quorum(voters);
         let running_count = members.iter().filter(|(_, facts)| facts.unit.runs()).count();
         if running_count == members.len() || members.len() <= quorum_size {
             return Ok(None);
@@ -79,6 +75,19 @@ impl DifferingLogs {
     pub fn describe_loss(&self) -> String {
         format!("loses any writes that only {} has", self.newest)
     }
+}
+
+/// `None` unless the hosts have the members of one cluster, and those are known to have no quorum.
+fn count_voters_without_quorum(cluster: &Cluster<'_>) -> Option<usize> {
+    if cluster.has_only_kept_disks() {
+        return Some(cluster.inventory.hosts.len());
+    }
+    let health = cluster.members.as_deref()?;
+    let is_one_cluster = matches!(cluster.membership, Some(Ok(Membership::Standing(_))));
+    if health.has_quorum() || !is_one_cluster || cluster.unfinished_restore().is_some() {
+        return None;
+    }
+    Some(health.voters())
 }
 
 fn starts_members(play: &Play) -> bool {

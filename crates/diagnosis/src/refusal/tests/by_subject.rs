@@ -66,6 +66,7 @@ fn backups() {
 fn kept_disks() {
     let examples = [
         KeptDiskObstacle::SeveralClusters,
+        KeptDiskObstacle::NotAllHosts,
         KeptDiskObstacle::NoQuorum { disks: 1, voters: 3 },
         KeptDiskObstacle::LaterBackup { copy: "COPY".into(), restore: crate::command::Command::restore_latest() },
         KeptDiskObstacle::UnsupportedVersion(semver::Version::new(3, 3, 0)),

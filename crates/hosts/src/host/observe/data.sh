@@ -113,7 +113,10 @@ report_kept_disk() {
 
 # is_used_by_other_unit FOLDER: whether a process has the database in that `member` folder open, or a unit or a pod names its parent.
 is_used_by_other_unit() {
-  if [ -n "$(find /proc/[0-9]*/fd -maxdepth 1 -lname "$1/snap/db" -print -quit 2>/dev/null)" ]; then return 0; fi
+  # In a container, the same file has another path.
+  for descriptor in $(find /proc/[0-9]*/fd -maxdepth 1 -lname '*/snap/db' 2>/dev/null || :); do
+    if [ "$descriptor" -ef "$1/snap/db" ]; then return 0; fi
+  done
   if [ "${1%/*}" = "$DATA" ] || [ "${1##*/}" != member ]; then return 1; fi
   grep -rhsF -- "${1%/*}" /etc/systemd/system /usr/lib/systemd/system /etc/default /etc/kubernetes/manifests /etc/etcd/etcd.* |
     sed "s/[=[:space:]:\"']/\\n/g" | grep -qxF -e "${1%/*}" -e "${1%/*}/"
@@ -133,14 +136,22 @@ report_if_other_data() {
   v other-data "$(stat -c %Y "$1/snap/db" 2>/dev/null || :)|$other_head|$1/snap/db"
 }
 
-# Reports the copies of a member's data in and beside the data folder. Siblings with unrelated names may be mounts that hang.
+# may_hang PATH: whether a share is mounted there, or it is a link, which may lead to one.
+may_hang() {
+  while read -r _ mount_point mount_type _; do
+    if [ "$mount_point" != "$1" ]; then continue; fi
+    case $mount_type in nfs*|cifs|smb*|fuse*|autofs|ceph|9p) return 0;; esac
+  done </proc/self/mounts
+  [ -L "$1" ]
+}
+
+# Reports the copies of a member's data in and beside the data folder.
 report_other_data() {
-  for sibling in "${DATA%/*}"/*; do
-    case $sibling in "$DATA") ;; "$DATA"*|*etcd*) report_if_other_data "$sibling/member";; esac
-  done
-  for child in "$DATA"/*; do
-    report_if_other_data "$child"
-    report_if_other_data "$child/member"
+  for neighbour in "${DATA%/*}"/* "$DATA"/*; do
+    case $neighbour in "$DATA"|"$DATA/member") continue;; "$DATA"*|*etcd*) ;; *) continue;; esac
+    if may_hang "$neighbour"; then continue; fi
+    report_if_other_data "$neighbour"
+    report_if_other_data "$neighbour/member"
   done
 }
 
@@ -149,8 +160,8 @@ report_places_of_lost_data() {
   if [ -n "$newest_wal" ] || [ -n "$is_joining" ] || [ ! -e "$CONFIG/active" ]; then return 0; fi
   if [ -L "$DATA/member" ] && [ ! -e "$DATA/member" ]; then v dangling-member-link yes; fi
   # The mount goes away only for that process.
-  if unshare --mount --propagation private sh -c 'umount -l "$1" && [ -s "$1/member/snap/db" ]' sh "$DATA" 2>/dev/null; then
-    v data-below-mount yes
+  if hidden_time=$(unshare --mount --propagation private sh -c 'umount -l "$1" && stat -c %Y "$1/member/snap/db"' sh "$DATA" 2>/dev/null); then
+    v data-below-mount "$hidden_time"
   fi
   for orphan in "$DATA"/lost+found/\#* "$DATA"/lost+found/\#*/db "$DATA"/lost+found/\#*/snap/db; do
     report_if_database "$orphan"

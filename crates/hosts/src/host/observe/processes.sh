@@ -142,6 +142,12 @@ report_if_other_etcd() {
   fi
 }
 
+# Reports if another unit file than ours has started the main process, and that does not use the member's database.
+report_stranger() {
+  if [ "$pid" = 0 ] || [ ! -e "$CONFIG/active" ] || runs_our_generation; then return 0; fi
+  if [ -r "/proc/$pid/fd" ] && ! has_database_open "/proc/$pid"; then v runtime-stranger yes; fi
+}
+
 # Reports other processes of etcd while the member is down or starting. A start waits for the database's lock without a message.
 report_other_etcd_processes() {
   if [ "$pid" != 0 ] && [ "$active_state" != activating ]; then return 0; fi

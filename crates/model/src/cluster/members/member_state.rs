@@ -115,14 +115,13 @@ impl Cluster<'_> {
         self.observed().map(|(host, facts)| Found::on(host, facts)).collect()
     }
 
-    /// Whether the member's unit runs a process that another unit file has started, and that does not answer as the member.
+    /// Whether the member's unit runs a process with other data, which does not answer as the member.
     #[must_use]
     pub fn runs_stranger(&self, host: &Host, facts: &HostFacts) -> bool {
         let is_set_up_by_us = matches!(facts.installation(), Installation::Ours | Installation::Rewritten);
-        let is_started_otherwise = facts.process.as_ref().is_some_and(|process| process.generation.is_none());
         let Some(member) = self.members.as_ref().and_then(|members| members.member(&host.name)) else { return false };
         let is_no_member = matches!(member.probe.report, Err(CallError::Tcp(_) | CallError::Tls(_)));
-        is_set_up_by_us && facts.unit.ready() && is_started_otherwise && is_no_member
+        is_set_up_by_us && facts.unit.ready() && facts.runtime.is_stranger && is_no_member
     }
 
     /// Whether the cluster existed before this run.

@@ -73,8 +73,8 @@ pub struct DataFiles {
     pub other_folders: Vec<DataFolder>,
     /// Whether `member` is a link to nothing. This and the next field are only known for a member that has lost its log.
     pub has_dangling_link: bool,
-    /// Whether a mount at the data folder hides a database.
-    pub has_data_below_mount: bool,
+    /// When a database was written that a mount at the data folder hides, in seconds since the epoch.
+    pub last_write_below_mount: Option<i64>,
 }
 
 /// A member's data on a host whose system may have been installed anew.

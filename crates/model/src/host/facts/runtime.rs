@@ -16,6 +16,8 @@ pub struct Runtime {
     pub holds_deleted_files: bool,
     /// Whether it has deleted data files open, while another database has taken their place on the disk.
     pub holds_replaced_files: bool,
+    /// Whether another unit file has started it, and it does not have the member's database open.
+    pub is_stranger: bool,
 }
 
 /// Why the kernel does not run a process.
@@ -44,6 +46,7 @@ impl Runtime {
             "runtime-defragments" => self.is_defragmenting = true,
             "runtime-waits-for-disk" => self.waits_for_disk = true,
             "runtime-deleted-files" => self.holds_deleted_files = true,
+            "runtime-stranger" => self.is_stranger = true,
             "runtime-replaced-files" => self.holds_replaced_files = true,
             _ => {}
         }

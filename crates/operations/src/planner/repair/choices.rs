@@ -2,6 +2,7 @@
 
 use super::sources::{list_restores, list_sources};
 use super::suspects::find_own_writes;
+use crate::planner::copies::ask_for_backup_search;
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
@@ -19,12 +20,15 @@ use model::cluster::health::quorum;
 use model::cluster::own_writes::OwnWrites;
 use model::cluster::restore::Unfinished;
 use model::cluster::space::{has_room, quota_in_settings, setting_for};
-use model::cluster::{Cluster, HostNode};
+use model::cluster::{Cluster, DataCopy, HostNode};
 use model::host::OtherHost;
 use model::inventory::Host;
 
 /// Adds the choices to the findings that no fix ends.
 pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {
+    for finding in findings.iter_mut() {
+        rank_moved_data(cluster, evidence, finding)?;
+    }
     let has_move = findings.iter().any(is_member_only_elsewhere);
     let lacks_data = too_few_have_data(cluster);
     if lacks_data {
@@ -79,6 +83,23 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
         }
         ask_for_room_before_recovery(cluster, finding);
     }
+    Ok(())
+}
+
+/// If the finding has the user move a copy of the data back, adds the other sources. Drops that step if a backup is later than the copy.
+fn rank_moved_data(cluster: &Cluster<'_>, evidence: &Evidence, finding: &mut Finding) -> Result<(), Halt> {
+    let Cause::DataMoved { last_write, .. } = finding.cause else { return Ok(()) };
+    let is_later = |copy: &DataCopy| copy.taken.is_some_and(|taken| taken.unix_timestamp() > last_write);
+    if evidence.ask_whether_backup_exists()? && ask_for_backup_search(cluster)?.best.iter().any(is_later) {
+        finding.evidence.push("a backup is later than that data".to_owned());
+        finding.remedies.clear();
+        return Ok(());
+    }
+    let sources = list_sources(cluster, evidence)?;
+    if !sources.is_empty() {
+        finding.remedies.push(Remedy::text("only if it is an older copy, choose one of these instead:"));
+    }
+    finding.remedies.extend(sources);
     Ok(())
 }
 

@@ -23,6 +23,8 @@ enum Rank {
     /// The newest log, on a backup or an older database.
     LogOnOtherBase,
     Member,
+    /// The newest log on another base, if a database without its log may have more.
+    UncomparedLog,
     /// The backups, and the data folders that no member uses.
     Backup,
     MemberOfOtherCluster,
@@ -77,9 +79,14 @@ fn is_ahead_of_hosts(copy: &DataCopy, cluster: &Cluster<'_>, survivors: &[Surviv
     let Some(applied) = copy.applied else { return false };
     let is_behind = |survivor: &Survivor<'_>| {
         let is_of_same_cluster = survivor.cluster.map(|id| id.0) == copy.cluster;
-        is_of_same_cluster && survivor.last.is_some_and(|last| last.index < applied)
+        is_of_same_cluster && !may_be_ahead_of_log(survivor) && survivor.last.is_some_and(|last| last.index < applied)
     };
     survivors.iter().all(is_behind)
+}
+
+/// Whether the member's database may have more than what is left of its log.
+fn may_be_ahead_of_log(survivor: &Survivor<'_>) -> bool {
+    survivor.has_database && survivor.damage.is_some()
 }
 
 /// A recovery: its rank, the host for `--from`, and what it loses.
@@ -96,7 +103,8 @@ fn list_recoveries<'a>(
         let loss = format!(
             "loses the writes that the log of {name} lacks; it applies that log to a backup or an older database"
         );
-        recoveries.push((Rank::LogOnOtherBase, Some(host), loss));
+        let rank = if survivors.iter().any(may_be_ahead_of_log) { Rank::UncomparedLog } else { Rank::LogOnOtherBase };
+        recoveries.push((rank, Some(host), loss));
     }
     let has_intact = survivors.iter().any(|survivor| survivor.damage.is_none());
     if has_intact && best(cluster, survivors, 0, None).is_ok() {
@@ -123,16 +131,19 @@ fn list_recoveries<'a>(
     Ok(recoveries)
 }
 
-/// Finds the host with the newest log of all, if its database is unusable, and something else can take the place of that database.
+/// Finds the newest log that lacks a usable database, but has another base. It must be newer than all logs that have a database.
 fn find_newest_log_without_database<'a>(
     survivors: &[Survivor<'a>],
     evidence: &Evidence,
 ) -> Result<Option<&'a Host>, Halt> {
+    let is_one_cluster = survivors.windows(2).all(|pair| pair[0].cluster == pair[1].cluster);
+    if !is_one_cluster {
+        return Ok(None);
+    }
     let (with_database, mut without_database): (Vec<&Survivor<'a>>, Vec<_>) =
         survivors.iter().partition(|survivor| survivor.has_database);
     let newest_with_database = with_database.iter().filter_map(|survivor| survivor.last).max();
-    let is_of_same_cluster = |survivor: &Survivor<'_>| survivors.iter().all(|other| other.cluster == survivor.cluster);
-    without_database.retain(|survivor| survivor.last > newest_with_database && is_of_same_cluster(survivor));
+    without_database.retain(|survivor| survivor.last > newest_with_database);
     if without_database.is_empty() {
         return Ok(None);
     }

@@ -1,6 +1,7 @@
 //! Whether certificates and TLS options fit each other. etcd compares them only in handshakes, so a running cluster hides a
 //! conflict until its connections end.
 
+use diagnosis::check::peer_certificates::describe_broken_gateway;
 use diagnosis::refusal::{ConflictKind, ConnectionObstacle};
 use hosts::fleet::{TaskError, certificate_names};
 use model::cluster::safeguards::read_peer_name;
@@ -50,15 +51,6 @@ impl Setup {
         self.options.get(option).is_some_and(|list| !list.is_empty() && !list.split(',').map(str::trim).any(fits))
     }
 
-    /// Whether the member refuses its own gateway, which presents the server certificate unless it has one of its own.
-    fn has_gateway_without_certificate(&self) -> bool {
-        let is_gateway_off = self.options.get("enable-grpc-gateway").is_some_and(|value| value == "false");
-        if !self.checks_clients || is_gateway_off || self.options.contains_key("client-cert-file") {
-            return false;
-        }
-        self.server.as_ref().is_some_and(|server| !server.client_auth)
-    }
-
     fn lacks_suite(&self, certificate: &Profile) -> bool {
         let key = if certificate.is_rsa { "_RSA_" } else { "_ECDSA_" };
         // A list with suites of TLS 1.3 alone is not meant to admit older clients.
@@ -90,13 +82,11 @@ fn conflicts(all: &[Setup]) -> Vec<Conflict> {
             format!("`client-cert-allowed-hostname` of `{host}` refuses the admin certificate"),
             ConflictKind::AllowedClientName,
         );
-        add(
-            own.has_gateway_without_certificate(),
-            format!(
-                "the server certificate of `{host}` is not valid for clients, and the JSON gateway is a client of its own member"
-            ),
-            ConflictKind::GatewayUsage,
-        );
+        if let Some(server) = own.server.as_ref().filter(|_| own.checks_clients)
+            && let Some(problem) = describe_broken_gateway(host, server, &own.options)
+        {
+            add(true, problem, ConflictKind::GatewayUsage);
+        }
         let Some(peer) = own.peer.as_ref().filter(|_| all.len() > 1) else { continue };
         let others = || all.iter().filter(|other| other.host != *host);
         add(

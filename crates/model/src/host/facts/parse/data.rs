@@ -25,7 +25,7 @@ pub(super) fn read_data(facts: &mut HostFacts, key: &str, value: &str) {
         "without-wal" => facts.data_files.wal = FileHealth::Missing,
         "without-database" => facts.data_files.database = FileHealth::Missing,
         "dangling-member-link" => facts.data_files.has_dangling_link = true,
-        "data-below-mount" => facts.data_files.has_data_below_mount = true,
+        "data-below-mount" => facts.data_files.last_write_below_mount = value.parse().ok(),
         "kept-disk" => facts.data_files.kept_disk = parse_kept_disk(value),
         "other-data" => facts.data_files.other_folders.extend(parse_data_folder(value)),
         _ => {}
