@@ -121,7 +121,7 @@ pub fn scripts_and_queries_are_counted() {
     let mut scripts = replacement.scripts(dead);
     scripts.retain(|what| !what.starts_with("listen on port"));
     assert_eq!(scripts, ["record the run", "observe the host", TURN[0], TURN[1], "let clients in", "record the run"]);
-    assert_eq!(replacement.scripts(leader), ["check the lock"; 3]);
+    assert_eq!(replacement.scripts(leader), ["check the lock", "check the lock", "check the lock", "record the run"]);
     assert_eq!(replacement.count(leader, "connect to its member"), 1);
     // The first one, the first gate, and one after removal, addition, activation, start and promotion.
     assert!(replacement.count(leader, "status") <= 7, "{:?}", replacement.names(leader));
