@@ -16,9 +16,9 @@ const SECRETS: [(&str, &str); 6] = [
 
 /// Each kind of work, and the secrets that it needs.
 const WORK: [(&str, &[&str]); 15] = [
-    ("status", &["own"]),
-    ("health", &["own"]),
-    ("explain", &["own"]),
+    ("status", &[]),
+    ("health", &[]),
+    ("explain", &[]),
     ("plan", &["own", "client", "member"]),
     ("deploy --yes", &["own", "client", "member"]),
     ("rollback --dry-run", &["own"]),
