@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC3013
-# inputs: ADOPTED DATA IS_POD LOGS UNIT WATCH_SECONDS
+# inputs: ADOPTED CONFIG DATA IS_POD LOGS UNIT WATCH_SECONDS
 # Facts about the member's process, and about other processes of etcd. `report_units` must have run.
 
 # Starts a countdown of WATCH_SECONDS, which the member's process has to outlive. The observation takes place meanwhile.
