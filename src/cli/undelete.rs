@@ -142,7 +142,12 @@ impl Undelete {
                 searched.as_ref().map_or(true, |found| found.values.is_none() && found.deletions.is_empty());
             // A restore by hand drops keys without a deletion.
             if has_nothing {
-                for notice in Box::pin(query::other_data::find_other_data(&writer.hosts)).await {
+                for notice in Box::pin(query::other_data::find_other_data(
+                    &writer.hosts,
+                    query::other_data::SearchFor::Everything,
+                ))
+                .await
+                {
                     context.output.err(&notice.text(&writer.hosts.inventory().shell_path()));
                 }
             }

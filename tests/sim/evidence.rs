@@ -113,6 +113,7 @@ impl operations::Site for Sim<'_> {
             }
             Need::V2KeysOn(hosts, folder) => evidence.assume_no_v2_keys(hosts, folder.as_ref()),
             Need::TakeOver => evidence.takes_over = Some(false),
+            Need::UnresolvedNames => evidence.cluster.unresolved_names = Some(Vec::new()),
             Need::Firewalls => evidence.cluster.firewalls = Some(Default::default()),
             Need::UnsavedOldData => evidence.cluster.unsaved_old_data = Some(Vec::new()),
             Need::Destruction => evidence.cluster.destroyed_at = Some(None),
@@ -122,7 +123,8 @@ impl operations::Site for Sim<'_> {
                 failed_deploys.extend(site.failed_deploy);
                 evidence.cluster.failed_deploys = Some(failed_deploys);
             }
-            Need::KeptDatabases(_) => evidence.cluster.kept_databases = Some([].into()),
+            Need::Databases => evidence.cluster.databases = Some(self.read_databases()),
+            Need::UnusedData => unreachable!("each observation has that"),
             Need::BasesForLogs(_) => evidence.cluster.hosts_with_base_for_log = Some([].into()),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {

@@ -79,6 +79,9 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         restores: Restores { left_out: disk.left_out.clone(), ..Restores::default() },
         ..HostFacts::default()
     };
+    if disk.data.is_some() && disk.active.is_none() && disk.is_under_new_system {
+        facts.data_files.kept_disk = Some(model::host::facts::KeptDisk { owner: "4321:4321".into(), last_write: 0 });
+    }
     if machine.has_firewall {
         let (open, addresses) = (disk.open_ports.clone(), [host.address.clone()].into());
         facts.firewall = model::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };

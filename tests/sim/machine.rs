@@ -83,6 +83,10 @@ pub struct Disk {
     pub data: Option<Data>,
     /// Whether the data's files were deleted, and last only as long as the process that has them open.
     pub is_data_unlinked: bool,
+    /// Whether the system was installed anew around the data.
+    pub is_under_new_system: bool,
+    /// The data that somebody has moved to another folder of the host.
+    pub moved_data: Option<Data>,
     /// Whether the data of a removed member lies beside it.
     pub retired: bool,
     /// The members that stayed when this one was removed.

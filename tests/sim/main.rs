@@ -56,6 +56,7 @@ mod sequence;
 mod shared;
 mod side_steps;
 mod site;
+mod sources;
 #[path = "../states/mod.rs"]
 mod states;
 mod style;

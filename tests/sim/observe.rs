@@ -231,6 +231,7 @@ impl Sim<'_> {
             member_certificates: Vec::new(),
             // No simulated command keeps a snapshot, so `latest` leaves out no copy.
             backup_search: Some(Default::default()),
+            unused_data: Some(self.list_unused_data()),
             lacks_ca_key: self.scope.inventory.pki.is_without_ca_key(),
             rotation: folder.stage(),
             begun: self.begun,

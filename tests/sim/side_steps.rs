@@ -58,6 +58,7 @@ impl Sim<'_> {
             SideStep::StartBackupJob => self.start_backup_job(),
             // These only read, and the simulation prints no summary.
             SideStep::UpdatePkiFolder
+            | SideStep::AwaitStartingMembers
             | SideStep::CheckHealth
             | SideStep::FindUncompared
             | SideStep::CompleteSnapshot

@@ -85,9 +85,9 @@ pub enum Cause {
     OnlyDataLeft,
     #[error("only data disks are left: no host that answers has a unit or a configuration of etcd")]
     KeptDisks,
-    /// `last_write` is in seconds since the epoch.
-    #[error("the member's folder has no data, but there is some {place}")]
-    DataMoved { place: String, last_write: i64 },
+    /// `last_write` is in seconds since the epoch. `last_entry` is the end of that log, unless a mount hides it.
+    #[error("the member's folder has no write-ahead log, but there is one {place}")]
+    DataMoved { place: String, last_write: i64, last_entry: Option<u64> },
     #[error("`{path}` has other data, which no member uses")]
     OtherData { path: String },
     #[error("its configuration or release is missing or damaged")]

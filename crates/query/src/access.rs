@@ -52,10 +52,13 @@ pub(crate) async fn find_clients_without_user(
     cluster: &Cluster<'_>,
     unexamined: &mut Vec<String>,
 ) -> Vec<String> {
+    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    if !has_quorum {
+        return Vec::new();
+    }
     // Other findings say so if the PKI folder cannot be read.
     let mut facts = read_recorded_certificates(fleet, &mut Vec::new()).await;
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
-    if !has_quorum || facts.record.list_client_certificates().is_empty() {
+    if facts.record.list_client_certificates().is_empty() {
         return Vec::new();
     }
     match read_user_table(fleet).await {

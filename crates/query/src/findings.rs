@@ -15,9 +15,9 @@ use diagnosis::observation::{Quorum, Upkeep};
 use diagnosis::remedy::Remedy;
 use diagnosis::status::shows_commands;
 use diagnosis::{ClusterStatus, Observation, diagnose};
-use hosts::fleet::{Depth, TaskError};
-use model::cluster::Reach;
+use hosts::fleet::{Depth, SearchFor, TaskError};
 use model::cluster::health::ClusterHealth;
+use model::cluster::{Cluster, Reach};
 use operations::{Remote, advise, evidence_of, existing, verify};
 use report::without_host;
 use std::sync::Arc;
@@ -74,9 +74,10 @@ impl Hosts {
         let ((cluster, mut details), returned) =
             tokio::join!(examine(fleet, limit), Box::pin(operations::tasks::unretired::returned(fleet)));
         let reach = self.reach(limit).await;
-        let (upkeep, clients_without_user) = tokio::join!(
+        let (upkeep, clients_without_user, other_data) = tokio::join!(
             upkeep(fleet, &cluster),
-            Box::pin(find_clients_without_user(fleet, &cluster, &mut details.unexamined))
+            Box::pin(find_clients_without_user(fleet, &cluster, &mut details.unexamined)),
+            Box::pin(self.find_data_beside_quorum(&cluster))
         );
         details.upkeep = Some(Upkeep { reach, returned, clients_without_user, ..upkeep });
         let unchecked = diagnose(&Observation::new(&cluster, &details));
@@ -90,11 +91,12 @@ impl Hosts {
             advised = advise(&mut self.site(), evidence_of(&cluster, &details), &details).await;
         }
         let mut findings = advised.unwrap_or_else(|| leave_commands_to_repair(&observation, unchecked));
-        let backups = Vec::from_iter(existing::finding(fleet, &observation).await);
-        findings.extend(self.verified(&observation, backups).await);
-        if observation.quorum() == Quorum::Present {
-            findings.extend(Box::pin(find_other_data(self)).await);
+        // The notice would advise a backup, although another source may lose less.
+        if !findings.iter().any(has_ranked_sources) {
+            let backups = Vec::from_iter(existing::finding(fleet, &observation).await);
+            findings.extend(self.verified(&observation, backups).await);
         }
+        findings.extend(other_data);
         let explanation = Explanation::of(&observation, findings);
         let evidence = super::timeline::gather(fleet, &cluster, period).await;
         Ok(if past.is_some() {
@@ -102,6 +104,15 @@ impl Hosts {
         } else {
             explanation.with_present(&observation, &evidence)
         })
+    }
+
+    /// Without a quorum, such data is among the choices of the advice.
+    async fn find_data_beside_quorum(&self, cluster: &Cluster<'_>) -> Vec<Finding> {
+        let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        if !has_quorum {
+            return Vec::new();
+        }
+        find_other_data(self, SearchFor::DataFolders).await
     }
 
     /// The members' timers know only their own backups.
@@ -142,6 +153,12 @@ impl Hosts {
     fn site(&self) -> Remote<'static> {
         Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1)
     }
+}
+
+/// Whether the finding lists the sources of data for a cluster that is down.
+fn has_ranked_sources(finding: &Finding) -> bool {
+    let lists_sources = finding.cause.is_of_quorum() || matches!(finding.cause, Cause::DataMoved { .. });
+    lists_sources && finding.remedies.iter().any(|remedy| matches!(remedy.command(), Some(Command::Restore(..))))
 }
 
 /// Replaces the commands that could not be checked by `repair`, which has no time limit.

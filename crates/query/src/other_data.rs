@@ -1,47 +1,51 @@
-//! Reads the databases of the data folders that no member uses.
+//! Compares the data that no member uses with that of a serving cluster.
 
 use crate::Hosts;
 use common::error::line;
 use diagnosis::finding::Finding;
-use diagnosis::other_data::{OtherData, report_other_data};
-use hosts::fleet::{Fleet, TaskError, read_cluster_and_revisions_from_file};
-use model::host::{DataFolder, HostFacts};
-use model::inventory::Host;
+use diagnosis::other_data::{LiveData, report_other_data};
+pub use hosts::fleet::SearchFor;
+use hosts::fleet::{Fleet, TaskError};
+use operations::existing;
 
-/// Returns a notice for each folder that may have writes which the cluster lacks, and warns of those that cannot be compared.
-/// Asks no host that was not observed before, and none without such a folder.
-pub async fn find_other_data(hosts: &Hosts) -> Vec<Finding> {
-    let fleet = &hosts.fleet;
-    let mut notices = Vec::new();
-    for host in &fleet.inventory.hosts {
-        let Some(facts) = fleet.last_facts(host).await else { continue };
-        if !facts.unit.ready() {
-            continue;
-        }
-        for folder in &facts.data_files.other_folders {
-            match compare_with_member(fleet, host, &facts, folder).await {
-                Ok(notice) => notices.extend(notice),
-                Err(error) => fleet.warn(&host.name, format!("`{}` was not compared: {}", folder.path(), line(&error))),
-            }
+/// Returns a notice for each copy that may have writes which the cluster lacks, and warns of those that cannot be compared.
+/// Asks no host that was not observed before.
+pub async fn find_other_data(hosts: &Hosts, wanted: SearchFor) -> Vec<Finding> {
+    match compare_with_cluster(hosts, wanted).await {
+        Ok(notices) => notices,
+        Err(error) => {
+            hosts.fleet.warn("controller", format!("the hosts were not searched for other data: {}", line(&error)));
+            Vec::new()
         }
     }
-    notices
 }
 
-/// `None` if the folder's database is damaged, or has nothing new.
-async fn compare_with_member(
-    fleet: &Fleet,
-    host: &Host,
-    facts: &HostFacts,
-    folder: &DataFolder,
-) -> Result<Option<Finding>, TaskError> {
-    let connection = fleet.connection(host).await?;
-    let Some((_, revisions)) = read_cluster_and_revisions_from_file(&connection, &folder.database).await? else {
-        return Ok(None);
-    };
-    let member = fleet.member(host).await?;
-    let live_revision =
-        member.revision().await.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
-    let other = OtherData { host, facts, folder, revision: revisions.current };
-    Ok(report_other_data(&fleet.inventory, &other, live_revision))
+async fn compare_with_cluster(hosts: &Hosts, mut wanted: SearchFor) -> Result<Vec<Finding>, TaskError> {
+    const REVISION_OF_NEW_CLUSTER: i64 = 1;
+    let fleet = &hosts.fleet;
+    let Some(live) = read_live_data(fleet).await? else { return Ok(Vec::new()) };
+    if live.revision == REVISION_OF_NEW_CLUSTER {
+        wanted = SearchFor::Everything;
+    }
+    let unused = existing::search_hosts(fleet, wanted).await;
+    for sentence in unused.unread {
+        fleet.warn("controller", sentence);
+    }
+    Ok(report_other_data(&fleet.inventory, &unused.databases, live))
+}
+
+/// `None` if no member serves.
+async fn read_live_data(fleet: &Fleet) -> Result<Option<LiveData>, TaskError> {
+    let health = fleet.health_cache.get().await?;
+    for (probe, report) in health.reports() {
+        let Some(host) = fleet.inventory.host(&probe.host) else { continue };
+        if !health.member(&host.name).is_some_and(|member| member.serves()) {
+            continue;
+        }
+        let member = fleet.member(host).await?;
+        let revision =
+            member.revision().await.map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
+        return Ok(Some(LiveData { cluster: report.status.cluster, revision }));
+    }
+    Ok(None)
 }

@@ -86,6 +86,12 @@ pub fn a_name_that_does_not_resolve_is_no_wrong_certificate() {
     let cause = "cannot resolve its name `db3.lab.test`";
     site.run("explain").says(&[cause]);
     site.run("check --no-disk").says(&["cannot resolve `db3.lab.test`"]).never_says(&["firewall: manage"]);
+    let read_process = || site.lab.read("node03", "systemctl show --value -p MainPID etcd");
+    let process = read_process();
+    for command in ["restart --dry-run", "restart", "reboot --all"] {
+        site.run(command).exits(4).says(&["cannot resolve the name `db3.lab.test`", "/etc/hosts"]);
+    }
+    assert_eq!(read_process(), process);
     site.lab.read("node03", "systemctl restart --no-block etcd");
     let is_refused = || site.lab.read("node01", "journalctl -u etcd -o cat").contains("rejected connection");
     eventually("the others refuse the member", Duration::from_secs(30), is_refused);

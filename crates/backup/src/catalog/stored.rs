@@ -94,6 +94,7 @@ impl Stored {
             taken: self.taken(),
             cluster: self.entry().point.cluster,
             applied: self.manifest.as_ref().and_then(|manifest| manifest.applied),
+            revision: self.entry().point.revision,
             is_left_out: false,
             doubt_about_newer: None,
         }

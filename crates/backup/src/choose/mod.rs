@@ -3,8 +3,10 @@
 pub(crate) mod doubt;
 pub(crate) mod latest;
 mod mention;
+mod unused;
 
 pub use mention::{find_copies_with_data, find_time_of_last_manual_backup};
+pub use unused::find_unused_data;
 
 use crate::catalog::member_folders::Unreachable;
 use crate::catalog::places::quote_places;

@@ -141,7 +141,7 @@ impl Candidate {
 }
 
 /// Whether `log` has another Raft term for the last entry of `backup`. The two then belong to different histories.
-fn has_conflicting_term(backup: &Opened, log: &Log) -> bool {
+pub(super) fn has_conflicting_term(backup: &Opened, log: &Log) -> bool {
     let Some(backup_term) = backup.keys.term else { return false };
     let Some(log_term) = log.term_at(backup.keys.index) else { return false };
     backup_term != log_term

@@ -8,12 +8,13 @@ use crate::catalog::member_folders::Unreachable;
 use crate::catalog::{Catalog, Stored};
 use crate::workspace::{StateFolder, Workspace};
 use common::boxed;
+use common::error::line;
 use etcd::snapshot::manifest::Manifest;
 use etcd::wal::Log;
 use futures::future::join_all;
-use hosts::fleet::{Connections, FactsCache, Fleet, read_cluster_from_database};
-use model::cluster::Reach;
+use hosts::fleet::{Connections, FactsCache, Fleet, TaskError, read_cluster_from_database};
 use model::cluster::bootstrap::Found;
+use model::cluster::{Reach, UnusedData, UnusedDatabase};
 use model::inventory::{Host, Place};
 use semver::Version;
 use std::collections::BTreeSet;
@@ -109,38 +110,67 @@ async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Pl
     estimate
 }
 
-/// Names those of the `hosts` whose log can be applied to something: to an older database on that host, to a backup, or to nothing
-/// because it has all writes.
+/// Names those of the `hosts` whose log can be applied to something: to an older database on a host, to a backup, or to nothing because
+/// it has all writes. A log that cannot be checked counts, too: `recover` checks it again before it changes anything.
 #[boxed(?Send)]
-pub async fn find_hosts_with_base_for_log(fleet: &Fleet, catalog: &Catalog<'_>, hosts: &[Host]) -> BTreeSet<String> {
+pub async fn find_hosts_with_base_for_log(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    hosts: &[Host],
+    unused: &UnusedData,
+) -> BTreeSet<String> {
     const LISTING_LIMIT: Duration = Duration::from_secs(4);
     let lists = catalog.sample_backups_with_timeout(&catalog.discover_places().await, LISTING_LIMIT).await;
+    let has_silent_place = lists.iter().any(Option::is_none);
     let backups: Vec<_> = lists.into_iter().flatten().flatten().collect();
     let mut names = BTreeSet::new();
     for host in hosts {
-        if has_base_for_log(fleet, catalog, host, &backups).await == Some(true) {
+        let may_have_base = match has_base_for_log(fleet, catalog, host, &backups, unused).await {
+            Ok(has_base) => has_base || has_silent_place,
+            Err(error) => {
+                fleet.warn(&host.name, format!("its log was not checked: {}", line(&error)));
+                true
+            }
+        };
+        if may_have_base {
             names.insert(host.name.clone());
         }
     }
     names
 }
 
-/// `None` if the host or its log cannot be read.
-async fn has_base_for_log(fleet: &Fleet, catalog: &Catalog<'_>, host: &Host, backups: &[Stored]) -> Option<bool> {
-    let facts = fleet.facts(host).await.ok()?;
+async fn has_base_for_log(
+    fleet: &Fleet,
+    catalog: &Catalog<'_>,
+    host: &Host,
+    backups: &[Stored],
+    unused: &UnusedData,
+) -> Result<bool, TaskError> {
+    let facts = fleet.facts(host).await?;
     let version = find_oldest_running_version(&fleet.inventory, &fleet.facts_cache, &fleet.health_cache, &[host]).await;
-    let start =
-        find_log_start(&fleet.connections, &fleet.facts_cache, &catalog.workspace.folder, host, version.minor).await?;
+    let folder = &catalog.workspace.folder;
+    let Some(start) = find_log_start(&fleet.connections, &fleet.facts_cache, folder, host, version.minor).await? else {
+        return Ok(false);
+    };
     if facts.may_have_database() {
-        let connection = fleet.connection(host).await.ok()?;
-        let database = read_cluster_from_database(&connection, &host.paths.data).await.ok()?;
+        let connection = fleet.connection(host).await?;
+        let database = read_cluster_from_database(&connection, &host.paths.data).await?;
         if database.is_some_and(|database| database.index > 0 && database.index >= start.required_index) {
-            return Some(true);
+            return Ok(true);
         }
     }
-    let cluster_id = Found::on(host, &facts).cluster()?.to_string();
+    let Some(cluster_id) = Found::on(host, &facts).cluster() else { return Ok(false) };
+    if version < MIN_REWIND_VERSION {
+        return Ok(false);
+    }
+    let is_base =
+        |database: &UnusedDatabase| database.cluster == Some(cluster_id) && database.index >= start.required_index;
+    if unused.databases.iter().any(is_base) {
+        return Ok(true);
+    }
+    let cluster_id = cluster_id.to_string();
     let manifests = backups.iter().filter_map(|backup| manifest_if_of_cluster(backup, &cluster_id));
-    Some(version >= MIN_REWIND_VERSION && compute_reach(vec![start], manifests, version.minor) != Reach::Nothing)
+    Ok(compute_reach(vec![start], manifests, version.minor) != Reach::Nothing)
 }
 
 /// Finds out where each member's write-ahead log begins, and skips unreadable logs.
@@ -157,30 +187,30 @@ async fn find_log_starts(fleet: &Fleet, workspace: &Workspace<'_>) -> Option<Log
             find_log_start(&fleet.connections, &fleet.facts_cache, &workspace.folder, host, version.minor)
         }))
         .await;
-    Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().collect() })
+    Some(LogStarts { cluster_id, minor: version.minor, starts: answers.into_iter().flatten().flatten().collect() })
 }
 
 /// Finds where the write-ahead log on `host` begins: returns the last entry that a backup must contain for the log to continue
-/// it, and a time after which the log has all writes. `None` if the log cannot be read, or is empty.
+/// it, and a time after which the log has all writes. `None` if the log is empty.
 async fn find_log_start(
     connections: &Connections,
     facts_cache: &FactsCache,
     folder: &StateFolder,
     host: &Host,
     running_minor: u64,
-) -> Option<Start> {
+) -> Result<Option<Start>, TaskError> {
     let place = LogPlace::of(host);
-    let files = place.list_files(connections, facts_cache).await.ok()?;
-    let oldest_file = files.first()?;
+    let files = place.list_files(connections, facts_cache).await?;
+    let Some(oldest_file) = files.first() else { return Ok(None) };
     // A file's name has the index of its first entry. Older files were purged, so a backup must have all entries before that.
     if oldest_file.first > 0 {
-        return Some(Start { required_index: oldest_file.first - 1, time: oldest_file.modified });
+        return Ok(Some(Start { required_index: oldest_file.first - 1, time: oldest_file.modified }));
     }
     // Each member's first file is named with index 0, so only its content shows whether it has all writes.
-    let Ok(Some(first_entries)) = place.read_first_entries(connections, facts_cache, folder, oldest_file).await else {
-        return None;
+    let Some(first_entries) = place.read_first_entries(connections, facts_cache, folder, oldest_file).await? else {
+        return Ok(None);
     };
-    Some(Start { required_index: find_required_index(&first_entries, running_minor), time: oldest_file.modified })
+    Ok(Some(Start { required_index: find_required_index(&first_entries, running_minor), time: oldest_file.modified }))
 }
 
 /// Returns the index up to which a backup must have the entries, for a replay of `log` on it. With 0, no backup is needed.

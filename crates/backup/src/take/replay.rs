@@ -3,7 +3,7 @@
 use super::salvage::{MemberFiles, copy_folder, download_by_function, salvage_time_limit, script};
 use crate::snapshot::Opened;
 use crate::workspace::Workspace;
-use common::error::ExitStatus;
+use common::error::{ExitStatus, line};
 use data_encoding::BASE64;
 use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::{Connections, TaskError, is_log_cut, read_cluster_from_database, read_wal_in_folder};
@@ -31,6 +31,11 @@ pub(crate) async fn replay_current_log(
     files: &MemberFiles<'_>,
     facts: &HostFacts,
 ) -> Result<Replay, TaskError> {
+    // etcd would begin with an empty database, and the log of a restored cluster lacks the restored keys.
+    if facts.data_files.lacks_database() {
+        let problem = format!("{} has no database", files.host.name);
+        return Err(TaskError::problem(ExitStatus::Failed, problem, "its log needs a backup to begin with"));
+    }
     refuse_upgrade_of_data(connections, files.host, facts).await?;
     refuse_cut_log(connections, files.host, facts).await?;
     replay_log(connections, workspace, files).await
@@ -146,8 +151,13 @@ async fn replay_log(
         Ok(replay) => return Ok(replay),
         Err(error) => error,
     };
-    if !drop_snapshots_ahead_of_database(connections, files).await.unwrap_or(false) {
-        return Err(first_error);
+    match drop_snapshots_ahead_of_database(connections, files).await {
+        Ok(true) => {}
+        Ok(false) => return Err(first_error),
+        Err(error) => {
+            workspace.notifier.warn(format!("the raft snapshots of {} were not checked: {}", host.name, line(&error)));
+            return Err(first_error);
+        }
     }
     workspace.notifier.step(format!(
         "the database of {} is older than its raft snapshot, so its log is applied from there",

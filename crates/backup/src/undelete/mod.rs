@@ -106,17 +106,22 @@ impl Finder<'_> {
         (Found { deletions, doubt, ..Found::default() }, deleted)
     }
 
-    /// Compares the numbers of all keys before and after a deletion that took one request.
-    async fn count_keys_deleted_beside(&self, found: &Found) -> Result<u64, TaskError> {
-        let [deletion] = &found.deletions[..] else { return Ok(0) };
+    /// Compares the numbers of all keys before and after a deletion that took one request. That only adds a hint, so a failure is a
+    /// warning.
+    async fn count_keys_deleted_beside(&self, found: &Found) -> u64 {
+        let [deletion] = &found.deletions[..] else { return 0 };
         if found.values.is_none() || deletion.first != deletion.last || self.selection.prefix.is_empty() {
-            return Ok(0);
+            return 0;
         }
         let client = &self.live.client;
         match tokio::try_join!(client.count_keys(deletion.first - 1), client.count_keys(deletion.first)) {
-            Ok((before, after)) => Ok(before.saturating_sub(after).saturating_sub(deletion.keys)),
-            Err(source) if source.is_compacted_revision() => Ok(0),
-            Err(source) => Err(TaskError::Member { member: self.live.host.name.clone(), source }),
+            Ok((before, after)) => before.saturating_sub(after).saturating_sub(deletion.keys),
+            Err(error) if error.is_compacted_revision() => 0,
+            Err(source) => {
+                let reason = common::error::line(&TaskError::Member { member: self.live.host.name.clone(), source });
+                self.workspace.notifier.warn(format!("the same request may have deleted other keys, too: {reason}"));
+                0
+            }
         }
     }
 
@@ -361,7 +366,7 @@ pub async fn find_deleted(
     let first_result =
         if is_before_restore { finder.empty_result() } else { Box::pin(finder.search_recent_history()).await? };
     if finder.is_answered(&first_result) {
-        let deleted_beside = finder.count_keys_deleted_beside(&first_result).await?;
+        let deleted_beside = finder.count_keys_deleted_beside(&first_result).await;
         return Ok(Found { deleted_beside, ..first_result });
     }
     Box::pin(finder.search_all_logs_and_backups(first_result)).await

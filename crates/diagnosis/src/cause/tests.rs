@@ -32,7 +32,7 @@ fn examples() -> Vec<Cause> {
         Cause::UnitRewritten,
         Cause::OnlyDataLeft,
         Cause::KeptDisks,
-        Cause::DataMoved { place: "in /var/lib/etcd/member.bak".into(), last_write: 0 },
+        Cause::DataMoved { place: "in /var/lib/etcd/member.bak".into(), last_write: 0, last_entry: Some(9) },
         Cause::OtherData { path: "/var/lib/etcd.bak/member".into() },
         Cause::FilesMissing,
         Cause::ServesWithoutFiles,

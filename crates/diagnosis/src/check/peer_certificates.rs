@@ -95,8 +95,7 @@ pub fn check_gateway(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
     }
     let server = Profile::of(&facts.tls.sources.get("server.pem")?.certificates)?;
     let problem = describe_broken_gateway(&host.name, &server, &host.settings)?;
-    let needs_gateway = inventory.users.present_clients().any(|client| client.uses_gateway);
-    let verdict = if needs_gateway { Verdict::Failed } else { Verdict::Warning };
+    let verdict = if inventory.users.needs_gateway() { Verdict::Failed } else { Verdict::Warning };
     Some(CheckResult::new("gateway", verdict, problem).hint(ConflictKind::GatewayUsage.hint()))
 }
 

@@ -3,6 +3,7 @@
 use super::steps::Joint::{Also, Line, OrElse};
 use super::steps::Refusal;
 use crate::cause::Cause;
+use crate::probes::{UNRESOLVED_HINT, UnresolvedName};
 use common::error::ExitStatus;
 use model::inventory::Inventory;
 use model::users::{DroppedClient, can_log_in};
@@ -32,6 +33,8 @@ pub enum ConnectionObstacle {
     PeersUseTlsNow,
     #[error("`{host}` listened on {address} before, and no longer has that address")]
     AddressGone { host: String, address: String },
+    #[error("`{}` cannot resolve the name `{}`, so `{}` would not rejoin after a restart", .0.on, .0.name, .0.member)]
+    NameUnresolved(UnresolvedName),
     #[error("{why}")]
     CannotRoute { why: String },
     #[error("the members know only former addresses, and another machine has {own} now")]
@@ -107,6 +110,7 @@ impl From<ConnectionObstacle> for Refusal {
                 Also,
                 "move that member to a free address first; `etcd-ha explain` says if hosts or disks are swapped",
             ),
+            ConnectionObstacle::NameUnresolved(_) => refusal.text(Also, UNRESOLVED_HINT),
             ConnectionObstacle::LosesLogin => refusal.text(
                 Also,
                 "give a user with the role `root` a password (`etcd-ha etcdctl user add`), and name both \

@@ -5,54 +5,88 @@ use crate::finding::Finding;
 use crate::manual_step::ManualStep;
 use crate::observation::Observation;
 use common::shell::quote;
-use model::cluster::HostNode;
 use model::cluster::bootstrap::Found;
-use model::host::DataFolder;
+use model::cluster::{HostNode, UnusedData, UnusedLog};
 use time::OffsetDateTime;
 
 /// Returns the finding with the commands that put the data back, if the host shows where it is.
 pub(super) fn advise_return_of_data(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    let HostNode { host, facts, .. } = *node;
-    let has_files_without_log = facts.data_files.lacks_wal();
-    if facts.unit.ready() || facts.has_wal() || has_files_without_log {
+    let HostNode { host, facts, cluster, .. } = *node;
+    if facts.unit.ready() || facts.has_wal() {
         return None;
     }
-    let data = &host.paths.data;
-    let own_folder = format!("{data}/member");
-    let mut commands = Vec::new();
-    let (place, last_write);
-    if let Some(time) = facts.data_files.last_write_below_mount {
-        place = format!("below the mount at {data}");
-        last_write = time;
-        commands.push(format!("umount {}", quote(data)));
-        // Until then, the unit requires that mount.
-        commands.push("systemctl daemon-reload".to_owned());
-    } else {
-        let folder = find_newest_folder_of_own_cluster(node)?;
-        place = format!("in {}", folder.path());
-        last_write = folder.last_write;
-        // systemd starts etcd as soon as there is a log, and a move between disks is not atomic.
-        commands.push(format!("systemctl stop {}", quote(&node.layout().unit)));
-        if facts.data_files.has_dangling_link {
-            commands.push(format!("rm {}", quote(&own_folder)));
-        }
-        if !facts.files.contains_key(data) {
-            commands.push(format!("mkdir {}", quote(data)));
-        }
-        commands.push(format!("mv -T {} {}", quote(folder.path()), quote(&own_folder)));
+    if let Some(last_write) = facts.data_files.last_write_below_mount {
+        let data = &host.paths.data;
+        let cause = Cause::DataMoved { place: format!("below the mount at {data}"), last_write, last_entry: None };
+        // Until the reload, the unit requires that mount.
+        let commands = [format!("umount {}", quote(data)), "systemctl daemon-reload".to_owned()];
+        return Some(add_commands(observation, node, Finding::of(host, cause), last_write, &commands));
     }
-    let step = "if that is the member's data, and no older copy, this puts it back and loses nothing:";
-    let time = pki::format_time(OffsetDateTime::from_unix_timestamp(last_write).ok()?);
-    let finding =
-        Finding::of(host, Cause::DataMoved { place, last_write }).because([format!("it was last written {time}")]);
-    let finding = finding.by_hand(ManualStep::ReturnData, step);
-    let finding = finding.next(commands.iter().map(|command| observation.exec(host, command)));
-    Some(finding.next([observation.line("repair", "")]))
+    let unused = cluster.local.unused_data.as_ref()?;
+    let log = find_longest_log_of_own_cluster(node, unused)?;
+    let member_folder = find_member_folder_to_move(node, unused, log);
+    let cause = Cause::DataMoved {
+        place: format!("in {}", member_folder.unwrap_or(&log.folder)),
+        last_write: log.last_write,
+        last_entry: Some(log.last_entry),
+    };
+    let commands = list_commands_for_return(node, log, member_folder);
+    Some(add_commands(observation, node, Finding::of(host, cause), log.last_write, &commands))
 }
 
-fn find_newest_folder_of_own_cluster<'n>(node: &HostNode<'n>) -> Option<&'n DataFolder> {
+fn add_commands(
+    observation: &Observation<'_>,
+    node: &HostNode<'_>,
+    mut finding: Finding,
+    last_write: i64,
+    commands: &[String],
+) -> Finding {
+    if let Ok(time) = OffsetDateTime::from_unix_timestamp(last_write) {
+        finding = finding.because([format!("it was last written {}", pki::format_time(time))]);
+    }
+    let step = "if that is the member's data, and no older copy, this puts it back and loses nothing:";
+    let finding = finding.by_hand(ManualStep::ReturnData, step);
+    let finding = finding.next(commands.iter().map(|command| observation.exec(node.host, command)));
+    finding.next([observation.line("repair", "")])
+}
+
+fn find_longest_log_of_own_cluster<'u>(node: &HostNode<'_>, unused: &'u UnusedData) -> Option<&'u UnusedLog> {
     let own_cluster = Found::on(node.host, node.facts).recorded()?;
-    let folders = node.facts.data_files.other_folders.iter();
-    let of_own_cluster = folders.filter(|folder| folder.head.is_some_and(|head| head.cluster == own_cluster));
-    of_own_cluster.max_by_key(|folder| folder.last_write)
+    let own_logs = unused.logs.iter().filter(|log| log.host == node.host.name && log.cluster == own_cluster);
+    own_logs.max_by_key(|log| (log.last_entry, log.last_write))
+}
+
+/// Returns the folder that has the log and a database, if it can take the place of the member's whole folder.
+fn find_member_folder_to_move<'u>(node: &HostNode<'_>, unused: &UnusedData, log: &'u UnusedLog) -> Option<&'u str> {
+    let has_rest_of_own_folder = node.facts.data_files.lacks_wal();
+    if has_rest_of_own_folder || node.host.paths.wal.is_some() {
+        return None;
+    }
+    let folder = log.folder.strip_suffix("/wal")?;
+    let has_database = unused.databases.iter().any(|database| database.host == log.host && database.place() == folder);
+    has_database.then_some(folder)
+}
+
+/// The shell commands that return the `member_folder` or, without one, only the log.
+fn list_commands_for_return(node: &HostNode<'_>, log: &UnusedLog, member_folder: Option<&str>) -> Vec<String> {
+    let HostNode { host, facts, .. } = *node;
+    let layout = node.layout();
+    let data = &host.paths.data;
+    let own_folder = format!("{data}/member");
+    // systemd starts etcd as soon as there is a log, and a move between disks is not atomic.
+    let mut commands = vec![format!("systemctl stop {}", quote(&layout.unit))];
+    if facts.data_files.has_dangling_link {
+        commands.push(format!("rm {}", quote(&own_folder)));
+    }
+    let Some(member_folder) = member_folder else {
+        let owner = facts.data_user(host);
+        commands.push(format!("install -d -m 700 -o {} {} {}", quote(&owner), quote(&own_folder), quote(&layout.wal)));
+        commands.push(format!("sh -c {}", quote(&format!("mv {}/*.wal {}", quote(&log.folder), quote(&layout.wal)))));
+        return commands;
+    };
+    if !facts.files.contains_key(data) {
+        commands.push(format!("mkdir {}", quote(data)));
+    }
+    commands.push(format!("mv -T {} {}", quote(member_folder), quote(&own_folder)));
+    commands
 }

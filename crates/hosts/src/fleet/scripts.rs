@@ -1,6 +1,6 @@
 //! The scripts that the fleet runs on its hosts, with their inputs.
 
-use crate::host::{AS_USER, MARK_CONNECTIONS, ORIGIN, SUDO_LOG, UNTRUSTED};
+use crate::host::{AS_USER, MARK_CONNECTIONS, ORIGIN, SUDO_LOG, UNTRUSTED, WAL_HEAD};
 use model::host::{ENTER, RECEIVE};
 
 common::scripts! {
@@ -29,6 +29,9 @@ common::scripts! {
         "[ -f \"$FILE\" ] || exit 0\nstat -L -c %s \"$FILE\"\n",
         "dd if=\"$FILE\" bs=\"$SIZE\" skip=\"$PART\" count=1 2>/dev/null | base64 -w 0\n",
     ];
+    /// Prints the databases, logs and archives that nothing uses.
+    FindUnusedFilesScript { account, data, wal, trash, old_data, restore_data, limit, wants_snapshots } =
+        [UNTRUSTED, SUDO_LOG, WAL_HEAD, include_str!("data/unused_files.sh")];
     /// Prints the errors that etcd's own tool finds in a database.
     ExamineDatabaseScript { account, bin, database, limit } = [AS_USER, include_str!("data/examine.sh")];
     /// Prints the log lines that have one of the words.

@@ -65,8 +65,7 @@ report_closed_own_folders
 report_wal
 report_kept_disk
 report_raft_snapshot
-report_other_data
-report_places_of_lost_data
+report_hidden_data
 
 report_listeners
 report_connection_marks

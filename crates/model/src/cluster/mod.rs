@@ -24,6 +24,7 @@ pub use changes::outdated::Outdated;
 pub use data::backup_search::{BackupSearch, DataCopy};
 pub use data::reach::Reach;
 pub use data::survivor::Survivor;
+pub use data::unused_data::{UnusedData, UnusedDatabase, UnusedLog, identify_cluster};
 pub use data::{compare, kept_disks, own_writes, restore, space, transfer};
 pub use fact::{Fact, Facts, Reason};
 pub use members::member_state::{MemberState, member_state};

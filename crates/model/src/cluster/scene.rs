@@ -72,6 +72,7 @@ pub struct Scene {
     pub kept: Vec<Manifest>,
     pub member_certificates: Vec<pki::Profile>,
     pub backup_search: super::BackupSearch,
+    pub unused_data: super::UnusedData,
     pub wals: BTreeMap<String, Wal>,
 }
 
@@ -106,6 +107,7 @@ impl Scene {
             kept: Vec::new(),
             member_certificates: Vec::new(),
             backup_search: super::BackupSearch::default(),
+            unused_data: super::UnusedData::default(),
             wals: BTreeMap::new(),
         };
         scene.desiring("3.5.16", pki())
@@ -298,6 +300,7 @@ impl Scene {
                 password_problem: None,
                 member_certificates: self.member_certificates.clone(),
                 backup_search: Some(self.backup_search.clone()),
+                unused_data: Some(self.unused_data.clone()),
                 lacks_ca_key: self.inventory.pki.is_without_ca_key(),
                 begun: datetime!(2026-11-24 02:15:00 UTC),
             },

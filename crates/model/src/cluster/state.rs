@@ -97,6 +97,8 @@ pub struct Local<'a> {
     pub member_certificates: Vec<pki::Profile>,
     /// What the run's last search for backups has found. `None` before the first one.
     pub backup_search: Option<BackupSearch>,
+    /// What the run's search of the hosts has found. `None` before that search.
+    pub unused_data: Option<super::UnusedData>,
     /// When the run began.
     pub begun: OffsetDateTime,
 }

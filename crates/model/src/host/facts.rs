@@ -14,7 +14,7 @@ mod service;
 mod tests;
 
 pub use config::{ConfigFolder, Generation, Release, TlsFiles, digest_of};
-pub use data::{BackupUnits, DataDir, DataFile, DataFiles, DataFolder, FileHealth, KeptDisk, Restores, Retirement};
+pub use data::{BackupUnits, DataDir, DataFile, DataFiles, FileHealth, KeptDisk, Restores, Retirement};
 pub use files::{FileKind, FileState, IN_MEMORY, Mounts, PathProblems, Space};
 pub use limits::{ConnectionCount, Limits, OomKill};
 pub use machine::{Login, Package, Programs, Selinux, System};

@@ -37,8 +37,8 @@ pub use configured::list_unit_variables;
 pub use connection_marks::{ClosingStep, ConnectionMarks, find_ports_for_clients, identify_process};
 pub use drop_ins::{DropIns, OverriddenOption};
 pub use facts::{
-    DataDir, DataFile, DataFolder, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release,
-    Space, digest_of,
+    DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,
+    digest_of,
 };
 pub use firewall::{HostFirewall, OpenPort};
 pub use installation::{Installation, RetiredBy};

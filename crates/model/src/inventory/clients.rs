@@ -68,6 +68,12 @@ impl UserSettings {
     pub fn present_clients(&self) -> impl Iterator<Item = &DeclaredClient> {
         self.clients.iter().filter(|client| !client.is_absent)
     }
+
+    /// Whether a declared client calls etcd's JSON gateway.
+    #[must_use]
+    pub fn needs_gateway(&self) -> bool {
+        self.present_clients().any(|client| client.uses_gateway)
+    }
 }
 
 impl DeclaredClient {

@@ -51,7 +51,8 @@ pub(super) fn answer_need(
         Need::Answers(hosts) => answer_relayed_calls(known.evidence, hosts, answers)?,
         Need::Logs
         | Need::BasesForLogs(_)
-        | Need::KeptDatabases(_)
+        | Need::Databases
+        | Need::UnusedData
         | Need::Backup
         | Need::FailedDeploys
         | Need::Destruction => {
@@ -63,6 +64,7 @@ pub(super) fn answer_need(
         Need::Connections(_) => answers.cluster.connections = Some(Default::default()),
         Need::CaKey => answers.ca_key = Some(Ok(())),
         Need::Firewalls => answers.cluster.firewalls = Some(Default::default()),
+        Need::UnresolvedNames => answers.cluster.unresolved_names = Some(Vec::new()),
         Need::Users => answers.cluster.users = Some(None),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
         Need::OwnWrites(suspect) => {

@@ -138,6 +138,7 @@ fn assume_no_signs_of_other_data(cluster: &mut Cluster<'_>, intent: &Intent) {
     cluster.local.member_certificates.clear();
     if !matches!(intent, Intent::Repair) {
         cluster.local.backup_search.get_or_insert_default();
+        cluster.local.unused_data.get_or_insert_default();
     }
 }
 

@@ -7,10 +7,9 @@ use crate::request::{Data, Intent};
 use diagnosis::command::{Command, Source, command_line};
 use diagnosis::undo::advise_put_back;
 use model::cluster::bootstrap::Found;
-use model::cluster::{BackupSearch, Cluster, DataCopy};
+use model::cluster::{BackupSearch, Cluster, DataCopy, UnusedData, UnusedDatabase};
 use model::host::Stage;
 use model::inventory::Inventory;
-use time::OffsetDateTime;
 
 /// A restore that advice can name.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,10 +44,10 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
             choices.push(choice);
         }
     }
-    if let Some(folder) = choose_newest_other_folder(cluster) {
-        let is_older = |copy: &DataCopy| copy.taken.is_some_and(|taken| taken.unix_timestamp() < folder.last_write);
-        let is_first = !folder.is_of_other_cluster && search.best.iter().all(is_older);
-        choices.insert(if is_first { 0 } else { choices.len() }, choose_other_folder(cluster, &folder));
+    if let Some(copy) = choose_unused_copy(cluster)? {
+        let is_of_replaced_cluster = copy.cluster.is_some() && is_of_other_cluster(cluster, &copy);
+        let is_first = !is_of_replaced_cluster && search.best.iter().all(|backup| is_later_than(&copy, backup));
+        choices.insert(if is_first { 0 } else { choices.len() }, choose_restore_of_unused(cluster, &copy));
     }
     let may_have_unseen_backup = choices.is_empty() || search.problem.is_some();
     if may_have_unseen_backup && !is_latest_refused && !choices.contains(&RestoreChoice::Latest) {
@@ -57,46 +56,37 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
     Ok(choices)
 }
 
-/// A copy of a member's data that no member uses.
-pub(super) struct OtherFolder {
-    /// As `restore` takes it.
-    name: String,
-    /// In seconds since the epoch.
-    last_write: i64,
-    is_of_other_cluster: bool,
+/// Returns what the search of the hosts has found. If the run has not searched yet, this halts the planning, so that it does.
+pub(super) fn ask_for_unused_data<'c>(cluster: &'c Cluster<'_>) -> Result<&'c UnusedData, Halt> {
+    or_ask(cluster.local.unused_data.as_ref(), || Need::UnusedData)
 }
 
-/// Finds the one that was written last. Those of the hosts' own cluster come first.
-pub(super) fn choose_newest_other_folder(cluster: &Cluster<'_>) -> Option<OtherFolder> {
-    let mut folders = Vec::new();
-    for (host, facts) in cluster.observed() {
-        let own_cluster = Found::on(host, facts).cluster();
-        for folder in &facts.data_files.other_folders {
-            let is_of_own_cluster = folder.head.is_some_and(|head| Some(head.cluster) == own_cluster);
-            // A folder that is far from the member's may be that of any etcd.
-            if is_of_own_cluster || folder.database.starts_with(&host.paths.data) {
-                folders.push(OtherFolder {
-                    name: folder.backup_name(&host.name),
-                    last_write: folder.last_write,
-                    is_of_other_cluster: folder.head.is_some() && !is_of_own_cluster,
-                });
-            }
-        }
-    }
-    folders.into_iter().max_by_key(|folder| (!folder.is_of_other_cluster, folder.last_write))
+/// Finds the latest of the databases that no member uses. Those of the hosts' own cluster come first.
+pub(super) fn choose_unused_copy(cluster: &Cluster<'_>) -> Result<Option<DataCopy>, Halt> {
+    let copies = ask_for_unused_data(cluster)?.databases.iter().map(UnusedDatabase::as_copy);
+    Ok(copies.max_by_key(|copy| (!is_of_other_cluster(cluster, copy), copy.revision)))
 }
 
-fn choose_other_folder(cluster: &Cluster<'_>, folder: &OtherFolder) -> RestoreChoice {
-    let mut loss = "loses the writes after that database, which no member uses".to_owned();
-    if let Ok(time) = OffsetDateTime::from_unix_timestamp(folder.last_write) {
-        loss += &format!(" (last written {})", pki::format_time(time));
+/// The times count only if a revision is unknown, since a copy of a file may have the time of its copying.
+fn is_later_than(copy: &DataCopy, other: &DataCopy) -> bool {
+    match (copy.revision, other.revision) {
+        (Some(revision), Some(other_revision)) => revision > other_revision,
+        _ => copy.taken > other.taken,
     }
-    if folder.is_of_other_cluster {
-        loss += "; it may be another cluster's, since no host has its cluster ID";
+}
+
+fn choose_restore_of_unused(cluster: &Cluster<'_>, copy: &DataCopy) -> RestoreChoice {
+    let written = copy.taken.map(|time| format!(", written {}", pki::format_time(time))).unwrap_or_default();
+    let mut loss = format!("loses the writes after that file, which no member uses ({}{written})", copy.content);
+    if copy.cluster.is_none() || is_of_other_cluster(cluster, copy) {
+        loss += "; it may have another cluster ID, and then its revision says nothing about its age";
     }
-    let name = folder.name.clone();
-    let source = if cluster.last_restore().is_some() { Source::BackupAgain(name) } else { Source::Backup(name) };
-    RestoreChoice::LeftOut { source, loss }
+    RestoreChoice::LeftOut { source: name_as_source(cluster, copy), loss }
+}
+
+fn name_as_source(cluster: &Cluster<'_>, copy: &DataCopy) -> Source {
+    let name = copy.name.clone();
+    if cluster.last_restore().is_some() { Source::BackupAgain(name) } else { Source::Backup(name) }
 }
 
 /// Whether the hosts belong to a cluster, and the copy is not known to be of that one.
@@ -117,9 +107,7 @@ fn choose_left_out(cluster: &Cluster<'_>, copy: &DataCopy) -> RestoreChoice {
     if is_of_other_cluster(cluster, copy) {
         loss += "; it has the data of another cluster ID than the hosts, as from before a restore";
     }
-    let name = copy.name.clone();
-    let source = if cluster.last_restore().is_some() { Source::BackupAgain(name) } else { Source::Backup(name) };
-    RestoreChoice::LeftOut { source, loss }
+    RestoreChoice::LeftOut { source: name_as_source(cluster, copy), loss }
 }
 
 pub(crate) fn restore(copy: &DataCopy) -> Command {

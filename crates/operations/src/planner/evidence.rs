@@ -73,8 +73,8 @@ pub struct ClusterEvidence {
     pub withheld_log: Option<Arc<TaskError>>,
     /// The answer to [`Need::BasesForLogs`].
     pub hosts_with_base_for_log: Option<BTreeSet<String>>,
-    /// The answer to [`Need::KeptDatabases`], by host. It lacks those that cannot be read.
-    pub kept_databases: Option<BTreeMap<String, StoredCluster>>,
+    /// The answer to [`Need::Databases`], by host. It lacks those that cannot be read.
+    pub databases: Option<BTreeMap<String, StoredCluster>>,
     /// The highest revision of the members that answer.
     pub revision: Option<i64>,
     /// The cluster's authentication now, if a member tells it.
@@ -95,6 +95,7 @@ pub struct ClusterEvidence {
     pub destroyed_at: Option<Option<time::OffsetDateTime>>,
     /// The rules of the hosts' firewalls.
     pub firewalls: Option<Inspections>,
+    pub unresolved_names: Option<Vec<diagnosis::probes::UnresolvedName>>,
     pub members: MemberEvidence,
 }
 
@@ -239,8 +240,8 @@ impl Evidence {
         or_ask(self.cluster.hosts_with_base_for_log.as_ref(), || Need::BasesForLogs(hosts))
     }
 
-    pub(crate) fn ask_for_kept_databases(&self, hosts: Vec<Host>) -> Result<&BTreeMap<String, StoredCluster>, Halt> {
-        or_ask(self.cluster.kept_databases.as_ref(), || Need::KeptDatabases(hosts))
+    pub(crate) fn ask_for_databases(&self) -> Result<&BTreeMap<String, StoredCluster>, Halt> {
+        or_ask(self.cluster.databases.as_ref(), || Need::Databases)
     }
 
     pub(crate) fn ask_for_highest_revision(&self) -> Result<i64, Halt> {

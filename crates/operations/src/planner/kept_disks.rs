@@ -17,30 +17,37 @@ use model::desired::kept_version::release_for_data;
 use semver::Version;
 use std::sync::Arc;
 
-/// Whether the request is to install etcd around the disks.
-pub(super) fn takes_disks_over(planning: &Planning<'_>) -> bool {
+/// Returns the disk that was written last, if the request is to install etcd around the disks.
+pub(super) fn find_disk_to_take_over<'a>(planning: &Planning<'a>) -> Option<DiskOnHost<'a>> {
     let has_consent = planning.request.take_over != TakeOver::No;
-    has_consent && planning.cluster.has_only_kept_disks()
+    if !has_consent || !planning.cluster.has_only_kept_disks() {
+        return None;
+    }
+    planning.cluster.list_kept_disks().first().copied()
 }
 
-/// Plans the pass that starts a member with each disk.
-pub(super) fn plan_takeover_of_disks(planning: &mut Planning<'_>, playbook: &Playbook) -> Result<Pass, Halt> {
+/// Plans the pass that starts a member with each disk. With `prune`, an ordinary deploy follows.
+pub(super) fn plan_takeover_of_disks(
+    planning: &mut Planning<'_>,
+    newest_disk: &DiskOnHost<'_>,
+    playbook: &Playbook,
+    prune: bool,
+) -> Result<Pass, Halt> {
     let inventory = &planning.request.inventory;
     let has_all_hosts = planning.cluster.observed().count() == inventory.hosts.len();
     if !has_all_hosts || !planning.request.limit.is_empty() {
         return Err(refused(KeptDiskObstacle::NotAllHosts));
     }
     let disks = planning.cluster.list_kept_disks();
-    let Some(newest_disk) = disks.first() else {
-        return Err(refused(KeptDiskObstacle::NoQuorum { disks: 0, voters: 1 }));
-    };
     if disks.iter().any(|disk| disk.cluster != newest_disk.cluster) {
         return Err(refused(KeptDiskObstacle::SeveralClusters));
     }
     if let Some(problem) = list_misplaced_data(&planning.cluster.found(), None).into_iter().next() {
         return Err(refused(problem));
     }
-    let database = require_own_database(planning, newest_disk)?;
+    let Some(database) = find_own_database(planning, newest_disk)? else {
+        return Err(refuse_unproven_disk(newest_disk, Vec::new()));
+    };
     let voters = database.members.iter().filter(|member| !member.learner).count();
     if disks.len() < quorum(voters) {
         return Err(refused(KeptDiskObstacle::NoQuorum { disks: disks.len(), voters }));
@@ -50,7 +57,7 @@ pub(super) fn plan_takeover_of_disks(planning: &mut Planning<'_>, playbook: &Pla
         return Err(refused(KeptDiskObstacle::LaterBackup { copy: copy.to_string(), restore: restore(copy) }));
     }
     let release = choose_release(database.version.as_ref(), &inventory.version)?;
-    if release != inventory.version {
+    if release != inventory.version && !prune {
         planning.remarks.push(Remark::Warning(format!(
             "the data needs etcd {release}, so the members get that; the next deploy leads to {}",
             inventory.version
@@ -58,6 +65,7 @@ pub(super) fn plan_takeover_of_disks(planning: &mut Planning<'_>, playbook: &Pla
     }
     let mut pass = Pass::new(Step::TakeOver, playbook.clone(), &Arc::new(inventory.at(release)));
     pass.scope.kept_cluster = Some(newest_disk.cluster);
+    pass.decides_again = prune;
     Ok(pass)
 }
 
@@ -70,7 +78,7 @@ fn choose_release(version_of_data: Option<&Version>, desired: &Version) -> Resul
     }
 }
 
-/// Keeps a restore from putting another cluster's data aside.
+/// Keeps a restore from putting another cluster's data aside. A database that cannot be read is no reason to refuse a rescue.
 pub(super) fn refuse_restore_over_foreign_disks(planning: &Planning<'_>) -> Result<(), Halt> {
     if !matches!(planning.request.intent, Intent::Restore { .. }) {
         return Ok(());
@@ -84,18 +92,17 @@ pub(super) fn refuse_restore_over_foreign_disks(planning: &Planning<'_>) -> Resu
         let copies = &ask_for_backup_search(planning.cluster)?.best;
         let has_backup = copies.iter().any(|copy| copy.cluster == Some(disk.cluster.0));
         if !has_backup {
-            require_own_database(planning, &disk)?;
+            find_own_database(planning, &disk)?;
         }
     }
     Ok(())
 }
 
-/// Returns the newest database on the kept disks of that disk's cluster. A database counts only if it lists its own host as a
-/// member. Refuses if none does.
-fn require_own_database<'e>(planning: &Planning<'e>, disk: &DiskOnHost<'_>) -> Result<&'e StoredCluster, Halt> {
+/// Returns the newest database on the kept disks of that disk's cluster, or `None` if none can be read. A database counts only if it
+/// lists its own host as a member. Refuses if those that can be read list only other hosts.
+fn find_own_database<'e>(planning: &Planning<'e>, disk: &DiskOnHost<'_>) -> Result<Option<&'e StoredCluster>, Halt> {
     let all_disks = planning.cluster.list_kept_disks();
-    let databases =
-        planning.evidence.ask_for_kept_databases(all_disks.iter().map(|disk| disk.host.clone()).collect())?;
+    let databases = planning.evidence.ask_for_databases()?;
     let mut own_databases = Vec::new();
     let mut other_urls = Vec::new();
     for same_cluster in all_disks.iter().filter(|other| other.cluster == disk.cluster) {
@@ -107,9 +114,13 @@ fn require_own_database<'e>(planning: &Planning<'e>, disk: &DiskOnHost<'_>) -> R
             other_urls = urls;
         }
     }
-    let newest = own_databases.into_iter().max_by_key(|database| database.index);
-    newest.ok_or_else(|| {
-        let (host, data_dir) = (disk.host.name.clone(), disk.host.paths.data.clone());
-        refused(KeptDiskObstacle::NotProvenOurs { host, data_dir, peer_urls: other_urls })
-    })
+    if own_databases.is_empty() && !other_urls.is_empty() {
+        return Err(refuse_unproven_disk(disk, other_urls));
+    }
+    Ok(own_databases.into_iter().max_by_key(|database| database.index))
+}
+
+fn refuse_unproven_disk(disk: &DiskOnHost<'_>, peer_urls: Vec<String>) -> Halt {
+    let host = disk.host.name.clone();
+    refused(KeptDiskObstacle::NotProvenOurs { host, data_dir: disk.host.paths.data.clone(), peer_urls })
 }

@@ -18,7 +18,8 @@ use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cl
 use super::guards::found_certificates::reissue_lost_certificates;
 use super::guards::kubeadm_reset::refuse_data_folder_of_kubeadm;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
-use super::kept_disks::{plan_takeover_of_disks, refuse_restore_over_foreign_disks, takes_disks_over};
+use super::guards::unresolved_names::refuse_restart_of_unresolved_member;
+use super::kept_disks::{find_disk_to_take_over, plan_takeover_of_disks, refuse_restore_over_foreign_disks};
 use super::known_defects::warn_of_new_release_with_defects;
 use super::maintain::plan_maintenance;
 use super::membership::former_keys::end_keys_of_former_members;
@@ -111,6 +112,7 @@ fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Res
     report_own_writes_before_data_loss(planning, intent)?;
     advise_put_back_before_undo(planning)?;
     refuse_restore_over_foreign_disks(planning)?;
+    refuse_restart_of_unresolved_member(planning)?;
 
     let mut passes = plan_intent(planning, findings)?;
 
@@ -160,8 +162,8 @@ fn plan_intent(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Resu
         Intent::Deploy { .. } if request.inventory.has_pods() => {
             vec![plan_deploy_of_backup_job(request, planning.remarks)?]
         }
-        Intent::Deploy { playbook, .. } if takes_disks_over(planning) => {
-            vec![plan_takeover_of_disks(planning, playbook)?]
+        Intent::Deploy { playbook, prune, .. } if let Some(disk) = find_disk_to_take_over(planning) => {
+            vec![plan_takeover_of_disks(planning, &disk, playbook, *prune)?]
         }
         Intent::Deploy { playbook, upgrade, prune } => {
             let options = DeployOptions { playbook, upgrade, prune: *prune };

@@ -54,6 +54,12 @@ impl Playbook {
         self.has_task(|task| matches!(task, HostTaskKind::StageConfig(_)))
     }
 
+    /// Whether a play restarts members, or reboots their hosts.
+    #[must_use]
+    pub fn restarts_members(&self) -> bool {
+        self.has_task(|task| matches!(task, HostTaskKind::Restart(_) | HostTaskKind::Reboot(_)))
+    }
+
     /// Whether a play issues the certificates that are missing.
     #[must_use]
     pub fn issues_certificates(&self) -> bool {

@@ -1,15 +1,17 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
 use crate::planner::copies::{list_command, restore};
-use backup::choose::find_copies_with_data;
+use backup::choose::{find_copies_with_data, find_unused_data};
 use backup::member_folders::Unreachable;
 use backup::{Catalog, Workspace};
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
-use hosts::fleet::Fleet;
-use model::cluster::BackupSearch;
+use etcd::snapshot::StoredCluster;
+use hosts::fleet::{Fleet, SearchFor, TaskError, read_cluster_from_database};
+use model::cluster::{BackupSearch, UnusedData};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long the hosts may take to name their folders with backups.
@@ -52,6 +54,31 @@ pub(crate) async fn may_have_backup(fleet: &Fleet) -> bool {
     let may_have_backup = !found.best.is_empty() || found.problem.is_some();
     *fleet.backup_search.lock().await = Some(found);
     may_have_backup
+}
+
+/// Searches the observed hosts for data that no member uses.
+pub async fn search_hosts(fleet: &Fleet, wanted: SearchFor) -> UnusedData {
+    let Some(workspace) = Workspace::from_environment(&fleet.inventory.cluster, &drop) else {
+        let reason = "the hosts were not searched for data, since this machine has no state folder";
+        return UnusedData { unread: vec![reason.to_owned()], ..UnusedData::default() };
+    };
+    find_unused_data(fleet, &Catalog::new(fleet, &workspace), wanted).await
+}
+
+/// Reads the databases of the observed members that are not ready, by host. Leaves out those that are missing or damaged.
+pub(crate) async fn read_databases(fleet: &Fleet) -> Result<BTreeMap<String, StoredCluster>, TaskError> {
+    let mut databases = BTreeMap::new();
+    for host in &fleet.inventory.hosts {
+        let Some(facts) = fleet.last_facts(host).await else { continue };
+        if facts.unit.ready() || !facts.may_have_database() {
+            continue;
+        }
+        let connection = fleet.connection(host).await?;
+        if let Some(stored) = read_cluster_from_database(&connection, &host.paths.data).await? {
+            databases.insert(host.name.clone(), stored);
+        }
+    }
+    Ok(databases)
 }
 
 /// The notice of `explain`, if no host has data, or the cluster was never written to. A lost quorum has its own choices.

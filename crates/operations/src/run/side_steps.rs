@@ -6,6 +6,7 @@ use super::outcome::Outcome;
 use super::site::Site;
 use crate::planner::pass::{Pass, Step};
 use crate::request::{CertificateAction, Intent, Request};
+use crate::tasks::{HostTaskKind, StageConfig};
 use common::error::{ExitStatus, line};
 use hosts::fleet::PkiRecordScope;
 use model::cluster::restore::{Action, Restore};
@@ -21,6 +22,8 @@ pub enum SideStep {
     SaveLog(Version),
     /// Writes what this machine's copy of the PKI folder lacks.
     UpdatePkiFolder,
+    /// Gives members a few seconds for their start. An undo starts all, but waits only for as many as served before.
+    AwaitStartingMembers,
     CheckHealth,
     /// Completes the hosts' records of certificates.
     RecordPki(PkiRecordScope),
@@ -64,7 +67,11 @@ impl SideStep {
             Self::ShareHistory => Some("not all hosts have the earlier history"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
             Self::StartBackupJob => Some("run `etcd-ha backup`, since the backups may lack the revocation"),
-            Self::CheckHealth | Self::FindUncompared | Self::Diagnose(_) | Self::CheckBackupTargets { .. } => None,
+            Self::AwaitStartingMembers
+            | Self::CheckHealth
+            | Self::FindUncompared
+            | Self::Diagnose(_)
+            | Self::CheckBackupTargets { .. } => None,
         }
     }
 }
@@ -162,6 +169,10 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
         return steps;
     }
     let has_changed_anything = outcome.run.changes > 0;
+    let is_undo = |pass: &Pass| matches!(pass.step, Step::Restore { action: Action::Undo, .. });
+    if outcome.passes.iter().any(|planned| is_undo(&planned.pass)) {
+        steps.push(SideStep::AwaitStartingMembers);
+    }
     steps.push(SideStep::CheckHealth);
     let scope = if outcome.run.founded { PkiRecordScope::ClientsOfNewCluster } else { PkiRecordScope::Clients };
     steps.push(SideStep::RecordPki(scope));
@@ -182,7 +193,8 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
     }
     // A member that is rebuilt with its host's files has its history, too.
     let plan = &outcome.run.plan;
-    let adds_host = plan.changes_endpoints() && plan.pending.iter().any(|pending| pending.task == "stage_config");
+    let staging = HostTaskKind::StageConfig(StageConfig {}).name();
+    let adds_host = plan.changes_endpoints() && plan.pending.iter().any(|pending| pending.task == staging);
     if adds_host || outcome.passes.iter().any(|planned| restores_data(&planned.pass)) {
         steps.push(SideStep::ShareHistory);
     }

@@ -40,6 +40,7 @@ pub use install::change_pki::ChangePki;
 pub(crate) use install::firewall::are_clients_limited;
 pub use install::firewall::{Firewall, Inspection, Inspections};
 pub use install::rollback::{BUSY, GRACE, roll_back, roll_back_now_script, timer_rollback_script};
+pub(crate) use install::stage_config::StageConfig;
 pub use membership::unretired;
 pub(crate) use membership::{prepare_join::PrepareJoin, return_manifest::ReturnManifest};
 pub(crate) use restore::discard_old_data::DiscardOldData;

@@ -3,21 +3,23 @@
 mod goal_replay;
 
 use self::goal_replay::replay_to_goal;
-use super::bases::{Base, Candidate, MAX_FAILURES, find_and_keep_base_backups};
+use super::bases::{Base, Candidate, MAX_FAILURES, find_and_keep_base_backups, has_conflicting_term};
 use super::history::{cache_live_history, confirming_members, drop_changes_after, find_snapshot_with_revision};
 use super::logs::{Chain, Logs, Search};
 use super::marks::{Marks, shown};
 use super::out_of_reach::refuse_moment;
 use super::present::Present;
 use crate::catalog::name::name_rewound_backup;
+use crate::choose::{find_unused_data, open_to_read};
 use crate::snapshot::Opened;
 use crate::verify::proof::{MemberCheck, make_proof};
 use crate::workspace::{Notifier, Workspace};
 use common::boxed;
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Rewound};
-use hosts::fleet::{Fleet, TaskError, add_certificates_to_manifest, add_history_to_manifest};
+use hosts::fleet::{Fleet, SearchFor, TaskError, add_certificates_to_manifest, add_history_to_manifest};
 use model::desired::addresses::peer_url;
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
@@ -104,7 +106,11 @@ pub(crate) async fn replay_log_on_backup(
     let Some(chain) = own_chains.max_by_key(|chain| chain.log.last().index) else { return Ok(None) };
     let goal = Goal::Entry(chain.log.last().index, logs.present.time);
     let mut backups = find_and_keep_base_backups(&mut logs).await;
-    let Some(mut data) = replay_on_newest_base(&chain, goal, &mut backups, &mut logs).await? else { return Ok(None) };
+    let mut replayed = replay_on_newest_base(&chain, goal, &mut backups, &mut logs).await?;
+    if replayed.is_none() {
+        replayed = replay_on_unused_database(&chain, goal, &mut logs).await?;
+    }
+    let Some(mut data) = replayed else { return Ok(None) };
     let hash = data.snapshot.hash_keys(workspace.notifier).await?;
     data.snapshot.manifest = Some(make_rewound_manifest(fleet, &data, hash, &logs.present).await);
     Ok(Some(data.snapshot))
@@ -302,6 +308,36 @@ async fn replay_on_empty_database(
         match replay_to_goal(&logs.fleet.controller, logs.workspace, goal, chain, Base::default()).await? {
             Ok(data) => return Ok(Some(data)),
             Err(reason) => logs.note_inexact("the whole log", &reason),
+        }
+    }
+    Ok(None)
+}
+
+/// Replays a write-ahead log on the latest database that it continues, among those that lie unused on the hosts.
+async fn replay_on_unused_database(
+    chain: &Chain,
+    goal: Goal,
+    logs: &mut Logs<'_>,
+) -> Result<Option<PastData>, TaskError> {
+    let catalog = logs.catalog();
+    let mut databases = find_unused_data(logs.fleet, &catalog, SearchFor::Everything).await.databases;
+    databases.retain(|database| database.cluster.is_some_and(|id| id.to_string() == logs.present.cluster_id));
+    databases.retain(|database| (chain.log.earliest_base()..=chain.log.last().index).contains(&database.index));
+    databases.sort_by_key(|database| Reverse(database.index));
+    for database in databases {
+        let name = database.backup_name();
+        let opened = match open_to_read(logs.fleet, &catalog, &name).await {
+            Ok(opened) if has_conflicting_term(&opened, &chain.log) => continue,
+            Ok(opened) => opened,
+            Err(error) => {
+                logs.note_fixable_error(&error);
+                continue;
+            }
+        };
+        let base = Base { index: opened.keys.index, backup: Some(opened) };
+        match replay_to_goal(&logs.fleet.controller, logs.workspace, goal, chain, base).await? {
+            Ok(data) => return Ok(Some(data)),
+            Err(reason) => logs.note_inexact(&format!("`{name}`"), &reason),
         }
     }
     Ok(None)

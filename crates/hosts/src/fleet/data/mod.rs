@@ -6,5 +6,6 @@ pub mod encryption;
 pub mod examine;
 pub mod snapshot;
 pub mod survivors;
+pub mod unused_files;
 pub mod v2_keys;
 pub mod wals;

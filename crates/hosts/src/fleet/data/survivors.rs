@@ -17,6 +17,11 @@ fn has_only_database(facts: &HostFacts) -> bool {
     facts.data_files.lacks_wal() && facts.config.join.is_none()
 }
 
+/// Whether the member is down, and has a log without a database.
+fn has_only_log(facts: &HostFacts) -> bool {
+    facts.has_wal() && facts.data_files.lacks_database() && !facts.unit.ready()
+}
+
 /// Whether nothing shows that the member's database is damaged, missing or too old for its log.
 #[must_use]
 pub fn has_usable_database(facts: &HostFacts) -> bool {
@@ -39,14 +44,15 @@ pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec
                 .damage
                 .map(Damage::describe)
                 .or(has_only_database(facts).then_some("the write-ahead log is gone"))
+                .or(has_only_log(facts).then(|| Damage::NoDatabase.describe()))
                 .or(crash),
             has_database: has_usable_database(facts),
             cluster: found.cluster(),
             moved: url.is_some_and(|url| url != peer_url(host)),
         }
     };
-    let mut survivors: Vec<_> =
-        cluster.observed().filter(|(_, facts)| facts.has_data() || has_only_database(facts)).map(survivor).collect();
+    let has_any_part = |facts: &HostFacts| facts.has_data() || has_only_database(facts) || has_only_log(facts);
+    let mut survivors: Vec<_> = cluster.observed().filter(|(_, facts)| has_any_part(facts)).map(survivor).collect();
     survivors.sort_by_key(|survivor| (survivor.damage.is_some(), !survivor.has_database, Reverse(survivor.last)));
     survivors
 }

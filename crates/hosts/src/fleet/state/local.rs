@@ -27,6 +27,7 @@ impl Fleet {
             password_problem: self.controller.login().await.err().map(|error| line(&error)),
             member_certificates: self.read_member_certificates_for_empty_hosts(),
             backup_search: self.backup_search.lock().await.clone(),
+            unused_data: self.unused_data.lock().await.clone(),
             ..requested_files
         })
     }
@@ -81,6 +82,7 @@ impl Fleet {
             password_problem: None,
             member_certificates: Vec::new(),
             backup_search: None,
+            unused_data: None,
             begun: self.started,
         }
     }

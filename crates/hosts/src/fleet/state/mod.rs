@@ -62,6 +62,8 @@ pub struct Fleet {
     pub copies: Semaphore,
     /// The result of the last search for backups. A search takes seconds, so an observation only passes this on.
     pub backup_search: Mutex<Option<BackupSearch>>,
+    /// The same for the search of the hosts.
+    pub unused_data: Mutex<Option<model::cluster::UnusedData>>,
     pub(crate) early_probes: EarlyProbes,
     pub started: OffsetDateTime,
     has_begun_observing: AtomicBool,

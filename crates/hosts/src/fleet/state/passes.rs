@@ -165,6 +165,7 @@ impl Fleet {
             copies: Semaphore::new(MAX_PARALLEL_COPIES),
             started: shared.started,
             backup_search: Mutex::default(),
+            unused_data: Mutex::default(),
             early_probes: EarlyProbes::default(),
             has_begun_observing: AtomicBool::new(false),
             has_changed_a_host: AtomicBool::new(false),

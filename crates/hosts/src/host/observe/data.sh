@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2016,SC3013
+# shellcheck shell=sh disable=SC2016
 # inputs: ACCOUNT CONFIG DATA OLD_DATA RESTORE_DATA TRASH WAL
 # Facts about the member's data, and about restores.
 
@@ -111,71 +111,12 @@ report_kept_disk() {
   v kept-disk "$(stat -c '%u:%g %Y' "$newest_wal" 2>/dev/null || :)"
 }
 
-# is_used_by_other_unit FOLDER: whether a process has the database in that `member` folder open, or a unit or a pod names its parent.
-is_used_by_other_unit() {
-  # In a container, the same file has another path.
-  for descriptor in $(find /proc/[0-9]*/fd -maxdepth 1 -lname '*/snap/db' 2>/dev/null || :); do
-    if [ "$descriptor" -ef "$1/snap/db" ]; then return 0; fi
-  done
-  if [ "${1%/*}" = "$DATA" ] || [ "${1##*/}" != member ]; then return 1; fi
-  grep -rhsF -- "${1%/*}" /etc/systemd/system /usr/lib/systemd/system /etc/default /etc/kubernetes/manifests /etc/etcd/etcd.* |
-    sed "s/[=[:space:]:\"']/\\n/g" | grep -qxF -e "${1%/*}" -e "${1%/*}/"
-}
-
-# report_if_other_data FOLDER: reports a `member` folder that nothing uses: the time of its last write, the head of its log, and its
-# database.
-report_if_other_data() {
-  if [ ! -s "$1/snap/db" ] || [ "$1/snap/db" -ef "$DATA/member/snap/db" ]; then return 0; fi
-  # Another user may have chosen the name, and it ends up in printed commands.
-  case $1 in *[!A-Za-z0-9._+:@=/~-]*|*/"$TRASH"/*|*/"$OLD_DATA"*|*/"$RESTORE_DATA"*) return 0;; esac
-  if is_used_by_other_unit "$1"; then return 0; fi
-  other_head=
-  for other_wal in "$1"/wal/*.wal; do
-    if is_numbered "$other_wal"; then other_head=$(wal_head 64 "$other_wal" 2>/dev/null | base64 -w 0); fi
-  done
-  v other-data "$(stat -c %Y "$1/snap/db" 2>/dev/null || :)|$other_head|$1/snap/db"
-}
-
-# may_hang PATH: whether a share is mounted there, or it is a link, which may lead to one.
-may_hang() {
-  while read -r _ mount_point mount_type _; do
-    if [ "$mount_point" != "$1" ]; then continue; fi
-    case $mount_type in nfs*|cifs|smb*|fuse*|autofs|ceph|9p) return 0;; esac
-  done </proc/self/mounts
-  [ -L "$1" ]
-}
-
-# Reports the copies of a member's data in and beside the data folder.
-report_other_data() {
-  for neighbour in "${DATA%/*}"/* "$DATA"/*; do
-    case $neighbour in "$DATA"|"$DATA/member") continue;; "$DATA"*|*etcd*) ;; *) continue;; esac
-    if may_hang "$neighbour"; then continue; fi
-    report_if_other_data "$neighbour"
-    report_if_other_data "$neighbour/member"
-  done
-}
-
-# Looks further if a member that has started before has no log: below a mount, behind a link, in `lost+found`, and on local disks.
-report_places_of_lost_data() {
+# Reports whether a dangling link or a mount hides the data of a member that has started before.
+report_hidden_data() {
   if [ -n "$newest_wal" ] || [ -n "$is_joining" ] || [ ! -e "$CONFIG/active" ]; then return 0; fi
   if [ -L "$DATA/member" ] && [ ! -e "$DATA/member" ]; then v dangling-member-link yes; fi
   # The mount goes away only for that process.
   if hidden_time=$(unshare --mount --propagation private sh -c 'umount -l "$1" && stat -c %Y "$1/member/snap/db"' sh "$DATA" 2>/dev/null); then
     v data-below-mount "$hidden_time"
   fi
-  for orphan in "$DATA"/lost+found/\#* "$DATA"/lost+found/\#*/db "$DATA"/lost+found/\#*/snap/db; do
-    report_if_database "$orphan"
-  done
-  # Folders of other users may have anything. The limit is for large trees, and for mounts that hang.
-  timeout 1 find /srv /mnt /data /media /root /opt /var/backups /var/lib -maxdepth 5 \
-    \( -path "$DATA*" -o -name docker -o -name containerd -o ! \( -user root -o -user "$ACCOUNT" \) -o -name "*$NEWLINE*" \) -prune \
-    -o -path '*/snap/db' -type f -print 2>/dev/null |
-    while IFS= read -r found_database; do report_if_other_data "${found_database%/snap/db}"; done || :
-}
-
-# report_if_database FILE: reports a file that has the magic number of etcd's database.
-report_if_database() {
-  case ${1##*/lost+found/\#} in *[!0-9a-z/]*) return 0;; esac
-  if [ ! -f "$1" ] || [ -L "$1" ] || [ "$(od -A n -t x1 -j 16 -N 4 "$1" 2>/dev/null)" != ' ed da 0c ed' ]; then return 0; fi
-  v other-data "$(stat -c %Y "$1" 2>/dev/null || :)||$1"
 }

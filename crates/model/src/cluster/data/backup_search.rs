@@ -25,6 +25,7 @@ pub struct DataCopy {
     pub cluster: Option<u64>,
     /// The last raft entry that it contains.
     pub applied: Option<u64>,
+    pub revision: Option<i64>,
     /// Whether only the controller's state folder has it, which `latest` does not search.
     pub is_left_out: bool,
     /// Why `restore latest` would not take it, if a newer backup is damaged or lacks data.

@@ -10,3 +10,4 @@ pub(super) mod restore_progress;
 pub mod space;
 pub(super) mod survivor;
 pub mod transfer;
+pub(super) mod unused_data;

@@ -3,6 +3,7 @@
 //! The programs on the hosts do not tell that version: a user may have replaced one, or begun an upgrade by hand.
 
 use crate::cluster::{Cluster, member_version};
+use crate::desired::kept_version::release_for_data;
 use crate::desired::upgrade::Runs;
 use crate::inventory::Host;
 use etcd::version;
@@ -50,9 +51,7 @@ impl Cluster<'_> {
             Some(runs) => runs,
             None => self.agreed_version.clone()?,
         };
-        let newest_patch = &version::series(&unusable)?.newest;
-        let written = &self.inventory.version;
-        Some(if written.minor == newest_patch.minor { written } else { newest_patch }.clone())
+        release_for_data(&unusable, &self.inventory.version)
     }
 }
 

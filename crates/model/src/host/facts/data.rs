@@ -1,7 +1,6 @@
 //! The facts about a member's data.
 
 use crate::host::{BackupTimer, HostRestore, OtherHost, UnreadRestore};
-use etcd::identity::WalHead;
 
 /// What restores have left on a host.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -69,8 +68,6 @@ pub struct DataFiles {
     pub database_size: u64,
     /// Only known if the host has a log, and no configuration.
     pub kept_disk: Option<KeptDisk>,
-    /// The copies of a member's data that no unit uses, and that etcd-ha has not put aside.
-    pub other_folders: Vec<DataFolder>,
     /// Whether `member` is a link to nothing. This and the next field are only known for a member that has lost its log.
     pub has_dangling_link: bool,
     /// When a database was written that a mount at the data folder hides, in seconds since the epoch.
@@ -84,31 +81,6 @@ pub struct KeptDisk {
     pub owner: String,
     /// In seconds since the epoch.
     pub last_write: i64,
-}
-
-/// A copy of a member's data.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DataFolder {
-    /// The path of its database.
-    pub database: String,
-    /// In seconds since the epoch.
-    pub last_write: i64,
-    /// `None` without a readable log.
-    pub head: Option<WalHead>,
-}
-
-impl DataFolder {
-    /// The name by which commands open its database like a backup.
-    #[must_use]
-    pub fn backup_name(&self, host: &str) -> String {
-        format!("{host}:{}", self.database)
-    }
-
-    /// The folder with `snap` and `wal` or, for a database without one, that file.
-    #[must_use]
-    pub fn path(&self) -> &str {
-        self.database.strip_suffix("/snap/db").unwrap_or(&self.database)
-    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

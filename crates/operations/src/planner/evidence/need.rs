@@ -41,14 +41,18 @@ pub enum Need {
     NewerBackup(Box<Host>, Option<i64>),
     /// Which of these hosts, whose databases are unusable, have a log that continues a backup or an older database.
     BasesForLogs(Vec<Host>),
-    /// What the databases on the kept disks say about their clusters.
-    KeptDatabases(Vec<Host>),
+    /// What the databases of the members that do not serve say about their clusters.
+    Databases,
+    /// The data on the hosts that no member uses.
+    UnusedData,
     OwnWrites(Box<Suspect>),
     FailedDeploys,
     /// When the user has destroyed the cluster.
     Destruction,
     /// The rules of the hosts' firewalls.
     Firewalls,
+    /// The members' names for which a host finds no address.
+    UnresolvedNames,
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
 }

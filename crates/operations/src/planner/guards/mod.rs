@@ -10,3 +10,4 @@ pub(crate) mod found_certificates;
 pub(crate) mod kubeadm;
 pub(super) mod kubeadm_reset;
 pub(crate) mod own_writes;
+pub(super) mod unresolved_names;

@@ -1,8 +1,8 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
-use super::sources::{list_restores, list_sources};
+use super::sources::{list_latest_copies, list_restores, list_sources};
 use super::suspects::find_own_writes;
-use crate::planner::copies::ask_for_backup_search;
+use crate::planner::copies::ask_for_unused_data;
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
@@ -15,12 +15,13 @@ use diagnosis::manual_step::ManualStep;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::needs_new_member;
 use hosts::fleet::survivors;
+use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::split::Split;
 use model::cluster::health::quorum;
 use model::cluster::own_writes::OwnWrites;
 use model::cluster::restore::Unfinished;
 use model::cluster::space::{has_room, quota_in_settings, setting_for};
-use model::cluster::{Cluster, DataCopy, HostNode};
+use model::cluster::{Cluster, HostNode};
 use model::host::OtherHost;
 use model::inventory::Host;
 
@@ -86,12 +87,48 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
     Ok(())
 }
 
-/// If the finding has the user move a copy of the data back, adds the other sources. Drops that step if a backup is later than the copy.
+/// Whether the search of the hosts may change the finding: the member has lost its log, and cannot get it from a quorum.
+fn may_have_moved_data(cluster: &Cluster<'_>, finding: &Finding) -> bool {
+    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    !has_quorum && matches!(finding.cause, Cause::LogLost { .. })
+}
+
+/// Says which data is later than the moved log of the host: the member's own database, a backup, or an unused database.
+fn describe_later_data(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+    last_write: i64,
+    last_entry: Option<u64>,
+) -> Result<Option<String>, Halt> {
+    if let Some(database) = evidence.ask_for_databases()?.get(&host.name)
+        && last_entry.is_some_and(|last_entry| database.index > last_entry)
+    {
+        return Ok(Some("the member's database is later than that log".to_owned()));
+    }
+    let own_cluster = cluster.found().iter().find(|found| found.host == host.name).and_then(Found::cluster);
+    for copy in list_latest_copies(cluster, evidence)? {
+        let is_of_own_cluster = copy.cluster == own_cluster.map(|id| id.0);
+        let is_later = match (copy.applied, last_entry) {
+            (Some(applied), Some(last_entry)) if is_of_own_cluster => applied > last_entry,
+            _ => copy.taken.is_some_and(|taken| taken.unix_timestamp() > last_write),
+        };
+        if is_later {
+            return Ok(Some(format!("`{}` is later than that log", copy.name)));
+        }
+    }
+    Ok(None)
+}
+
+/// If the finding has the user move a copy of the data back, adds the other sources. Drops that step if other data is later.
 fn rank_moved_data(cluster: &Cluster<'_>, evidence: &Evidence, finding: &mut Finding) -> Result<(), Halt> {
-    let Cause::DataMoved { last_write, .. } = finding.cause else { return Ok(()) };
-    let is_later = |copy: &DataCopy| copy.taken.is_some_and(|taken| taken.unix_timestamp() > last_write);
-    if evidence.ask_whether_backup_exists()? && ask_for_backup_search(cluster)?.best.iter().any(is_later) {
-        finding.evidence.push("a backup is later than that data".to_owned());
+    if may_have_moved_data(cluster, finding) {
+        ask_for_unused_data(cluster)?;
+    }
+    let Cause::DataMoved { last_write, last_entry, .. } = finding.cause else { return Ok(()) };
+    let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return Ok(()) };
+    if let Some(sentence) = describe_later_data(cluster, evidence, host, last_write, last_entry)? {
+        finding.evidence.push(sentence);
         finding.remedies.clear();
         return Ok(());
     }

@@ -19,7 +19,6 @@ use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use etcd::snapshot::{Auth, Manifest};
 use futures::future::join_all;
-use hosts::fleet::read_cluster_from_database;
 use hosts::fleet::{
     Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, list_connected_clients,
     read_all_wals,
@@ -29,7 +28,6 @@ use model::cluster::transfer::SnapshotSources;
 use model::host::{ComparedBy, OtherHost};
 use model::inventory::{Host, Inventory};
 use report::ReportError;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Remote<'_> {
@@ -127,6 +125,9 @@ impl Remote<'_> {
             Need::Destruction => {
                 evidence.cluster.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await?)
             }
+            Need::UnresolvedNames => {
+                evidence.cluster.unresolved_names = Some(Box::pin(hosts::probe::find_unresolved_names(fleet)).await);
+            }
             Need::Firewalls => {
                 evidence.cluster.firewalls = Some(Box::pin(Firewall::default().informed(fleet)).await?.inspections)
             }
@@ -196,17 +197,14 @@ impl Remote<'_> {
             Need::BasesForLogs(hosts) => {
                 let workspace = self.workspace(self.tell)?;
                 let catalog = Catalog::new(fleet, &workspace);
-                let names = backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts).await;
+                let unused = fleet.unused_data.lock().await.clone().unwrap_or_default();
+                let names = backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts, &unused).await;
                 evidence.cluster.hosts_with_base_for_log = Some(names);
             }
-            Need::KeptDatabases(hosts) => {
-                let mut databases = BTreeMap::new();
-                for host in hosts {
-                    let connection = fleet.connection(&host).await?;
-                    let stored = read_cluster_from_database(&connection, &host.paths.data).await?;
-                    databases.extend(stored.map(|stored| (host.name, stored)));
-                }
-                evidence.cluster.kept_databases = Some(databases);
+            Need::Databases => evidence.cluster.databases = Some(existing::read_databases(fleet).await?),
+            Need::UnusedData => {
+                let unused = existing::search_hosts(fleet, hosts::fleet::SearchFor::Everything).await;
+                *fleet.unused_data.lock().await = Some(unused);
             }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             // Only a run has a user to ask.

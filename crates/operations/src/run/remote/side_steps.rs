@@ -13,6 +13,7 @@ use diagnosis::Details;
 use diagnosis::finding::Finding;
 use hosts::fleet::{
     Fleet, TaskError, read_uncompared_members, record_leaving_member, store_first_specs, update_pki_records,
+    wait_for_starting_members,
 };
 use model::cluster::health::Verdict;
 use model::cluster::restore::LastRestore;
@@ -25,6 +26,9 @@ impl Remote<'_> {
         match step {
             SideStep::SaveLog(running) => self.save_log(running).await?,
             SideStep::UpdatePkiFolder => self.finished.folder_changes = Box::pin(update_pki_folder(&fleet)).await?,
+            SideStep::AwaitStartingMembers => {
+                wait_for_starting_members(&fleet.facts_cache, &fleet.health_cache, &fleet.reporter).await?;
+            }
             SideStep::CheckHealth => self.finished.health = Some(fleet.health_cache.get_health_for_end_of_run().await?),
             SideStep::RecordPki(scope) => {
                 update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, *scope).await?;

@@ -232,7 +232,7 @@ pub(crate) fn require_tls_fit(
             || known.iter().any(|old| old.kind == new.kind && (joins || old.host == new.host))
     };
     // Clients of gRPC work without the gateway.
-    let needs_gateway = inventory.users.present_clients().any(|client| client.uses_gateway);
+    let needs_gateway = inventory.users.needs_gateway();
     let is_harmless = |conflict: &Conflict| conflict.kind == ConflictKind::GatewayUsage && !needs_gateway;
     match next.iter().find(|conflict| !is_known(conflict) && !is_harmless(conflict)) {
         Some(new) => {

@@ -49,11 +49,19 @@ is_changeable_folder() { [ ! -d "$1" ] || (cd "$1" && is_changeable .); }
 # is_changeable_entry PATH: whether root can rename or replace it.
 is_changeable_entry() { [ ! -e "$1" ] || (enter "${1%/*}" && is_changeable "./${1##*/}"); }
 
+# has_no_locked_entry NAME: without `lsattr`, only the immutable files show.
+has_no_locked_entry() {
+  # A file that has just been deleted is not writable either.
+  unwritable=$(find "$1" -ignore_readdir_race ! -type l ! -writable -print -quit 2>/dev/null) || :
+  if [ "$(id -u)" = 0 ] && [ -e "$unwritable" ]; then return 1; fi
+  find "$1" -ignore_readdir_race ! -type l -execdir lsattr -d {} + 2>/dev/null | lists_no_lock
+}
+
 # is_changeable_tree PATH: the same for all that is in it. The member may delete files meanwhile.
 is_changeable_tree() {
   if [ ! -e "$1" ]; then return 0; fi
   is_changeable_entry "$1" || return 1
-  (enter "${1%/*}" && find "./${1##*/}" -ignore_readdir_race ! -type l -execdir lsattr -d {} + 2>/dev/null | lists_no_lock)
+  (enter "${1%/*}" && has_no_locked_entry "./${1##*/}")
 }
 
 # is_writable_by USER FOLDER

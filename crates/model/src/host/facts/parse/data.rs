@@ -1,8 +1,7 @@
 //! The facts about the member's data, its restores and its retirement.
 
-use crate::host::facts::{DataFolder, FileHealth, KeptDisk};
+use crate::host::facts::{FileHealth, KeptDisk};
 use crate::host::{DataDir, HostFacts, HostRestore, OtherHost};
-use etcd::identity::read_wal_head;
 
 pub(super) fn read_data(facts: &mut HostFacts, key: &str, value: &str) {
     match key {
@@ -27,7 +26,6 @@ pub(super) fn read_data(facts: &mut HostFacts, key: &str, value: &str) {
         "dangling-member-link" => facts.data_files.has_dangling_link = true,
         "data-below-mount" => facts.data_files.last_write_below_mount = value.parse().ok(),
         "kept-disk" => facts.data_files.kept_disk = parse_kept_disk(value),
-        "other-data" => facts.data_files.other_folders.extend(parse_data_folder(value)),
         _ => {}
     }
 }
@@ -39,14 +37,6 @@ fn parse_kept_disk(value: &str) -> Option<KeptDisk> {
     let (user, group): (u32, u32) = (user.parse().ok()?, group.parse().ok()?);
     let owner = if user == 0 { "root".to_owned() } else { format!("{user}:{group}") };
     Some(KeptDisk { owner, last_write: time.parse().ok()? })
-}
-
-/// Parses `TIME|HEAD|PATH`. The head of the log is in base64.
-fn parse_data_folder(value: &str) -> Option<DataFolder> {
-    let (time, rest) = value.split_once('|')?;
-    let (head, path) = rest.split_once('|')?;
-    let head = data_encoding::BASE64.decode(head.as_bytes()).ok()?;
-    Some(DataFolder { database: path.to_owned(), last_write: time.parse().ok()?, head: read_wal_head(&head) })
 }
 
 pub(super) fn read_restores(facts: &mut HostFacts, key: &str, value: &str) {
