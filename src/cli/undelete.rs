@@ -22,6 +22,7 @@ use commands::{CategoryArgument, Commands};
 use common::error::{Error, ExitStatus};
 use deletions::{ask_for_item, choose, show_deletions, warn_of_doubts};
 use hosts::fleet::TaskError;
+use query::other_data::{SearchFor, find_other_data};
 use report::json;
 use serde_json::{Value, json};
 use skipped::Skipped;
@@ -142,12 +143,8 @@ impl Undelete {
                 searched.as_ref().map_or(true, |found| found.values.is_none() && found.deletions.is_empty());
             // A restore by hand drops keys without a deletion.
             if has_nothing {
-                for notice in Box::pin(query::other_data::find_other_data(
-                    &writer.hosts,
-                    query::other_data::SearchFor::Everything,
-                ))
-                .await
-                {
+                let other_data = Box::pin(find_other_data(&writer.hosts, SearchFor::Everything)).await;
+                for notice in other_data.notices {
                     context.output.err(&notice.text(&writer.hosts.inventory().shell_path()));
                 }
             }

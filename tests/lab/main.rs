@@ -215,6 +215,8 @@ fn main() -> ExitCode {
         sources_of_data::a_log_gets_a_backup_or_an_older_database_as_its_base,
         sources_of_data::data_disks_outlive_their_systems,
         sources_of_data::another_data_folder_is_found,
+        sources_of_data::data_is_found_by_its_content,
+        sources_of_data::kept_disks_keep_their_version_and_their_passwords,
         stand_ins::explain_looks_at_the_thing_itself,
         stand_ins::a_name_that_does_not_resolve_is_no_wrong_certificate,
         dead_hosts::two_dead_hosts_of_five_are_replaced_in_a_full_cluster,

@@ -3,7 +3,7 @@
 use super::handle::Hosts;
 use crate::access::find_clients_without_user;
 use crate::observe::{examine, survey, upkeep};
-use crate::other_data::find_other_data;
+use crate::other_data::{OtherData, find_other_data};
 use crate::start_inputs::add_inputs_of_named_hosts;
 use crate::timeline::Period;
 use common::boxed;
@@ -93,10 +93,10 @@ impl Hosts {
         let mut findings = advised.unwrap_or_else(|| leave_commands_to_repair(&observation, unchecked));
         // The notice would advise a backup, although another source may lose less.
         if !findings.iter().any(has_ranked_sources) {
-            let backups = Vec::from_iter(existing::finding(fleet, &observation).await);
+            let backups = Vec::from_iter(existing::finding(fleet, &observation, other_data.revision).await);
             findings.extend(self.verified(&observation, backups).await);
         }
-        findings.extend(other_data);
+        findings.extend(other_data.notices);
         let explanation = Explanation::of(&observation, findings);
         let evidence = super::timeline::gather(fleet, &cluster, period).await;
         Ok(if past.is_some() {
@@ -107,10 +107,10 @@ impl Hosts {
     }
 
     /// Without a quorum, such data is among the choices of the advice.
-    async fn find_data_beside_quorum(&self, cluster: &Cluster<'_>) -> Vec<Finding> {
+    async fn find_data_beside_quorum(&self, cluster: &Cluster<'_>) -> OtherData {
         let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
         if !has_quorum {
-            return Vec::new();
+            return OtherData::default();
         }
         find_other_data(self, SearchFor::DataFolders).await
     }

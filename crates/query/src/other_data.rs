@@ -8,22 +8,29 @@ pub use hosts::fleet::SearchFor;
 use hosts::fleet::{Fleet, TaskError};
 use operations::existing;
 
-/// Returns a notice for each copy that may have writes which the cluster lacks, and warns of those that cannot be compared.
-/// Asks no host that was not observed before.
-pub async fn find_other_data(hosts: &Hosts, wanted: SearchFor) -> Vec<Finding> {
+/// The copies that may have writes which the cluster lacks.
+#[derive(Default)]
+pub struct OtherData {
+    pub notices: Vec<Finding>,
+    /// The highest revision of all unused copies.
+    pub revision: Option<i64>,
+}
+
+/// Searches the hosts that were observed before, and warns of copies that cannot be compared.
+pub async fn find_other_data(hosts: &Hosts, wanted: SearchFor) -> OtherData {
     match compare_with_cluster(hosts, wanted).await {
-        Ok(notices) => notices,
+        Ok(other_data) => other_data,
         Err(error) => {
             hosts.fleet.warn("controller", format!("the hosts were not searched for other data: {}", line(&error)));
-            Vec::new()
+            OtherData::default()
         }
     }
 }
 
-async fn compare_with_cluster(hosts: &Hosts, mut wanted: SearchFor) -> Result<Vec<Finding>, TaskError> {
+async fn compare_with_cluster(hosts: &Hosts, mut wanted: SearchFor) -> Result<OtherData, TaskError> {
     const REVISION_OF_NEW_CLUSTER: i64 = 1;
     let fleet = &hosts.fleet;
-    let Some(live) = read_live_data(fleet).await? else { return Ok(Vec::new()) };
+    let Some(live) = read_live_data(fleet).await? else { return Ok(OtherData::default()) };
     if live.revision == REVISION_OF_NEW_CLUSTER {
         wanted = SearchFor::Everything;
     }
@@ -31,7 +38,10 @@ async fn compare_with_cluster(hosts: &Hosts, mut wanted: SearchFor) -> Result<Ve
     for sentence in unused.unread {
         fleet.warn("controller", sentence);
     }
-    Ok(report_other_data(&fleet.inventory, &unused.databases, live))
+    Ok(OtherData {
+        notices: report_other_data(&fleet.inventory, &unused.databases, live),
+        revision: unused.databases.iter().map(|database| database.revision).max(),
+    })
 }
 
 /// `None` if no member serves.

@@ -66,6 +66,8 @@ fn both_formats_give_the_same_hosts() {
             ],
             "{file}"
         );
+        let adoption = said.stderr.lines().find(|line| line.contains("etcd-ha adopt")).unwrap();
+        assert!(adoption.contains("ops@db08.example.net --port 2222 --jump jump@192.0.2.9"), "{adoption}");
         let mistaken = desk.run(&format!("status -i {file}"));
         let hint = format!("`etcd-ha init --from-ansible {file}`");
         assert!(mistaken.status == 2 && mistaken.stderr.contains(&hint), "{mistaken:?}");

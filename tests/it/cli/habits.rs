@@ -127,6 +127,19 @@ fn ssh_show_says_whether_a_new_host_key_is_asked_about() {
 }
 
 #[test]
+fn ssh_show_names_the_source_of_a_jump_hosts_port_and_user() {
+    let desk = Desk::new();
+    desk.write("ssh_config", "Host 192.0.2.1\n  ProxyJump guard@192.0.2.9:2222\n");
+    desk.write("prod.yaml", "cluster: prod\nssh: { config: ssh_config }\nhosts: { node01: 192.0.2.1 }\n");
+    let ended = desk.run("ssh show node01");
+    for keyword in ["Port", "User"] {
+        let is_of_jump_host = |line: &&str| line.contains(keyword) && (line.contains("2222") || line.contains("guard"));
+        let row = ended.stdout.lines().find(is_of_jump_host);
+        assert!(row.is_some_and(|row| row.contains("ssh_config")), "{ended:?}");
+    }
+}
+
+#[test]
 fn dry_runs_write_no_file_and_print_json_or_a_warning() {
     let desk = Desk::with_inventory();
     desk.make_certificates();

@@ -15,7 +15,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 const MAX_COMMANDS: usize = 3;
-const PLAYS: [&str; 7] = [
+const PLAYS: [&str; 8] = [
+    "3:system-reinstalled@1+data-archived@2+data-gone@3",
     "3:certificates-expired@1+data-gone@3",
     "3:data-gone@1+log-zeroed@2",
     "3:certificates-expired@1+data-gone@3+killed@2",
@@ -41,7 +42,7 @@ pub enum Fault {
 
 use Fault::{Data, Killed, Lab, Other, Outside, Script};
 
-pub const FAULTS: [(&str, Fault); 31] = [
+pub const FAULTS: [(&str, Fault); 33] = [
     ("stopped", Script("systemctl stop etcd")),
     ("killed", Script("systemctl kill -s KILL etcd")),
     ("frozen", Script("systemctl kill -s STOP etcd")),
@@ -80,6 +81,14 @@ pub const FAULTS: [(&str, Fault); 31] = [
         ),
     ),
     ("data-gone", Data("rm -r member")),
+    ("data-archived", Data("tar -czf /root/data.tgz member; rm -r member")),
+    (
+        "system-reinstalled",
+        Script(
+            "systemctl disable -q --now etcd; rm -r /etc/systemd/system/etcd.service /etc/etcd /opt/etcd; systemctl daemon-reload; \
+             chown -R 4321 /var/lib/etcd",
+        ),
+    ),
     ("database-gone", Data("rm member/snap/db")),
     ("database-damaged", Data("dd if=/dev/zero of=member/snap/db bs=8K count=1 conv=notrunc")),
     ("log-zeroed", Data("dd if=/dev/zero of=$(ls member/wal/*.wal) bs=256K count=1 conv=notrunc")),

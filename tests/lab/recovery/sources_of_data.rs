@@ -90,7 +90,20 @@ pub fn data_disks_outlive_their_systems() {
     install_new_system(&site, 3);
     site.run("explain").exits(3).says(&["etcd-ha repair"]);
     site.run("repair").exits(0);
-    assert_eq!((value_on(3), list_ids()), ("first".to_owned(), ids.clone()));
+    assert_eq!((value_on(3), list_ids()), ("first".to_owned(), ids));
+
+    // One member is behind, and another one serves a snapshot that was restored by hand. That one is no vote for the quorum.
+    members.etcdctl(1, "snapshot save /root/early.db");
+    site.lab.read("node02", "systemctl stop etcd");
+    members.etcdctl(3, "put key newest");
+    site.lab.read("node03", "systemctl stop etcd");
+    let by_hand = "systemctl kill -s KILL etcd; systemctl stop etcd; cd /root; etcdutl snapshot restore early.db --data-dir new; \
+        rm -r early.db /var/lib/etcd/member; mv new/member /var/lib/etcd; chown -R etcd /var/lib/etcd; systemctl start etcd";
+    site.lab.read("node01", by_hand);
+    site.run("explain").exits(3).says(&["etcd-ha repair"]);
+    site.run("repair").exits(0);
+    assert_eq!(value_on(1), "newest");
+    let ids = list_ids();
 
     // Two of the disks are from before the last write, and must not outvote the third.
     for host in ["node01", "node02"] {
@@ -180,4 +193,96 @@ pub fn another_data_folder_is_found() {
     site.lab.read("node01", &format!("systemctl stop etcd; cd /var/lib/etcd; {orphan}"));
     assert!(follow_first_choice(&site, &site.run("explain").exits(3)).contains("#131074"));
     assert_eq!(value_of("last"), "yes");
+}
+
+pub fn data_is_found_by_its_content() {
+    let site = Site::up(1).with_release();
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    let etcdctl = members.etcdctl_line(1);
+    let value = || members.etcdctl(1, "get key --print-value-only");
+    members.etcdctl(1, "put key backed-up");
+
+    // Each accident comes after a backup and a later write. `older` is newer by its time, and older by its content.
+    let save = format!("{etcdctl} snapshot save");
+    for (case, accident) in [
+        ("snapshot", format!("{save} '/root/before the change'; systemctl stop etcd; rm -r member")),
+        ("archive", "systemctl stop etcd; tar -czf /tmp/data.tgz member; rm -r member".to_owned()),
+        ("gzipped", "systemctl stop etcd; gzip member/snap/db member/wal/*.wal".to_owned()),
+        // The log of a restored cluster needs a base, and only that snapshot is left.
+        (
+            "base",
+            format!(
+                "{etcdctl} put key early; {save} /srv/base.db; {etcdctl} put key base; systemctl stop etcd; rm member/snap/*"
+            ),
+        ),
+    ] {
+        site.run("backup").exits(0);
+        site.lab.read("node01", &format!("rm -f /root/older.db; {save} /root/older.db"));
+        members.etcdctl(1, &format!("put key {case}"));
+        site.lab.read("node01", &format!("cd /var/lib/etcd; {accident}; touch -d '+1 hour' /root/older.db"));
+        if case == "base" {
+            shell(&site.path(""), "rm -r lab.backups; find . -path '*etcd-ha/lab/*' -name '*.db*' -delete");
+            site.lab.read("node01", "rm /root/older.db");
+        }
+        follow_first_choice(&site, &site.run("explain").exits(3).never_says(&["backups exist"]));
+        assert_eq!(value(), case);
+    }
+
+    // Only the log was moved, and it has a write that the database lacks.
+    site.lab.read("node01", &format!("systemctl stop etcd; cp -p {DATABASE} /root/stale; systemctl start etcd"));
+    members.etcdctl(1, "put key logged");
+    site.lab.read(
+        "node01",
+        &format!("systemctl stop etcd; mv /root/stale {DATABASE}; mv /var/lib/etcd/member/wal /srv/log"),
+    );
+    let advice = site.run("explain").exits(3).says(&["/srv/log"]);
+    let first_advice = advice.stdout.split("only if it is an older copy").next().unwrap();
+    for command in first_advice.lines().filter_map(|line| line.trim().strip_prefix("etcd-ha ")) {
+        site.run_printed_line(command).exits(0);
+    }
+    assert_eq!(value(), "logged");
+
+    // Another tool has edited the data folder, so the member serves an empty cluster.
+    let edit =
+        "sed -i '/^ETCD_DATA_DIR=/s,/var/lib/etcd,&/default,' /etc/etcd/active/etcd.conf; systemctl restart etcd";
+    site.lab.read("node01", edit);
+    let advice = site.run("explain").says(&["etcd.conf was edited"]).never_says(&["change of the inventory"]);
+    site.run_printed_line(advice.line_with("backup put-back").trim().trim_start_matches("etcd-ha ")).exits(0);
+    assert_eq!(value(), "logged");
+}
+
+pub fn kept_disks_keep_their_version_and_their_passwords() {
+    let site = Site::up(3).with_release();
+    site.write_file("root.password", "a secret of root\n");
+    let auth = "auth: { enabled: true, password: { file: root.password } }\n".to_owned();
+    let inventory = Inventory { sections: auth, ..site.inventory(1..=3) };
+    site.write(&inventory);
+    site.run("deploy").exits(0);
+    let value = || site.run_with("etcdctl -i lab.yaml get key --print-value-only").exits(0).stdout.trim().to_owned();
+    let read_version = || site.lab.read("node02", "etcd --version | head -n 1 | cut -d . -f 1,2");
+    site.run_with("etcdctl -i lab.yaml put key kept").exits(0);
+    let version = read_version();
+
+    (1..=3).for_each(|host| install_new_system(&site, host));
+    site.lab.run(&["cut", "node03"]);
+    site.run("deploy --take-over").never_says(&["did not set up"]);
+    assert!(!site.lab.exec("node01", "test -e /etc/etcd/active").status.success());
+    site.lab.run(&["heal", "node03"]);
+    site.run("deploy --take-over --dry-run").exits(0);
+    assert!(!site.lab.exec("node01", "test -e /etc/etcd").status.success());
+    // The inventory has lost a host, too.
+    site.write(&Inventory { hosts: inventory.hosts[..2].to_vec(), ..inventory });
+    site.run("deploy --take-over --prune").exits(0);
+    assert_eq!((value(), read_version()), ("kept".to_owned(), version));
+    assert_eq!(site.run_with("etcdctl -i lab.yaml member list").exits(0).stdout.lines().count(), 2);
+
+    // The database that a log lacks comes first if it has more than the intact member.
+    site.lab.read("node01", "systemctl stop etcd; cp -a /var/lib/etcd/member /root/stale; systemctl start etcd");
+    site.wait_until_healthy();
+    site.run_with("etcdctl -i lab.yaml put key later").exits(0);
+    site.lab.read("node02", "sleep 1; systemctl stop etcd; rm -r /var/lib/etcd/member/wal");
+    site.lab.read("node01", "systemctl stop etcd; rm -r /var/lib/etcd/member; mv /root/stale /var/lib/etcd/member");
+    assert!(follow_first_choice(&site, &site.run("explain").exits(3)).contains("--from node02"));
+    assert_eq!(value(), "later");
 }

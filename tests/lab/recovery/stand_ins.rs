@@ -18,6 +18,11 @@ pub fn explain_looks_at_the_thing_itself() {
     site.run("restore latest --dry-run").exits(0);
     assert_eq!(read_times(), times);
 
+    // A notice about a serving member comes with the changes on its host.
+    site.lab.read("node01", "systemctl disable --quiet etcd; echo '# edited' >>/etc/hosts");
+    site.run("explain").exits(0).says(&["notice: node01", "changed:", "/etc/hosts"]);
+    site.run("repair").exits(0);
+
     // An etcd that was started over SSH is in the control group of sshd.
     let by_hand = "systemctl stop etcd; set -a; . /etc/etcd/active/etcd.conf; \
         setsid setpriv --reuid etcd --regid etcd --clear-groups etcd </dev/null >/dev/null 2>&1 &";

@@ -73,7 +73,7 @@ async fn search_host<'a>(
 ) -> Result<Option<HostFiles<'a>>, TaskError> {
     let Some(facts) = fleet.last_facts(host).await else { return Ok(None) };
     let connection = fleet.connection(host).await?;
-    let mut files = find_unused_files(&connection, host, &facts.data_user(host), wanted).await?;
+    let mut files = find_unused_files(&connection, host, &facts, wanted).await?;
     for place in catalog.places.searched() {
         // The search for backups has those.
         if let Place::Member { folder, .. } = place {
@@ -87,7 +87,10 @@ fn collect_identities(searched_hosts: &[HostFiles<'_>]) -> Identities {
     let mut identities = Identities::default();
     for HostFiles { host, facts, files } in searched_hosts {
         identities.logs.extend(wal_head(facts));
-        identities.clusters_of_hosts.extend(Found::on(host, facts).cluster());
+        let found = Found::on(host, facts);
+        // The two differ if somebody has replaced the data.
+        identities.clusters_of_hosts.extend(found.cluster());
+        identities.clusters_of_hosts.extend(found.recorded());
         for file in files {
             if let UnusedKind::Log(head) = file.kind {
                 identities.logs.push(head);

@@ -99,6 +99,14 @@ pub(super) fn moved(node: &HostNode<'_>) -> Option<Finding> {
     if node.member().is_some_and(|member| member.issue.is_none()) {
         finding.severity = Severity::Notice;
     }
+    let has_deployed_paths = facts.spec_state().is_some_and(|state| state.deployed.spec.paths == host.paths);
+    if of_data.is_some() && has_deployed_paths {
+        let file = format!("{}/etcd.conf", node.layout().active());
+        return Some(finding.because([format!("the last deploy had the inventory's folder, so {file} was edited")]).outside(
+            "if the data was moved on purpose, write its new folder into the inventory's `paths`; otherwise undo that edit, and \
+             restart etcd",
+        ));
+    }
     // The inventory is right if the host has no other address any more.
     if of_data.is_some() || !former_address(facts).is_some_and(|former| facts.has_lost_address(former)) {
         finding = finding.outside("take that change of the inventory back");

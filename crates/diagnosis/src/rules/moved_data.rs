@@ -20,7 +20,8 @@ pub(super) fn advise_return_of_data(observation: &Observation<'_>, node: &HostNo
         let cause = Cause::DataMoved { place: format!("below the mount at {data}"), last_write, last_entry: None };
         // Until the reload, the unit requires that mount.
         let commands = [format!("umount {}", quote(data)), "systemctl daemon-reload".to_owned()];
-        return Some(add_commands(observation, node, Finding::of(host, cause), last_write, &commands));
+        let finding = add_commands(observation, node, Finding::of(host, cause), last_write, &commands);
+        return Some(finding.next([observation.line("repair", "")]));
     }
     let unused = cluster.local.unused_data.as_ref()?;
     let log = find_longest_log_of_own_cluster(node, unused)?;
@@ -31,7 +32,10 @@ pub(super) fn advise_return_of_data(observation: &Observation<'_>, node: &HostNo
         last_entry: Some(log.last_entry),
     };
     let commands = list_commands_for_return(node, log, member_folder);
-    Some(add_commands(observation, node, Finding::of(host, cause), log.last_write, &commands))
+    let finding = add_commands(observation, node, Finding::of(host, cause), log.last_write, &commands);
+    // A log alone needs a recovery, which `explain` offers once the log is back.
+    let will_have_database = member_folder.is_some() || facts.data_files.has_database_without_wal();
+    Some(finding.next([observation.line(if will_have_database { "repair" } else { "explain" }, "")]))
 }
 
 fn add_commands(
@@ -46,8 +50,7 @@ fn add_commands(
     }
     let step = "if that is the member's data, and no older copy, this puts it back and loses nothing:";
     let finding = finding.by_hand(ManualStep::ReturnData, step);
-    let finding = finding.next(commands.iter().map(|command| observation.exec(node.host, command)));
-    finding.next([observation.line("repair", "")])
+    finding.next(commands.iter().map(|command| observation.exec(node.host, command)))
 }
 
 fn find_longest_log_of_own_cluster<'u>(node: &HostNode<'_>, unused: &'u UnusedData) -> Option<&'u UnusedLog> {
@@ -81,7 +84,8 @@ fn list_commands_for_return(node: &HostNode<'_>, log: &UnusedLog, member_folder:
     let Some(member_folder) = member_folder else {
         let owner = facts.data_user(host);
         commands.push(format!("install -d -m 700 -o {} {} {}", quote(&owner), quote(&own_folder), quote(&layout.wal)));
-        commands.push(format!("sh -c {}", quote(&format!("mv {}/*.wal {}", quote(&log.folder), quote(&layout.wal)))));
+        let copy = format!("install -m 600 -o {} {}/*.wal {}", quote(&owner), quote(&log.folder), quote(&layout.wal));
+        commands.push(format!("sh -c {}", quote(&copy)));
         return commands;
     };
     if !facts.files.contains_key(data) {

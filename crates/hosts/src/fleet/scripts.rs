@@ -30,7 +30,7 @@ common::scripts! {
         "dd if=\"$FILE\" bs=\"$SIZE\" skip=\"$PART\" count=1 2>/dev/null | base64 -w 0\n",
     ];
     /// Prints the databases, logs and archives that nothing uses.
-    FindUnusedFilesScript { account, data, wal, trash, old_data, restore_data, limit, wants_snapshots } =
+    FindUnusedFilesScript { account, data, is_data_unused, wal, trash, old_data, restore_data, limit, wants_snapshots } =
         [UNTRUSTED, SUDO_LOG, WAL_HEAD, include_str!("data/unused_files.sh")];
     /// Prints the errors that etcd's own tool finds in a database.
     ExamineDatabaseScript { account, bin, database, limit } = [AS_USER, include_str!("data/examine.sh")];

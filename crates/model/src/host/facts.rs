@@ -149,7 +149,8 @@ impl HostFacts {
     /// Whether a member's database may be there and readable, with or without its log.
     #[must_use]
     pub fn may_have_database(&self) -> bool {
-        (self.has_data() || self.data_files.lacks_wal()) && self.data_files.damaged() != Some(DataFile::Database)
+        (self.has_data() || self.data_files.has_database_without_wal())
+            && self.data_files.damaged() != Some(DataFile::Database)
     }
 
     /// The options of the member's process, if it runs and they could be read.

@@ -6,6 +6,7 @@ use crate::planner::planning::Planning;
 use crate::request::{Data, Intent};
 use diagnosis::command::{Command, Source, command_line};
 use diagnosis::undo::advise_put_back;
+use etcd::identity::ClusterId;
 use model::cluster::bootstrap::Found;
 use model::cluster::{BackupSearch, Cluster, DataCopy, UnusedData, UnusedDatabase};
 use model::host::Stage;
@@ -45,7 +46,7 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
         }
     }
     if let Some(copy) = choose_unused_copy(cluster)? {
-        let is_of_replaced_cluster = copy.cluster.is_some() && is_of_other_cluster(cluster, &copy);
+        let is_of_replaced_cluster = copy.cluster.is_some() && !has_id_of_hosts(cluster, &copy);
         let is_first = !is_of_replaced_cluster && search.best.iter().all(|backup| is_later_than(&copy, backup));
         choices.insert(if is_first { 0 } else { choices.len() }, choose_restore_of_unused(cluster, &copy));
     }
@@ -64,7 +65,13 @@ pub(super) fn ask_for_unused_data<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Un
 /// Finds the latest of the databases that no member uses. Those of the hosts' own cluster come first.
 pub(super) fn choose_unused_copy(cluster: &Cluster<'_>) -> Result<Option<DataCopy>, Halt> {
     let copies = ask_for_unused_data(cluster)?.databases.iter().map(UnusedDatabase::as_copy);
-    Ok(copies.max_by_key(|copy| (!is_of_other_cluster(cluster, copy), copy.revision)))
+    Ok(copies.max_by_key(|copy| (has_id_of_hosts(cluster, copy), copy.revision)))
+}
+
+/// Whether a host has the copy's cluster ID, in its data or in its configuration.
+fn has_id_of_hosts(cluster: &Cluster<'_>, copy: &DataCopy) -> bool {
+    let Some(id) = copy.cluster.map(ClusterId) else { return false };
+    cluster.found().iter().any(|found| found.cluster() == Some(id) || found.recorded() == Some(id))
 }
 
 /// The times count only if a revision is unknown, since a copy of a file may have the time of its copying.
@@ -78,7 +85,7 @@ fn is_later_than(copy: &DataCopy, other: &DataCopy) -> bool {
 fn choose_restore_of_unused(cluster: &Cluster<'_>, copy: &DataCopy) -> RestoreChoice {
     let written = copy.taken.map(|time| format!(", written {}", pki::format_time(time))).unwrap_or_default();
     let mut loss = format!("loses the writes after that file, which no member uses ({}{written})", copy.content);
-    if copy.cluster.is_none() || is_of_other_cluster(cluster, copy) {
+    if !has_id_of_hosts(cluster, copy) {
         loss += "; it may have another cluster ID, and then its revision says nothing about its age";
     }
     RestoreChoice::LeftOut { source: name_as_source(cluster, copy), loss }

@@ -63,7 +63,9 @@ pub(super) fn plan_takeover_of_disks(
             inventory.version
         )));
     }
-    let mut pass = Pass::new(Step::TakeOver, playbook.clone(), &Arc::new(inventory.at(release)));
+    // The cluster is healthy only after the removals.
+    let playbook = if prune { playbook.clone().without_health() } else { playbook.clone() };
+    let mut pass = Pass::new(Step::TakeOver, playbook, &Arc::new(inventory.at(release)));
     pass.scope.kept_cluster = Some(newest_disk.cluster);
     pass.decides_again = prune;
     Ok(pass)

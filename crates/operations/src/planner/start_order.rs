@@ -13,6 +13,7 @@ use crate::tasks::HostTaskKind;
 use diagnosis::command::Command;
 use diagnosis::refusal::ChangeObstacle;
 use model::cluster::Cluster;
+use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::quorum;
 use model::desired::Membership;
 use std::cmp::Reverse;
@@ -34,6 +35,9 @@ impl DifferingLogs {
         let Some(voters) = count_voters_without_quorum(cluster) else { return Ok(None) };
         let mut members: Vec<_> =
             cluster.observed().filter(|(_, facts)| facts.has_wal() && !facts.is_retired()).collect();
+        // A member of another cluster has no vote here, and its log cannot be compared.
+        let hosts_of_other_clusters = strays(&cluster.found());
+        members.retain(|(host, _)| !hosts_of_other_clusters.contains_key(&host.name));
         let quorum_size = quorum(voters);
         let running_count = members.iter().filter(|(_, facts)| facts.unit.runs()).count();
         if running_count == members.len() || members.len() <= quorum_size {

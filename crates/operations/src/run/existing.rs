@@ -82,7 +82,8 @@ pub(crate) async fn read_databases(fleet: &Fleet) -> Result<BTreeMap<String, Sto
 }
 
 /// The notice of `explain`, if no host has data, or the cluster was never written to. A lost quorum has its own choices.
-pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Finding> {
+/// There is none if a copy on the hosts, whose revision is `unused_revision`, has more than the backups.
+pub async fn finding(fleet: &Fleet, observation: &Observation<'_>, unused_revision: Option<i64>) -> Option<Finding> {
     let cluster = observation.cluster;
     let serves = observation.health.as_ref().is_some_and(|health| health.can_elect());
     let is_empty = if serves {
@@ -104,6 +105,9 @@ pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Fin
         let problem = found.problem?;
         return Some(Finding::notice(Cause::BackupsUnknown { error: problem }).next([list]));
     };
+    if best.revision.is_some() && unused_revision > best.revision {
+        return None;
+    }
     let lead = "if no member has the data any more, restore a backup; that also sets up empty hosts:";
     let notice = Finding::notice(Cause::BackupsExist { is_empty: serves }).because([format!("there is {best}")]);
     Some(notice.next([list, Remedy::run(lead, restore(best))]))

@@ -1,10 +1,16 @@
 //! Lost, damaged and foreign data, and full disks.
 
 use super::scenes::*;
+use crate::finding::Finding;
+use crate::observation::Upkeep;
+use crate::{Details, Observation, diagnose};
 use etcd::api::Listed;
+use model::cluster::scene::Scene;
 use model::cluster::testing::State::*;
 use model::cluster::testing::{listing, probes};
 use model::host::Space;
+use model::inventory::Inventory;
+use std::path::Path;
 use std::sync::Arc;
 
 #[test]
@@ -27,6 +33,44 @@ fn a_full_disk() {
     let explanation = explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(host), Ok(runs())]));
     assert_eq!(kinds(&explanation), [("node02", "disk-full")]);
     assert!(!explanation.is_healthy());
+}
+
+#[test]
+fn the_file_of_a_failed_defragmentation_may_go() {
+    for has_file in [false, true] {
+        let mut host = runs().with(|facts| facts.mounts.space.values_mut().for_each(|space| space.free = 0));
+        host.close_up.has_defragmentation_file = has_file;
+        let explanation = explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(host), Ok(runs())]));
+        assert_eq!(text(&explanation).contains("snap/db.tmp.*"), has_file, "{explanation:?}");
+    }
+}
+
+#[test]
+fn a_full_disk_of_the_log_is_named() {
+    let mut scene = Scene::deployed();
+    scene.inventory.hosts[1].paths.wal = Some("/fast/wal".to_owned());
+    let full = Space { free: 0, mount: "/fast".into(), in_memory: false, free_inodes: None };
+    Arc::make_mut(scene.facts.get_mut("node02").unwrap()).mounts.space.insert("/fast/wal".to_owned(), full);
+    let findings = diagnose(&Observation::new(&scene.cluster(), &Details::default()));
+    let finding = findings.iter().find(|finding| finding.cause.kind() == "disk-full").unwrap();
+    assert!(finding.evidence[0].ends_with("free at /fast, which contains /fast/wal"), "{finding:?}");
+}
+
+#[test]
+fn an_absent_client_needs_no_new_endpoints() {
+    for (entry, has_notice) in [("{ write: [/app/] }", true), ("{ absent: true }", false)] {
+        let mut scene = Scene::deployed();
+        let text = format!(
+            "cluster: prod\nauth: {{ enabled: true }}\nclients: {{ app: {entry} }}\nhosts: {{ a: 192.0.2.1 }}\n"
+        );
+        scene.inventory.users = Inventory::parse(Path::new("prod.yaml"), &text, None).unwrap().users;
+        let endpoints = vec!["https://192.0.2.99:2379".to_owned()];
+        let connected = vec![pki::Connected { name: "app".parse().unwrap(), kind: "client".to_owned(), endpoints }];
+        let details = Details { upkeep: Some(Upkeep { connected, ..Upkeep::default() }), ..Details::default() };
+        let findings = diagnose(&Observation::new(&scene.cluster(), &details));
+        let is_stale = |finding: &Finding| matches!(finding.cause, Cause::StaleEndpoints { .. });
+        assert_eq!(findings.iter().any(is_stale), has_notice, "{findings:?}");
+    }
 }
 
 /// The removed member logs the message with the ID of a peer. The finding must not be about that peer.

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// Whether the member has lost the disk with its log. A failed first start also leaves a database, which is empty.
 fn has_only_database(facts: &HostFacts) -> bool {
-    facts.data_files.lacks_wal() && facts.config.join.is_none()
+    facts.data_files.has_database_without_wal() && facts.config.join.is_none()
 }
 
 /// Whether the member is down, and has a log without a database.

@@ -3,7 +3,7 @@
 use crate::fleet::scripts::FindUnusedFilesScript;
 use crate::host::{Connection, HostError, Script};
 use etcd::identity::{WalHead, read_wal_head};
-use model::host::{HostLayout, OLD_DATA, RESTORE_DATA, TRASH_DIR};
+use model::host::{HostFacts, HostLayout, OLD_DATA, RESTORE_DATA, TRASH_DIR};
 use model::inventory::Host;
 
 /// What a search looks for.
@@ -31,14 +31,14 @@ pub struct UnusedFile {
     pub last_write: i64,
 }
 
-/// Returns the files, the one that was written last first. `account` is the member's user.
+/// Returns the files, the one that was written last first.
 ///
 /// # Errors
 /// The host cannot be reached.
 pub async fn find_unused_files(
     connection: &Connection,
     host: &Host,
-    account: &str,
+    facts: &HostFacts,
     wanted: SearchFor,
 ) -> Result<Vec<UnusedFile>, HostError> {
     let (seconds, wants_snapshots) = match wanted {
@@ -46,7 +46,8 @@ pub async fn find_unused_files(
         SearchFor::Everything => ("2", "yes"),
     };
     let script = FindUnusedFilesScript {
-        account: &account,
+        account: &facts.data_user(host),
+        is_data_unused: &if runs_in_other_folder(host, facts) { "yes" } else { "" },
         data: &host.paths.data,
         wal: &HostLayout::of(host).wal,
         trash: &TRASH_DIR,
@@ -64,6 +65,13 @@ pub async fn find_unused_files(
         }
     }
     Ok(files)
+}
+
+/// Whether the member's process has another data folder than the inventory.
+fn runs_in_other_folder(host: &Host, facts: &HostFacts) -> bool {
+    let mut variables = facts.process_variables().into_iter().flatten();
+    let folder = variables.find_map(|variable| variable.strip_prefix("ETCD_DATA_DIR="));
+    folder.is_some_and(|folder| folder.trim_end_matches('/') != host.paths.data)
 }
 
 /// Parses `KIND TIME|HEAD|PATH`. The head of a log is in base64.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC3013
-# inputs: ACCOUNT DATA LIMIT OLD_DATA RESTORE_DATA TRASH WAL WANTS_SNAPSHOTS
+# inputs: ACCOUNT DATA IS_DATA_UNUSED LIMIT OLD_DATA RESTORE_DATA TRASH WAL WANTS_SNAPSHOTS
 # Prints `KIND TIME|HEAD|PATH` for each database, log and archive that nothing uses. Only a log has a head.
 
 # Prints `SIZE TIME PATH` for the files of the usual places, the nearest first. Other users may plant anything, so their files are left
@@ -10,8 +10,10 @@ list_files() {
     case ${top_folder#/} in bin|boot|dev|etc|home|lib*|media|mnt|opt|proc|root|run|sbin|snap|srv|sys|tmp|usr|var) continue;; esac
     set -- "$@" "$top_folder"
   done
+  set -- "$@" /var/lib /mnt /media
+  if [ -n "$WANTS_SNAPSHOTS" ]; then set -- "$@" /dev/shm /etc /usr/local /var; fi
   member_user=$(id -u "$ACCOUNT" 2>/dev/null) || member_user=0
-  timeout -s KILL "$LIMIT" stdbuf -oL find -H "$@" /var/lib /mnt /media -maxdepth 7 \
+  timeout -s KILL "$LIMIT" stdbuf -oL find -H "$@" -maxdepth 7 \
     \( ! \( -uid 0 -o -uid "$member_user" -o -uid "${SUDO_UID:-0}" -o -nouser \) -o -name "*$NEWLINE*" \
       -o -name "$TRASH" -o -path "$DATA/$OLD_DATA*" -o -path "$DATA/$RESTORE_DATA*" -o -path "${WAL%/*}/$RESTORE_DATA*" \
       -o -name docker -o -name containerd -o -name containers -o -name kubelet -o -name dpkg -o -name .git \) -prune \
@@ -20,7 +22,7 @@ list_files() {
 
 # Keeps the lines of the files that are worth a look. Their paths end up in printed commands.
 select_candidates() {
-  path_pattern='/[A-Za-z0-9._+:@=/~#-]*'
+  path_pattern='/[A-Za-z0-9._+:@=/~#, -]*'
   if [ -n "$WANTS_SNAPSHOTS" ]; then
     grep -x "[0-9]* [0-9]* $path_pattern"
   else
@@ -60,7 +62,11 @@ report_log() {
 
 # report_database FILE TIME
 report_database() {
-  if [ "$1" -ef "$DATA/member/snap/db" ] || is_used_by_other_unit "$1"; then return 0; fi
+  if [ "$1" -ef "$DATA/member/snap/db" ]; then
+    if [ -z "$IS_DATA_UNUSED" ]; then return 0; fi
+  elif is_used_by_other_unit "$1"; then
+    return 0
+  fi
   v database "$2||$1"
 }
 

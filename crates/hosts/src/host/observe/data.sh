@@ -87,6 +87,7 @@ report_wal() {
   v wal-files "$wal_count"
   if [ -z "$newest_wal" ]; then
     if [ -e "$DATA/member" ]; then v without-wal yes; fi
+    if [ -e "$DATA/member" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-either yes; fi
     return 0
   fi
   if [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi

@@ -62,6 +62,8 @@ pub struct DataDir {
 pub struct DataFiles {
     pub wal: FileHealth,
     pub database: FileHealth,
+    /// Whether the member's folder has neither a log nor a database. Only `wal` is `Missing` then.
+    pub lacks_both_files: bool,
     /// The number of WAL files.
     pub wal_count: u64,
     /// The size of the database in bytes, as etcd counts it. It is only read while the member is not ready, and else 0.
@@ -96,6 +98,10 @@ pub enum FileHealth {
 impl DataFiles {
     pub fn lacks_wal(&self) -> bool {
         self.wal == FileHealth::Missing
+    }
+
+    pub fn has_database_without_wal(&self) -> bool {
+        self.lacks_wal() && !self.lacks_both_files
     }
 
     pub fn lacks_database(&self) -> bool {

@@ -141,6 +141,22 @@ pub(super) fn leave_own_writes_to_user(
             }
         }
     }
+    put_longest_log_first(evidence, findings)
+}
+
+/// If several members have writes of their own, the first choice is the one with the latest log.
+fn put_longest_log_first(evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {
+    let disputes: Vec<usize> = (0..findings.len()).filter(|index| findings[*index].cause == Cause::OwnWrites).collect();
+    let [first, _, ..] = disputes[..] else { return Ok(()) };
+    let logs = evidence.ask_for_readable_raft_logs()?;
+    let end_of_log = |index: usize| logs.get(findings[index].subject.name()).map(|log| log.end.last());
+    let mut longest = first;
+    for index in disputes {
+        if end_of_log(index) > end_of_log(longest) {
+            longest = index;
+        }
+    }
+    findings.swap(first, longest);
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use diagnosis::command::Command;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
 use model::cluster::Cluster;
+use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::quorum;
 
 /// Shortens a list of stopped hosts that could elect a leader on their own, while other members still run. Their disks may be old
@@ -14,8 +15,9 @@ use model::cluster::health::quorum;
 pub(super) fn keep_running_members_in_election(cluster: &Cluster<'_>, hosts_to_start: &mut Vec<String>) {
     let Some(health) = cluster.members.as_deref() else { return };
     let quorum_size = quorum(health.voters());
-    let running_voters =
-        health.members.iter().filter(|member| member.probe.report.is_ok() && health.votes(member)).count();
+    let hosts_of_other_clusters = strays(&cluster.found());
+    let own_members = health.members.iter().filter(|member| !hosts_of_other_clusters.contains_key(&member.probe.host));
+    let running_voters = own_members.filter(|member| member.probe.report.is_ok() && health.votes(member)).count();
     let is_minority_running = (1..quorum_size).contains(&running_voters);
     if is_minority_running && hosts_to_start.len() >= quorum_size {
         hosts_to_start.truncate(quorum_size - running_voters);

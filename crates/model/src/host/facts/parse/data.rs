@@ -22,6 +22,7 @@ pub(super) fn read_data(facts: &mut HostFacts, key: &str, value: &str) {
             facts.data_files.database_size = size.max(facts.data_files.database_size);
         }
         "without-wal" => facts.data_files.wal = FileHealth::Missing,
+        "without-either" => facts.data_files.lacks_both_files = true,
         "without-database" => facts.data_files.database = FileHealth::Missing,
         "dangling-member-link" => facts.data_files.has_dangling_link = true,
         "data-below-mount" => facts.data_files.last_write_below_mount = value.parse().ok(),
