@@ -157,6 +157,8 @@ pub fn another_data_folder_is_found() {
     // The data is on the host, but not where etcd looks for it.
     for accident in [
         "mv member member.bak",
+        "mv member/* .; rmdir member",
+        "rmdir snap || :; mkdir /srv/parts; mv member/* /srv/parts",
         "mkdir /srv/disk; mv member /srv/disk/data; ln -s /mnt/disk/data member",
         "mkdir /mnt/empty; mount --bind /mnt/empty /var/lib/etcd",
     ] {

@@ -4,12 +4,13 @@ use super::open_to_read;
 use crate::catalog::Catalog;
 use common::boxed;
 use common::error::line;
+use common::text::some_of;
 use etcd::identity::{ClusterId, MemberId, WalHead};
 use etcd::snapshot::{StoredCluster, StoredRevisions};
 use futures::future::join_all;
 use hosts::fleet::{
-    Fleet, SearchFor, TaskError, UnusedFile, UnusedKind, find_unused_files, read_cluster_and_revisions_from_file,
-    read_wal_in_folder,
+    Fleet, SearchFor, TaskError, UnusedFile, UnusedFiles, UnusedKind, find_unused_files,
+    read_cluster_and_revisions_from_file, read_wal_in_folder,
 };
 use model::cluster::bootstrap::{Found, wal_head};
 use model::cluster::{UnusedData, UnusedDatabase, UnusedLog, identify_cluster};
@@ -32,6 +33,7 @@ struct HostFiles<'a> {
     host: &'a Host,
     facts: Arc<HostFacts>,
     files: Vec<UnusedFile>,
+    is_cut_short: bool,
 }
 
 /// What shows to which cluster a database belongs.
@@ -54,6 +56,11 @@ pub async fn find_unused_data(fleet: &Fleet, catalog: &Catalog<'_>, wanted: Sear
             Err(error) => unused.unread.push(format!("{} was not searched for data: {}", host.name, line(&error))),
         }
     }
+    let cut_short = searched_hosts.iter().filter(|host_files| host_files.is_cut_short);
+    let names: Vec<String> = cut_short.map(|host_files| host_files.host.name.clone()).collect();
+    if !names.is_empty() && wanted == SearchFor::Everything {
+        unused.unread.push(format!("the search for data has not covered all files of {}", some_of(&names)));
+    }
     let identities = collect_identities(&searched_hosts);
     let readings = searched_hosts.iter().map(|host_files| read_files(fleet, catalog, host_files, &identities));
     for on_host in join_all(readings).await {
@@ -73,24 +80,27 @@ async fn search_host<'a>(
 ) -> Result<Option<HostFiles<'a>>, TaskError> {
     let Some(facts) = fleet.last_facts(host).await else { return Ok(None) };
     let connection = fleet.connection(host).await?;
-    let mut files = find_unused_files(&connection, host, &facts, wanted).await?;
+    let UnusedFiles { mut files, is_cut_short } = find_unused_files(&connection, host, &facts, wanted).await?;
     for place in catalog.places.searched() {
         // The search for backups has those.
         if let Place::Member { folder, .. } = place {
             files.retain(|file| !file.path.starts_with(&format!("{folder}/")));
         }
     }
-    Ok(Some(HostFiles { host, facts, files }))
+    // Snapshots and the files of other programs must not crowd out a member's folder.
+    files.sort_by_key(|file| !file.path.ends_with("/snap/db"));
+    Ok(Some(HostFiles { host, facts, files, is_cut_short }))
 }
 
 fn collect_identities(searched_hosts: &[HostFiles<'_>]) -> Identities {
     let mut identities = Identities::default();
-    for HostFiles { host, facts, files } in searched_hosts {
+    for HostFiles { host, facts, files, .. } in searched_hosts {
         identities.logs.extend(wal_head(facts));
         let found = Found::on(host, facts);
-        // The two differ if somebody has replaced the data.
-        identities.clusters_of_hosts.extend(found.cluster());
-        identities.clusters_of_hosts.extend(found.recorded());
+        let cluster_in_data = found.cluster();
+        let cluster_in_configuration = found.recorded();
+        identities.clusters_of_hosts.extend(cluster_in_data);
+        identities.clusters_of_hosts.extend(cluster_in_configuration);
         for file in files {
             if let UnusedKind::Log(head) = file.kind {
                 identities.logs.push(head);
@@ -106,7 +116,7 @@ async fn read_files(
     host_files: &HostFiles<'_>,
     identities: &Identities,
 ) -> UnusedData {
-    let HostFiles { host, facts, files } = host_files;
+    let HostFiles { host, facts, files, .. } = host_files;
     let mut unused = UnusedData::default();
     let mut note_failure = |file: &UnusedFile, reason: String| {
         unused.unread.push(format!("`{}:{}` may have data, but was not read: {reason}", host.name, file.path));
@@ -126,7 +136,7 @@ async fn read_files(
         }
     }
     if !facts.has_wal() {
-        for file in files {
+        for file in files.iter().filter(|file| !is_log_of_other_host(file, host, &contents)) {
             match read_log(fleet, host, file, identities).await {
                 Ok(log) => unused.logs.extend(log),
                 Err(error) => note_failure(file, line(&error)),
@@ -151,6 +161,14 @@ async fn read_files(
         }
     }
     unused
+}
+
+/// Whether the file is a log, and one of the databases lists its member with the address of another host.
+fn is_log_of_other_host(file: &UnusedFile, host: &Host, contents: &[(&UnusedFile, Content)]) -> bool {
+    let UnusedKind::Log(head) = file.kind else { return false };
+    let databases = contents.iter().filter_map(|(_, content)| content.as_ref());
+    let mut members = databases.flat_map(|(stored, _)| &stored.members);
+    members.any(|member| member.id == head.member && !has_place_of(&member.peer_urls, &peer_url(host)))
 }
 
 /// Whether the database lists a member with the address and the port of one of the hosts.

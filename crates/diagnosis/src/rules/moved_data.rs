@@ -59,10 +59,9 @@ fn find_longest_log_of_own_cluster<'u>(node: &HostNode<'_>, unused: &'u UnusedDa
     own_logs.max_by_key(|log| (log.last_entry, log.last_write))
 }
 
-/// Returns the folder that has the log and a database, if it can take the place of the member's whole folder.
+/// Returns the folder that has the log and a database, if the member needs both.
 fn find_member_folder_to_move<'u>(node: &HostNode<'_>, unused: &UnusedData, log: &'u UnusedLog) -> Option<&'u str> {
-    let has_rest_of_own_folder = node.facts.data_files.lacks_wal();
-    if has_rest_of_own_folder || node.host.paths.wal.is_some() {
+    if node.facts.data_files.has_database_without_wal() {
         return None;
     }
     let folder = log.folder.strip_suffix("/wal")?;
@@ -81,16 +80,24 @@ fn list_commands_for_return(node: &HostNode<'_>, log: &UnusedLog, member_folder:
     if facts.data_files.has_dangling_link {
         commands.push(format!("rm {}", quote(&own_folder)));
     }
-    let Some(member_folder) = member_folder else {
-        let owner = facts.data_user(host);
-        commands.push(format!("install -d -m 700 -o {} {} {}", quote(&owner), quote(&own_folder), quote(&layout.wal)));
-        let copy = format!("install -m 600 -o {} {}/*.wal {}", quote(&owner), quote(&log.folder), quote(&layout.wal));
-        commands.push(format!("sh -c {}", quote(&copy)));
+    let has_own_folder = facts.data_files.lacks_wal();
+    let can_move_whole_folder = !has_own_folder && host.paths.wal.is_none() && member_folder != Some(data);
+    if let Some(member_folder) = member_folder
+        && can_move_whole_folder
+    {
+        if !facts.files.contains_key(data) {
+            commands.push(format!("mkdir {}", quote(data)));
+        }
+        commands.push(format!("mv -T {} {}", quote(member_folder), quote(&own_folder)));
         return commands;
-    };
-    if !facts.files.contains_key(data) {
-        commands.push(format!("mkdir {}", quote(data)));
     }
-    commands.push(format!("mv -T {} {}", quote(member_folder), quote(&own_folder)));
+    let own_folder = quote(&own_folder);
+    let wal = quote(&layout.wal);
+    let mut script = format!("mkdir -p {own_folder}/snap {wal} && mv {}/*.wal {wal}", quote(&log.folder));
+    if let Some(member_folder) = member_folder {
+        script += &format!(" && mv {}/snap/* {own_folder}/snap", quote(member_folder));
+    }
+    commands.push(format!("sh -c {}", quote(&script)));
+    commands.push(format!("chown -R {} {own_folder} {wal}", quote(&facts.data_user(host))));
     commands
 }

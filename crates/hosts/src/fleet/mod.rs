@@ -42,7 +42,7 @@ pub use data::encryption::{check_backup_identity, encrypt_backup_file};
 pub use data::examine::is_log_cut;
 pub use data::snapshot::{Taken, download_snapshot, find_cluster_with_most_answers, on_disk};
 pub use data::survivors::{has_usable_database, survivors};
-pub use data::unused_files::{SearchFor, UnusedFile, UnusedKind, find_unused_files};
+pub use data::unused_files::{SearchFor, UnusedFile, UnusedFiles, UnusedKind, find_unused_files};
 pub use data::v2_keys::{V2Keys, find_old_v2_keys, find_v2_keys};
 pub use data::wals::{MemberWals, read_all_wals, read_member_wal, read_wal_in_folder};
 pub use error::{LONGEST, TaskError, TurnError, blocking};

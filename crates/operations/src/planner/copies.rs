@@ -46,9 +46,9 @@ pub(crate) fn list_restore_choices(cluster: &Cluster<'_>) -> Result<Vec<RestoreC
         }
     }
     if let Some(copy) = choose_unused_copy(cluster)? {
-        let is_of_replaced_cluster = copy.cluster.is_some() && !has_id_of_hosts(cluster, &copy);
+        let is_of_replaced_cluster = copy.cluster.is_some() && !has_cluster_id_of_a_host(cluster, &copy);
         let is_first = !is_of_replaced_cluster && search.best.iter().all(|backup| is_later_than(&copy, backup));
-        choices.insert(if is_first { 0 } else { choices.len() }, choose_restore_of_unused(cluster, &copy));
+        choices.insert(if is_first { 0 } else { choices.len() }, describe_restore_of_unused_copy(cluster, &copy));
     }
     let may_have_unseen_backup = choices.is_empty() || search.problem.is_some();
     if may_have_unseen_backup && !is_latest_refused && !choices.contains(&RestoreChoice::Latest) {
@@ -65,11 +65,11 @@ pub(super) fn ask_for_unused_data<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Un
 /// Finds the latest of the databases that no member uses. Those of the hosts' own cluster come first.
 pub(super) fn choose_unused_copy(cluster: &Cluster<'_>) -> Result<Option<DataCopy>, Halt> {
     let copies = ask_for_unused_data(cluster)?.databases.iter().map(UnusedDatabase::as_copy);
-    Ok(copies.max_by_key(|copy| (has_id_of_hosts(cluster, copy), copy.revision)))
+    Ok(copies.max_by_key(|copy| (has_cluster_id_of_a_host(cluster, copy), copy.revision)))
 }
 
 /// Whether a host has the copy's cluster ID, in its data or in its configuration.
-fn has_id_of_hosts(cluster: &Cluster<'_>, copy: &DataCopy) -> bool {
+fn has_cluster_id_of_a_host(cluster: &Cluster<'_>, copy: &DataCopy) -> bool {
     let Some(id) = copy.cluster.map(ClusterId) else { return false };
     cluster.found().iter().any(|found| found.cluster() == Some(id) || found.recorded() == Some(id))
 }
@@ -82,10 +82,10 @@ fn is_later_than(copy: &DataCopy, other: &DataCopy) -> bool {
     }
 }
 
-fn choose_restore_of_unused(cluster: &Cluster<'_>, copy: &DataCopy) -> RestoreChoice {
+fn describe_restore_of_unused_copy(cluster: &Cluster<'_>, copy: &DataCopy) -> RestoreChoice {
     let written = copy.taken.map(|time| format!(", written {}", pki::format_time(time))).unwrap_or_default();
-    let mut loss = format!("loses the writes after that file, which no member uses ({}{written})", copy.content);
-    if !has_id_of_hosts(cluster, copy) {
+    let mut loss = format!("loses the writes that an unused copy on a host lacks ({}{written})", copy.content);
+    if !has_cluster_id_of_a_host(cluster, copy) {
         loss += "; it may have another cluster ID, and then its revision says nothing about its age";
     }
     RestoreChoice::LeftOut { source: name_as_source(cluster, copy), loss }

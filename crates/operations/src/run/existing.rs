@@ -4,6 +4,7 @@ use crate::planner::copies::{list_command, restore};
 use backup::choose::{find_copies_with_data, find_unused_data};
 use backup::member_folders::Unreachable;
 use backup::{Catalog, Workspace};
+use common::error::line;
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
 use diagnosis::finding::Finding;
@@ -11,6 +12,7 @@ use diagnosis::remedy::Remedy;
 use etcd::snapshot::StoredCluster;
 use hosts::fleet::{Fleet, SearchFor, TaskError, read_cluster_from_database};
 use model::cluster::{BackupSearch, UnusedData};
+use model::inventory::Host;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -65,20 +67,27 @@ pub async fn search_hosts(fleet: &Fleet, wanted: SearchFor) -> UnusedData {
     find_unused_data(fleet, &Catalog::new(fleet, &workspace), wanted).await
 }
 
-/// Reads the databases of the observed members that are not ready, by host. Leaves out those that are missing or damaged.
-pub(crate) async fn read_databases(fleet: &Fleet) -> Result<BTreeMap<String, StoredCluster>, TaskError> {
+/// Reads the databases of the observed members that are not ready, by host. Leaves out those that are missing or damaged, and
+/// warns of those that cannot be read.
+pub(crate) async fn read_databases(fleet: &Fleet) -> BTreeMap<String, StoredCluster> {
     let mut databases = BTreeMap::new();
     for host in &fleet.inventory.hosts {
         let Some(facts) = fleet.last_facts(host).await else { continue };
         if facts.unit.ready() || !facts.may_have_database() {
             continue;
         }
-        let connection = fleet.connection(host).await?;
-        if let Some(stored) = read_cluster_from_database(&connection, &host.paths.data).await? {
-            databases.insert(host.name.clone(), stored);
+        match read_database(fleet, host).await {
+            Ok(Some(stored)) => _ = databases.insert(host.name.clone(), stored),
+            Ok(None) => {}
+            Err(error) => fleet.warn(&host.name, format!("its database was not read: {}", line(&error))),
         }
     }
-    Ok(databases)
+    databases
+}
+
+async fn read_database(fleet: &Fleet, host: &Host) -> Result<Option<StoredCluster>, TaskError> {
+    let connection = fleet.connection(host).await?;
+    Ok(read_cluster_from_database(&connection, &host.paths.data).await?)
 }
 
 /// The notice of `explain`, if no host has data, or the cluster was never written to. A lost quorum has its own choices.

@@ -1,6 +1,7 @@
 //! Lost, damaged and foreign data, and full disks.
 
 use super::scenes::*;
+use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Upkeep;
 use crate::{Details, Observation, diagnose};

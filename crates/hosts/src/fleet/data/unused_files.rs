@@ -31,7 +31,15 @@ pub struct UnusedFile {
     pub last_write: i64,
 }
 
-/// Returns the files, the one that was written last first.
+#[derive(Debug, Default)]
+pub struct UnusedFiles {
+    /// The one that was written last comes first.
+    pub files: Vec<UnusedFile>,
+    /// Whether a time limit has ended the search.
+    pub is_cut_short: bool,
+}
+
+/// Searches the host.
 ///
 /// # Errors
 /// The host cannot be reached.
@@ -40,7 +48,7 @@ pub async fn find_unused_files(
     host: &Host,
     facts: &HostFacts,
     wanted: SearchFor,
-) -> Result<Vec<UnusedFile>, HostError> {
+) -> Result<UnusedFiles, HostError> {
     let (seconds, wants_snapshots) = match wanted {
         SearchFor::DataFolders => ("0.2", ""),
         SearchFor::Everything => ("2", "yes"),
@@ -58,13 +66,14 @@ pub async fn find_unused_files(
     };
     let output = connection.run(Script::read_only("search for unused data", &script.text())).await?;
     let mut files: Vec<UnusedFile> = Vec::new();
-    for file in String::from_utf8_lossy(&output).lines().filter_map(parse_line) {
+    let output = String::from_utf8_lossy(&output);
+    for file in output.lines().filter_map(parse_line) {
         // Each file of a log names the same folder.
         if files.iter().all(|known| known.path != file.path) {
             files.push(file);
         }
     }
-    Ok(files)
+    Ok(UnusedFiles { files, is_cut_short: output.lines().any(|line| line == "cut-short") })
 }
 
 /// Whether the member's process has another data folder than the inventory.

@@ -1,9 +1,16 @@
 # shellcheck shell=sh disable=SC3013
 # inputs: ACCOUNT DATA IS_DATA_UNUSED LIMIT OLD_DATA RESTORE_DATA TRASH WAL WANTS_SNAPSHOTS
 # Prints `KIND TIME|HEAD|PATH` for each database, log and archive that nothing uses. Only a log has a head.
+# Prints `cut-short` if there may be more.
+
+exec 3>&1
+
+# note_if_cut_short STATUS: `timeout` exits with 124 or more if it has ended a program, or could not start it.
+note_if_cut_short() { if [ "$1" -ge 124 ]; then echo cut-short >&3; fi; }
 
 # Prints `SIZE TIME PATH` for the files of the usual places, the nearest first. Other users may plant anything, so their files are left
-# out. The time limit is for large trees, and for mounts that hang.
+# out. A former system's accounts do not exist any more, unlike the high IDs of users' containers.
+# The time limit is for large trees, and for mounts that hang.
 list_files() {
   set -- "$DATA" "${DATA%/*}"/*etcd* "$DATA"?* "${WAL%/*}" /root /tmp /var/tmp /var/backups /home /srv /opt
   for top_folder in /*; do
@@ -14,10 +21,10 @@ list_files() {
   if [ -n "$WANTS_SNAPSHOTS" ]; then set -- "$@" /dev/shm /etc /usr/local /var; fi
   member_user=$(id -u "$ACCOUNT" 2>/dev/null) || member_user=0
   timeout -s KILL "$LIMIT" stdbuf -oL find -H "$@" -maxdepth 7 \
-    \( ! \( -uid 0 -o -uid "$member_user" -o -uid "${SUDO_UID:-0}" -o -nouser \) -o -name "*$NEWLINE*" \
+    \( ! \( -uid 0 -o -uid "$member_user" -o -uid "${SUDO_UID:-0}" -o -nouser -uid -60000 \) -o -name "*$NEWLINE*" \
       -o -name "$TRASH" -o -path "$DATA/$OLD_DATA*" -o -path "$DATA/$RESTORE_DATA*" -o -path "${WAL%/*}/$RESTORE_DATA*" \
-      -o -name docker -o -name containerd -o -name containers -o -name kubelet -o -name dpkg -o -name .git \) -prune \
-    -o -type f -size +1 -printf '%s %Ts %p\n' 2>/dev/null || :
+      -o -name docker -o -name containerd -o -name containers -o -name kubelet -o -name dpkg -o -path /var/log -o -name apt -o -name .git \) -prune \
+    -o -type f -size +1 -printf '%s %Ts %p\n' 2>/dev/null || note_if_cut_short "$?"
 }
 
 # Keeps the lines of the files that are worth a look. Their paths end up in printed commands.
@@ -37,7 +44,7 @@ is_used_by_other_unit() {
     if [ "$descriptor" -ef "$1" ]; then return 0; fi
   done
   data_folder=${1%/member/snap/db}
-  if [ "$data_folder" = "$1" ]; then return 1; fi
+  if [ "$data_folder" = "$1" ] || [ "$data_folder" = "$DATA" ]; then return 1; fi
   grep -rhsF -- "$data_folder" /etc/systemd/system /usr/lib/systemd/system /etc/default /etc/kubernetes/manifests /etc/etcd/etcd.* |
     sed "s/[=[:space:]:\"']/\\n/g" | grep -qxF -e "$data_folder" -e "$data_folder/"
 }
@@ -45,18 +52,21 @@ is_used_by_other_unit() {
 # Whether the input has the magic number of etcd's database.
 is_database() { [ "$(od -A n -t x1 -j 16 -N 4 2>/dev/null)" = ' ed da 0c ed' ]; }
 
-# has_database ARCHIVE
+# has_database FILE: whether it is an archive with a database. All archives share one time limit. One that is too large for its
+# share is left to the controller.
 has_database() {
+  case $1 in *.tar|*.tar.*|*.tgz|*.gz) ;; *) return 1;; esac
+  archive_deadline=${archive_deadline:-$(($(date +%s) + 2))}
+  if [ "$(date +%s)" -gt "$archive_deadline" ]; then note_if_cut_short 124; return 1; fi
   case $1 in
-    *.tar|*.tar.*|*.tgz) timeout -s KILL "$LIMIT" tar -tf "$1" 2>/dev/null | grep -q '[/.]db$';;
-    *.gz) gzip -dc "$1" 2>/dev/null | is_database;;
-    *) false;;
+    *.tar|*.tar.*|*.tgz) { timeout -s KILL 1 tar -tf "$1" 2>/dev/null || [ "$?" != 137 ] || echo unread.db; } | grep -q '[/.]db$';;
+    *) gzip -dc "$1" 2>/dev/null | is_database;;
   esac
 }
 
 # report_log FILE TIME
 report_log() {
-  if [ "${1%/*}" -ef "$WAL" ]; then return 0; fi
+  if [ "${1%/*}" -ef "$WAL" ] || is_used_by_other_unit "${1%/*/*}/snap/db"; then return 0; fi
   v log "$2|$(wal_head 64 "$1" 2>/dev/null | base64 -w 0)|${1%/*}"
 }
 

@@ -67,8 +67,8 @@ impl UnusedDatabase {
     }
 }
 
-/// Finds the cluster of a database, which stores only the IDs of the `members`. A log of one of them tells it. Until the members
-/// change, it also follows from their IDs; that counts if the result is among the `known_clusters`.
+/// A database stores the IDs of its `members`, but no cluster ID. This takes the cluster ID from a member's log, or else derives it
+/// from the members' IDs. A derived ID is right only if the members never changed, so it has to be among the `known_clusters`.
 #[must_use]
 pub fn identify_cluster(members: &[MemberId], logs: &[WalHead], known_clusters: &[ClusterId]) -> Option<ClusterId> {
     if let Some(log) = logs.iter().find(|log| members.contains(&log.member)) {

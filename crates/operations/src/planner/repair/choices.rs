@@ -2,7 +2,7 @@
 
 use super::sources::{list_latest_copies, list_restores, list_sources};
 use super::suspects::find_own_writes;
-use crate::planner::copies::ask_for_unused_data;
+use crate::planner::copies::{ask_for_unused_data, choose_unused_copy};
 use crate::planner::evidence::{Evidence, Halt};
 use crate::planner::guards::adopted::find_adopted_hosts;
 use crate::planner::guards::credentials::needs_unobtainable_certificates;
@@ -107,10 +107,13 @@ fn describe_later_data(
         return Ok(Some("the member's database is later than that log".to_owned()));
     }
     let own_cluster = cluster.found().iter().find(|found| found.host == host.name).and_then(Found::cluster);
+    let unused_name = choose_unused_copy(cluster)?.map(|copy| copy.name);
     for copy in list_latest_copies(cluster, evidence)? {
         let is_of_own_cluster = copy.cluster == own_cluster.map(|id| id.0);
         let is_later = match (copy.applied, last_entry) {
             (Some(applied), Some(last_entry)) if is_of_own_cluster => applied > last_entry,
+            // A file on a host may have the time of its copying.
+            _ if unused_name.as_ref() == Some(&copy.name) => false,
             _ => copy.taken.is_some_and(|taken| taken.unix_timestamp() > last_write),
         };
         if is_later {
@@ -194,7 +197,9 @@ pub(super) fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Optio
             || needs_unobtainable_certificates(cluster, host)
             || stays_without_certificates(cluster, host)
     };
-    Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
+    let left_out: Vec<String> = cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect();
+    let has_host_left = left_out.len() < cluster.inventory.hosts.len();
+    Ok((can_restore && has_host_left).then_some(left_out))
 }
 
 /// A sentence for each side with writes that another side lacks.

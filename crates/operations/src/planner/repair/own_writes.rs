@@ -141,22 +141,26 @@ pub(super) fn leave_own_writes_to_user(
             }
         }
     }
-    put_longest_log_first(evidence, findings)
+    put_dispute_with_latest_log_first(evidence, findings)
 }
 
 /// If several members have writes of their own, the first choice is the one with the latest log.
-fn put_longest_log_first(evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {
-    let disputes: Vec<usize> = (0..findings.len()).filter(|index| findings[*index].cause == Cause::OwnWrites).collect();
-    let [first, _, ..] = disputes[..] else { return Ok(()) };
+fn put_dispute_with_latest_log_first(evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {
+    let is_dispute = |index: &usize| findings[*index].cause == Cause::OwnWrites;
+    let dispute_indices: Vec<usize> = (0..findings.len()).filter(is_dispute).collect();
+    if dispute_indices.len() < 2 {
+        return Ok(());
+    }
     let logs = evidence.ask_for_readable_raft_logs()?;
     let end_of_log = |index: usize| logs.get(findings[index].subject.name()).map(|log| log.end.last());
-    let mut longest = first;
-    for index in disputes {
-        if end_of_log(index) > end_of_log(longest) {
-            longest = index;
+    let first = dispute_indices[0];
+    let mut latest = first;
+    for index in dispute_indices {
+        if end_of_log(index) > end_of_log(latest) {
+            latest = index;
         }
     }
-    findings.swap(first, longest);
+    findings.swap(first, latest);
     Ok(())
 }
 

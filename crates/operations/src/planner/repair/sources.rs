@@ -86,17 +86,19 @@ fn has_quorum_of_kept_disks(cluster: &Cluster<'_>) -> bool {
         && cluster.observed().count() == hosts
 }
 
-/// Whether the copy has later entries than all recoveries, or is of a cluster that has replaced that of the kept disks.
+/// Whether the copy loses less than all that is left in the members' folders.
 fn is_ahead(copy: &DataCopy, cluster: &Cluster<'_>, recoveries: &[Recovery]) -> bool {
     if cluster.has_only_kept_disks() && cluster.list_kept_disks().iter().all(|disk| disk.is_superseded_by(copy)) {
         return true;
     }
-    let Some(applied) = copy.applied else { return false };
-    let is_behind = |recovery: &Recovery| {
-        let is_of_same_cluster = recovery.cluster.map(|id| id.0) == copy.cluster;
-        is_of_same_cluster && recovery.last_entry.is_some_and(|last_entry| last_entry < applied)
-    };
-    recoveries.iter().all(is_behind)
+    let mut recoveries_of_this_cluster = recoveries.iter().filter(|recovery| recovery.rank == Rank::Member);
+    recoveries_of_this_cluster.all(|recovery| has_later_entries(copy, recovery))
+}
+
+/// False if the two are of different clusters, or a position is unknown.
+fn has_later_entries(copy: &DataCopy, recovery: &Recovery) -> bool {
+    let (Some(applied), Some(last_entry)) = (copy.applied, recovery.last_entry) else { return false };
+    copy.cluster == recovery.cluster.map(|id| id.0) && applied > last_entry
 }
 
 /// The recoveries, the one that loses least first.

@@ -201,7 +201,7 @@ impl Remote<'_> {
                 let names = backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts, &unused).await;
                 evidence.cluster.hosts_with_base_for_log = Some(names);
             }
-            Need::Databases => evidence.cluster.databases = Some(existing::read_databases(fleet).await?),
+            Need::Databases => evidence.cluster.databases = Some(existing::read_databases(fleet).await),
             Need::UnusedData => {
                 let unused = existing::search_hosts(fleet, hosts::fleet::SearchFor::Everything).await;
                 *fleet.unused_data.lock().await = Some(unused);
