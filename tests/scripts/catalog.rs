@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 pub type VariableNames = BTreeSet<String>;
 
 /// The variables that a script may read from the shell or its environment.
-const ENVIRONMENT: [&str; 7] =
-    ["AWS_EC2_METADATA_SERVICE_ENDPOINT", "IFS", "PATH", "PPID", "PWD", "SSH_CONNECTION", "SUDO_USER"];
+const ENVIRONMENT: [&str; 8] =
+    ["AWS_EC2_METADATA_SERVICE_ENDPOINT", "IFS", "PATH", "PPID", "PWD", "SSH_CONNECTION", "SUDO_UID", "SUDO_USER"];
 
 /// What a script may use of the root shell that runs it. The other variables of `frame.sh` are private.
 const PRELUDE: [&str; 2] = ["# provided: ON_TERMINAL\n", SYNC];

@@ -3,6 +3,7 @@
 
 mod catalog;
 mod coverage;
+mod here_documents;
 mod scanner;
 mod shellcheck;
 mod variables;

@@ -89,22 +89,25 @@ samples() {
   done
 }
 
+list_metrics() {
+  printf '%s\n' \
+    'backup_job_last_run_timestamp_seconds When the backup job last ran.' \
+    'backup_job_due_timestamp_seconds When the second run after that one is due.' \
+    'backup_job_failed Whether the last run failed.' \
+    'backup_last_success_timestamp_seconds When the member took its last backup that reached the target.' \
+    'backup_size_bytes The size of that backup.' \
+    'backup_due_timestamp_seconds When the second backup after that one is due.' \
+    'rewind_log_reaches_backup Whether the write-ahead log covers the time between two backups.' \
+    'certificate_expiry_timestamp_seconds When the certificate expires.' \
+    'client_certificate_expiry_timestamp_seconds When the last certificate of the client expires.'
+}
+
 metrics() {
   all=$(samples | sort -u)
-  while read -r metric help; do
+  list_metrics | while read -r metric help; do
     printf '# HELP etcd_ha_%s %s\n# TYPE etcd_ha_%s gauge\n' "$metric" "$help" "$metric"
     printf '%s\n' "$all" | grep -a "^etcd_ha_${metric}[{]" || :
-  done <<END
-backup_job_last_run_timestamp_seconds When the backup job last ran.
-backup_job_due_timestamp_seconds When the second run after that one is due.
-backup_job_failed Whether the last run failed.
-backup_last_success_timestamp_seconds When the member took its last backup that reached the target.
-backup_size_bytes The size of that backup.
-backup_due_timestamp_seconds When the second backup after that one is due.
-rewind_log_reaches_backup Whether the write-ahead log covers the time between two backups.
-certificate_expiry_timestamp_seconds When the certificate expires.
-client_certificate_expiry_timestamp_seconds When the last certificate of the client expires.
-END
+  done
 }
 
 # The folder may belong to the exporter's user, so the file is written elsewhere and only moved there.

@@ -85,27 +85,25 @@ take() {
   read_certificates
   read_history
   file=$name.$suffix
-  cat >"$private/json" <<END
-{
-  "format": $manifest_format,$plain_size_field
-  "file": "$file",
-  "cluster": "$CLUSTER",
-  "cluster_id": "$cluster_id",
-  "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
-  "revoked": "$revocations",
-  "$record_key": "$record",
-  "$history_key": "$history",
-  "member": "$MEMBER",
-  "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
-  "finished": "$(date -u -d "@$((now + $(date +%s) - begun_here))" +%Y-%m-%dT%H:%M:%SZ)",
-  "revision": $revision,
-  "keys": $keys,
-  "applied": $(echo "$own" | field RaftAppliedIndex | grep -x '[0-9][0-9]*' || echo null),
-  "cluster_version": "$(echo "$own" | field Version | tr -cd 0-9.)",
-  "size": $(stat -c %s "$private/db"),
-  "sha256": "$(digest "$private/db")"
-}
-END
+  printf '%s\n' "{
+  \"format\": $manifest_format,$plain_size_field
+  \"file\": \"$file\",
+  \"cluster\": \"$CLUSTER\",
+  \"cluster_id\": \"$cluster_id\",
+  \"ca\": \"$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)\",
+  \"revoked\": \"$revocations\",
+  \"$record_key\": \"$record\",
+  \"$history_key\": \"$history\",
+  \"member\": \"$MEMBER\",
+  \"taken\": \"$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)\",
+  \"finished\": \"$(date -u -d "@$((now + $(date +%s) - begun_here))" +%Y-%m-%dT%H:%M:%SZ)\",
+  \"revision\": $revision,
+  \"keys\": $keys,
+  \"applied\": $(echo "$own" | field RaftAppliedIndex | grep -x '[0-9][0-9]*' || echo null),
+  \"cluster_version\": \"$(echo "$own" | field Version | tr -cd 0-9.)\",
+  \"size\": $(stat -c %s "$private/db"),
+  \"sha256\": \"$(digest "$private/db")\"
+}" >"$private/json"
   for target in $TARGETS; do mark "$file" "to-$target"; done
   if [ "$IS_DEFAULT" = true ]; then mark "$file" by-default-job; fi
   if [ "$same" = 0 ] && [ "$endpoints" != "${endpoints#* }" ]; then mark "$file" uncompared; fi

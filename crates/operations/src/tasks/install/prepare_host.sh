@@ -14,7 +14,7 @@ elif command -v getent >/dev/null 2>&1 && ! getent group "$ACCOUNT" >/dev/null; 
   # The account stays as it is. The unit gives its process this group.
   if command -v groupadd >/dev/null 2>&1; then groupadd --system "$ACCOUNT"; else echo "g $ACCOUNT -" | systemd-sysusers -; fi
 fi
-while read -r owner mode path <&3; do
+printf '%s\n' "$FOLDERS" | while read -r owner mode path; do
   if [ -z "$path" ]; then continue; fi
   # `enter` and `.` instead of the path: a user who owns a parent folder could replace the next one between two commands.
   enter "$path" 755
@@ -29,7 +29,5 @@ while read -r owner mode path <&3; do
       fi
     done
   fi
-done 3<<END
-$FOLDERS
-END
+done
 enter "$BIN" 755

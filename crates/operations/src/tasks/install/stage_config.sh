@@ -9,18 +9,18 @@ umask 077
 new=$(mktemp -d .incoming.XXXXXX)
 trap 'rm -rf "$new"' EXIT
 mkdir "$new/ssl"
-while read -r size mode owner name <&3; do
+exec 3<&0
+printf '%s\n' "$FILES" | while read -r size mode owner name; do
   if [ -z "$name" ]; then continue; fi
-  head -c "$size" >"$new/$name"
+  head -c "$size" <&3 >"$new/$name"
   if [ "$(stat -c %s "$new/$name")" != "$size" ]; then echo "the files arrived incomplete" >&2; exit 1; fi
   chown "$owner" "$new/$name"
   chmod "$mode" "$new/$name"
-done 3<<END
-$FILES
-END
+done
+exec 3<&-
 # Certificates that are managed elsewhere. A user who controls their folder must not get another file through a link,
 # so root follows no such link. The user who gets the copy may.
-while read -r sum mode owner name source <&3; do
+printf '%s\n' "$COPIES" | while read -r sum mode owner name source; do
   if [ -z "$name" ]; then continue; fi
   if ! read_file "$source" >"$new/$name" 2>/dev/null && ! as_user "${owner%:*}" timeout 5 cat "$source" >"$new/$name"; then
     echo "$source leads through a link that another user can replace; name the file itself in the inventory" >&2
@@ -29,9 +29,7 @@ while read -r sum mode owner name source <&3; do
   if [ "$(sha256sum <"$new/$name")" != "$sum  -" ]; then echo "$source was changed during the run" >&2; exit 1; fi
   chown "$owner" "$new/$name"
   chmod "$mode" "$new/$name"
-done 3<<END
-$COPIES
-END
+done
 ln -s "$RELEASE" "$new/bin"
 chmod 755 "$new" "$new/ssl"
 set -- "$new"/ssl/*
