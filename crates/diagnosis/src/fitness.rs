@@ -41,6 +41,9 @@ use warnings::{dependents_warning, rolled_back};
 
 /// The oldest supported systemd. Older ones lack the system calls `@system-service`, and kill etcd.
 pub const OLDEST_SYSTEMD: u32 = 239;
+/// How a cluster leaves hosts with an older one.
+pub const WAY_FROM_OLD_SYSTEMD: &str = "to move the cluster, stop its clients, take a backup, and stop etcd on these hosts by hand. \
+    Then restore that backup on newer hosts, with an inventory of their own and `--other-cluster`";
 /// The space for an unpacked release, in bytes.
 pub const RELEASE_SPACE: u64 = 150 << 20;
 /// The minimum space for a new member's data, in bytes. Its two WAL files take 123 MB.
@@ -183,7 +186,7 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
             message.to_owned(),
             Some("use a host, or a container, with systemd as its init system"),
         );
-    } else if let Some(version) = facts.system.systemd.filter(|version| *version < OLDEST_SYSTEMD) {
+    } else if let Some(version) = find_too_old_systemd(facts) {
         failed(
             Subject::Systemd,
             format!("its systemd {version} is older than {OLDEST_SYSTEMD}"),
@@ -280,6 +283,12 @@ pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         );
     }
     unfit
+}
+
+/// The version of the host's systemd, if etcd-ha cannot work with it.
+#[must_use]
+pub fn find_too_old_systemd(facts: &HostFacts) -> Option<u32> {
+    facts.system.systemd.filter(|version| *version < OLDEST_SYSTEMD)
 }
 
 /// Cloned machines may share the machine ID, and containers the boot ID.

@@ -26,6 +26,7 @@ use census::{Census, List};
 use common::boxed;
 use common::error::Error;
 use diagnosis::explain::Explanation;
+use diagnosis::fitness::find_too_old_systemd;
 use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use futures::future::join_all;
@@ -79,6 +80,8 @@ pub struct Adoption {
     pub list_source: ListSource,
     /// Why it cannot be taken over.
     pub read_only: Option<String>,
+    /// Whether a host has a systemd with which etcd-ha cannot manage its member.
+    pub has_old_systemd: bool,
     /// Whether the members have certificates, and the PKI folder lacks the key of their CA.
     pub lacks_ca_key: bool,
     /// Whether etcd's authentication keeps this machine from the keys.
@@ -241,11 +244,19 @@ impl Hosts {
         }
         risks.extend(unread_v2_keys);
         risks.extend(inventory.warnings.iter().cloned());
+        let mut has_old_systemd = false;
+        for (host, facts) in hosts.iter().zip(&facts) {
+            if let Some(version) = find_too_old_systemd(facts) {
+                risks.insert(0, AdoptionObstacle::OldSystemd { host: host.name.clone(), version }.to_string());
+                has_old_systemd = true;
+                break;
+            }
+        }
         let read: Vec<_> = read()
             .zip(facts)
             .filter_map(|(member, facts)| Some((member, inventory.host(member.name())?, facts)))
             .collect();
-        let changes = if read_only.is_some() || version::is_unknown(&runs) {
+        let changes = if read_only.is_some() || has_old_systemd || version::is_unknown(&runs) {
             Vec::new()
         } else {
             assessment::changes(&read, &inventory, &runs)
@@ -258,6 +269,7 @@ impl Hosts {
             members,
             list_source: list.source,
             read_only,
+            has_old_systemd,
             lacks_ca_key,
             is_denied,
             ca_key: key_on_host,

@@ -93,6 +93,9 @@ pub(super) fn next_steps(adoption: &Adoption, is_broken: bool) -> String {
         return text;
     }
     text += &format!("next:\n  etcd-ha backup -i {file}\n");
+    if adoption.has_old_systemd {
+        return format!("{text}{}\n", diagnosis::fitness::WAY_FROM_OLD_SYSTEMD);
+    }
     if adoption.read_only.is_none() && !is_broken && !version::is_unknown(&inventory.version) {
         text += &if version::is_old(&inventory.version) {
             format!("  etcd-ha upgrade {} -i {file} --allow-outage\n", version::recommended())

@@ -1,7 +1,9 @@
 //! A cluster's life on other systems than Debian 12, with the paths of `inventories/prod.yaml`.
 
+use crate::adoption::{adopt, existing};
 use crate::fixture::{output_of, release_url, releases};
-use crate::site::{Inventory, Site};
+use crate::members::node;
+use crate::site::{Inventory, Site, shell};
 use crate::versions::{newest_of, version_of};
 
 const PATHS: &str =
@@ -53,6 +55,63 @@ pub fn a_cluster_lives_on_debian_13() {
     let site = Site::up_from(3, "trixie");
     live(&site, &mut site.inventory(1..=3), "");
     crate::slowness::assert_complete_report(&site);
+}
+
+/// With that level, bash writes here-documents to the disk, as it does on RHEL 8 and SLES 15.
+const OLD_BASH_AND_FULL_TMP: &str = r#"
+printf '#!/bin/bash\nBASH_COMPAT=50 exec -a sh /bin/bash "$@"\n' >/bin/old-sh; chmod 755 /bin/old-sh; ln -sfn old-sh /bin/sh
+mount -t tmpfs -o size=4k tmpfs /tmp; head -c 4096 /dev/zero >/tmp/full
+"#;
+
+pub fn an_old_bash_works_with_a_full_tmp() {
+    let site = Site::up(3).with_release();
+    site.lab.read("node02", OLD_BASH_AND_FULL_TMP);
+    assert!(!site.lab.exec("node02", "sh -c 'cat <<END\ntext\nEND'").status.success());
+    site.run("deploy").exits(0).is_healthy(3);
+    site.run_with("etcdctl put key before").exits(0);
+    site.write_settings("snapshot-count: 1001");
+    for command in ["deploy", "restart", "backup"] {
+        site.run(command).exits(0);
+    }
+    site.run_with("etcdctl put key after").exits(0);
+    site.run("restore latest --yes-restore lab").exits(0);
+    site.lab.read("node02", "systemctl stop etcd");
+    site.run("explain").exits(3).says(&["node02: etcd was stopped"]);
+    site.run("repair").exits(0);
+    assert_eq!(site.run_with("etcdctl --on node02 get key --print-value-only").exits(0).stdout, "before\n");
+}
+
+/// systemd 219, as on CentOS 7 and Amazon Linux 2, lacks `--value`.
+const OLD_SYSTEMCTL: &str = r#"
+mv /usr/bin/systemctl /usr/bin/systemctl.real
+printf '%s\n' '#!/bin/sh' 'case " $* " in *" --version "*) echo systemd 219; exit;; *" --value "*) echo unrecognized option >&2; exit 1;; esac' \
+  'exec /usr/bin/systemctl.real "$@"' >/usr/bin/systemctl
+chmod 755 /usr/bin/systemctl
+"#;
+
+pub fn a_cluster_on_an_old_systemd_moves_to_newer_hosts() {
+    let site = Site::up(3);
+    let site = existing(site, "debian", None);
+    site.lab.read("node01", "/root/ctl put key kept");
+    (1..=3).for_each(|host| _ = site.lab.read(&node(host), OLD_SYSTEMCTL));
+    adopt(&site, "").says(&["has systemd 219", "`--other-cluster`"]).never_says(&["--take-over"]);
+
+    site.lab.run(&["add", "node04"]);
+    std::fs::copy(site.lab.known_hosts(), site.path("known_hosts")).unwrap();
+    let members = site.lab.read("node01", "/root/ctl member list");
+    let replace = format!("replace node02 --with node04={} --take-over", site.lab.address(4));
+    for command in ["deploy --take-over", "restart", "stop --limit node01", &replace] {
+        site.run(command).exits(4).says(&["has systemd 219", "`--other-cluster`"]);
+    }
+    assert_eq!(site.lab.read("node01", "/root/ctl member list"), members);
+
+    site.run("backup --to moved").exits(0);
+    (1..=3).for_each(|host| _ = site.lab.read(&node(host), "systemctl stop etcd"));
+    shell(&site.path(""), "rm -r lab.pki");
+    site.write(&site.inventory(4..=4));
+    let backup = shell(&site.path(""), "ls moved/*.db");
+    site.run(&format!("restore {} --other-cluster --yes-restore lab", backup.trim())).exits(0);
+    assert_eq!(site.run_with("etcdctl -i lab.yaml get key --print-value-only").exits(0).stdout, "kept\n");
 }
 
 /// An inventory of three hosts, with the longer timeouts that an emulated one needs.

@@ -4,6 +4,7 @@ use super::steps::Joint::Also;
 use super::steps::Refusal;
 use crate::cause::Cause;
 use crate::command::Command;
+use crate::fitness::{OLDEST_SYSTEMD, WAY_FROM_OLD_SYSTEMD};
 use etcd::identity::ClusterId;
 use model::cluster::start_hazard::StartHazard;
 use time::OffsetDateTime;
@@ -51,6 +52,8 @@ pub enum AdoptionObstacle {
                  {other_file} with it"
     )]
     SharedLogFolder { host: String, other_file: String },
+    #[error("`{host}` has systemd {version}, and etcd-ha manages members only with {OLDEST_SYSTEMD} or newer")]
+    OldSystemd { host: String, version: u32 },
     #[error("a takeover restarts the members, and two members cannot spare one")]
     TwoMembers,
     #[error("`{host}` did not answer at the adoption, so the inventory only guesses its options")]
@@ -93,6 +96,7 @@ impl From<AdoptionObstacle> for Refusal {
             AdoptionObstacle::OtherMemberAnswers { .. } => {
                 refusal.text(Also, "its `advertise-client-urls` has to lead to itself")
             }
+            AdoptionObstacle::OldSystemd { .. } => refusal.text(Also, WAY_FROM_OLD_SYSTEMD),
             AdoptionObstacle::OnlyLocalAddresses { .. } => refusal.text(Also, "etcd-ha manages one member per host"),
             AdoptionObstacle::OwnedByDistribution { tool, .. } => refusal.text(Also, format!("use {tool} for it")),
             AdoptionObstacle::ManagedAlready { .. } => {

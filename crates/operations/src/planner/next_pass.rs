@@ -17,6 +17,7 @@ use super::guards::credentials::{
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
 use super::guards::kubeadm_reset::refuse_data_folder_of_kubeadm;
+use super::guards::old_systemd::refuse_old_systemd;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
 use super::guards::unresolved_names::refuse_restart_of_unresolved_member;
 use super::kept_disks::{find_disk_to_take_over, plan_takeover_of_disks, refuse_restore_over_foreign_disks};
@@ -100,6 +101,7 @@ fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Res
 
     // Check the request.
     require_known_version(&inventory.version)?;
+    refuse_old_systemd(intent, cluster)?;
     require_password_for_restore(intent, cluster, planning.remarks)?;
     refuse_edits_that_hide_members(&inventory.cluster, cluster)?;
     require_one_cluster(intent, cluster)?;

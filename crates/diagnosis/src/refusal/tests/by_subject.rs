@@ -25,6 +25,7 @@ fn adoption() {
         AdoptionObstacle::ExpiredCertificate { path: "/etc/ssl/etcd.pem".into(), host: "node02".into() },
         AdoptionObstacle::SharedLogFolder { host: "node02".into(), other_file: "OTHER_FILE".into() },
         AdoptionObstacle::TwoMembers,
+        AdoptionObstacle::OldSystemd { host: "HOST".into(), version: 219 },
         AdoptionObstacle::NotRead { host: "node02".into(), adopt_command: "ADOPT_COMMAND".into() },
         AdoptionObstacle::SharedDropIn { path: "/etc/ssl/etcd.pem".into(), name: "node02".into(), own: "OWN".into() },
         AdoptionObstacle::UnsafeStart { hazard: model::cluster::start_hazard::StartHazard::NoData },
@@ -179,6 +180,11 @@ fn certificates() {
 fn connections() {
     let examples = [
         ConnectionObstacle::LosesLogin,
+        ConnectionObstacle::NameUnresolved(crate::probes::UnresolvedName {
+            on: "HOST".into(),
+            member: "MEMBER".into(),
+            name: "NAME".into(),
+        }),
         ConnectionObstacle::AuthCutsOffClients { lines: "LINES".into() },
         ConnectionObstacle::AuthWouldEnd,
         ConnectionObstacle::AuthLocksOut,

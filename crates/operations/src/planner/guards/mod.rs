@@ -9,5 +9,6 @@ pub(crate) mod edits;
 pub(crate) mod found_certificates;
 pub(crate) mod kubeadm;
 pub(super) mod kubeadm_reset;
+pub(super) mod old_systemd;
 pub(crate) mod own_writes;
 pub(super) mod unresolved_names;
