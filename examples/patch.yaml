@@ -9,7 +9,8 @@ plays:
   - name: Patch and reboot
     mode: rolling
     tasks:
-      - command: { argv: [apt-get, update], timeout: 10m }
+      # Without that option, apt only warns of a mirror that it cannot reach.
+      - command: { argv: [apt-get, -o, "APT::Update::Error-Mode=any", update], timeout: 10m }
       - command:
           # With NEEDRESTART_MODE=l, needrestart only lists the services that need a restart.
           argv: [env, DEBIAN_FRONTEND=noninteractive, NEEDRESTART_MODE=l, apt-get, --yes, --with-new-pkgs,

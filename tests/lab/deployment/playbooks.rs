@@ -229,7 +229,26 @@ pub fn the_example_patches_each_host_and_reboots_where_required() {
     assert_eq!(version(), "1");
     site.run("start").exits(0);
 
+    // Nothing listens on that port of the host itself.
+    let unreachable = "/etc/apt/sources.list.d/unreachable.list";
+    for host in ["node01", "node02", "node03"] {
+        site.lab.read(host, &format!("echo 'deb [trusted=yes] http://127.0.0.1:1/debian ./' >{unreachable}"));
+    }
+    site.run(&patch).exits(1).says(&["Failed to fetch"]);
+    assert_eq!(version(), "1");
+    for host in ["node01", "node02", "node03"] {
+        site.lab.read(host, &format!("rm {unreachable}"));
+    }
+    site.lab.read("node03", "touch /run/reboot-needed");
+    site.run("reboot --if-required --dry-run").exits(0).says(&["node03  reboot the host"]);
+    site.lab.read("node03", "rm /run/reboot-needed");
+
     site.lab.read("node02", "systemd-run --quiet --unit shop-database sleep 1000");
+    // systemd 239 leaves the control group of a service that has ended.
+    site.lab.read(
+        "node02",
+        "for top in /sys/fs/cgroup /sys/fs/cgroup/systemd; do mkdir $top/system.slice/ended.service || :; done",
+    );
     let plan = site.run("reboot --all --dry-run").exits(0);
     assert!(
         plan.line_with("also takes down").ends_with("node02: the reboot also takes down shop-database"),

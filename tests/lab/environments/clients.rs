@@ -96,6 +96,36 @@ pub fn wait_for_two_cycles(site: &Site) {
     eventually("Patroni renews its lock", Duration::from_secs(90), || cycles() >= before + 2);
 }
 
+pub fn the_example_reboots_no_primary_of_patroni() {
+    let site = Site::up_from(3, "clients").with_release();
+    install_newest_patroni(&site);
+    site.run("deploy").exits(0);
+    let section = site.run("connect patroni").exits(0).stdout;
+    let note_role =
+        "[Service]\nExecStop=/bin/sh -c 'psql -h /tmp -Atc \"select pg_is_in_recovery()\" >>/var/lib/postgresql/stops'";
+    for host in [1, 2] {
+        copy_files(&site, host, &section, "postgres");
+        write(&site, host, "/etc/systemd/system/patroni.service.d/note.conf", note_role, "root");
+        site.lab.read(&node(host), "systemctl enable --quiet patroni; systemctl daemon-reload");
+        start_patroni(&site, host, &section);
+    }
+    sql(&site, "create table kept as select 42");
+    for host in 1..=3 {
+        site.lab.read(&node(host), ": >/etc/apt/sources.list; touch /run/reboot-required");
+    }
+    site.run(&format!("playbook run {}/examples/patch-patroni.yaml", crate::program::REPOSITORY))
+        .exits(0)
+        .is_healthy(3);
+    for host in [1, 2] {
+        assert_eq!(
+            site.lab.read(&node(host), "cat /var/lib/postgresql/stops"),
+            "t",
+            "node0{host} stopped once, as a replica"
+        );
+        assert_eq!(site.lab.read(&node(host), "psql -U postgres -h /tmp -Atc 'select * from kept'"), "42");
+    }
+}
+
 pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     let site = Site::up_from(3, "clients").with_release();
     install_newest_patroni(&site);

@@ -1,0 +1,40 @@
+# Like patch.yaml, for hosts that also run Patroni: etcd-ha playbook run patch-patroni.yaml
+# The hosts need curl. Adjust the URL of Patroni's API, and the path of its configuration.
+name: patch-patroni
+plays:
+  - name: Check health first
+    hosts: controller
+    tasks: [health]
+
+  - name: Patch and reboot
+    mode: rolling
+    before:
+      - title: Switch the primary to another host
+        command:
+          argv: [sh, -ec, 'systemctl is-active --quiet patroni || exit 0;
+                 curl -fsS -o /dev/null "$0/patroni";
+                 curl -fs -o /dev/null "$0/primary" || exit 0;
+                 patronictl -c /etc/patroni/config.yml switchover --force;
+                 until curl -fs -o /dev/null "$0/replica"; do sleep 1; done',
+                 "http://{{ host.address }}:8008"]
+          timeout: 5m
+    after:
+      - title: Wait until PostgreSQL has caught up
+        command:
+          argv: [sh, -ec, 'systemctl is-enabled --quiet patroni || exit 0;
+                 until curl -fs -o /dev/null "$0/replica?lag=1MB" || curl -fs -o /dev/null "$0/primary"; do sleep 1; done',
+                 "http://{{ host.address }}:8008"]
+          timeout: 10m
+    tasks:
+      # Without that option, apt only warns of a mirror that it cannot reach.
+      - command: { argv: [apt-get, -o, "APT::Update::Error-Mode=any", update], timeout: 10m }
+      - command:
+          # With NEEDRESTART_MODE=l, needrestart only lists the services that need a restart.
+          argv: [env, DEBIAN_FRONTEND=noninteractive, NEEDRESTART_MODE=l, apt-get, --yes, --with-new-pkgs,
+                 -o, "Dpkg::Options::=--force-confold", upgrade]
+          timeout: 1h
+      - reboot: { if_required: true }
+
+  - name: Check health
+    hosts: controller
+    tasks: [health]
