@@ -54,7 +54,7 @@ impl KnownLine {
 /// The summary of the line that tells best why the last process ended: the last fatal one or panic, else why the server stopped,
 /// else the last error, else what etcd wrote outside of its log, else why systemd could not start it, else the last line.
 pub fn exit_reason<'a>(journal: impl Iterator<Item = &'a str>) -> Option<String> {
-    let lines: Vec<&str> = journal.filter(|line| !line.trim().is_empty()).collect();
+    let lines: Vec<&str> = journal.filter(|line| !line.trim().is_empty() && !is_about_unknown_setting(line)).collect();
     let lines = last_run(&lines);
     let last = |matches: &dyn Fn(&str) -> bool| lines.iter().copied().rfind(|line| matches(line));
     // A server that stops while it starts has a reason, and mentions this, too.
@@ -209,6 +209,11 @@ fn is_from_systemd(line: &str) -> bool {
     strip_unit(line).is_some() || (jobs.iter().any(|job| line.starts_with(job)) && line.ends_with('.'))
 }
 
+/// Whether an older systemd says that it ignores a line of the unit. It does so at each reload.
+fn is_about_unknown_setting(line: &str) -> bool {
+    line.starts_with('/') && (line.contains(": Unknown lvalue '") || line.contains(": Unknown key"))
+}
+
 /// Whether a line of systemd reports only that the process ended, and not why.
 fn is_exit_notice(line: &str) -> bool {
     let notices = [
@@ -216,6 +221,7 @@ fn is_exit_notice(line: &str) -> bool {
         "Control process exited",
         "Failed with result",
         "Scheduled restart job",
+        "Service RestartSec=",
         "Deactivated",
         "Consumed ",
         "Start request repeated too quickly",
@@ -338,6 +344,12 @@ mod tests {
             ),
             (
                 "go.etcd.io/etcd/server/v3/etcdmain.(*config).parse({0x1, 0x2})\ngs     0x0\n",
+                "etcd.service: Main process exited, code=exited, status=3/NOTIMPLEMENTED",
+            ),
+            (
+                "/etc/systemd/system/etcd.service:41: Unknown lvalue 'ProtectClock' in section 'Service'\n\
+                 /etc/systemd/system/etcd.service:44: Unknown key name 'ProtectProc' in section 'Service', ignoring.\n\
+                 etcd.service: Service RestartSec=2s expired, scheduling restart.\n",
                 "etcd.service: Main process exited, code=exited, status=3/NOTIMPLEMENTED",
             ),
             ("", "etcd.service: Main process exited, code=exited, status=3/NOTIMPLEMENTED"),

@@ -119,8 +119,9 @@ fn collect_runs(notes: Vec<Note>, host: &str, clock_skew: f64) -> Vec<OwnRun> {
     let mut runs: BTreeMap<String, OwnRun> = BTreeMap::new();
     for note in notes {
         let time = (note.time - OffsetDateTime::UNIX_EPOCH).as_seconds_f64() + clock_skew;
-        let first =
-            OwnRun { id: note.run.clone(), by: note.by, command: note.command, begin: time, ..OwnRun::default() };
+        // The records have only the last word of that command.
+        let command = if note.command == "run" { "playbook run".to_owned() } else { note.command };
+        let first = OwnRun { id: note.run.clone(), by: note.by, command, begin: time, ..OwnRun::default() };
         let run = runs.entry(note.run).or_insert(first);
         // The last record knows which of the planned keys have lasted.
         run.keys.clear();

@@ -70,6 +70,11 @@ impl HostError {
     pub fn is_connection_lost(&self) -> bool {
         matches!(self, Self::Ssh { source, .. } if matches!(source.kind, ErrorKind::ConnectionLost(_)))
     }
+
+    #[must_use]
+    pub fn is_login_refused(&self) -> bool {
+        matches!(self, Self::Ssh { source, .. } if matches!(source.kind, ErrorKind::AuthFailed(_)))
+    }
 }
 
 fn last_lines(stderr: &str) -> String {

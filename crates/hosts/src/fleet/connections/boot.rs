@@ -10,6 +10,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
+/// sshd refuses all but root until the boot has finished. OpenSSH 9.8 and later count 5 s against the address for each failed login, and
+/// block it once that adds up.
+const PAUSE_AFTER_REFUSED_LOGIN: Duration = Duration::from_secs(5);
 /// How long the members of other clusters on the host may take to start.
 const OTHER_MEMBERS_START_LIMIT: Duration = Duration::from_secs(60);
 const SECONDS_PER_MINUTE: u64 = 60;
@@ -68,6 +71,9 @@ pub async fn wait_for_boot(
             // Usually the host is still down. It may also be up, and refuse the login or sudo.
             Err(error) => {
                 last_failure = Some(line(&error));
+                if matches!(&error, TaskError::Host(error) if error.is_login_refused()) {
+                    tokio::time::sleep(PAUSE_AFTER_REFUSED_LOGIN).await;
+                }
                 continue;
             }
         };

@@ -51,11 +51,20 @@ report_neighbours() {
   done
 }
 
+# has_process GROUP: whether that control group has a process, or a group below it has one.
+has_process() {
+  for process_list in "$1"/cgroup.procs "$1"/*/cgroup.procs; do
+    if [ -r "$process_list" ] && read -r _ 2>/dev/null <"$process_list"; then return 0; fi
+  done
+  return 1
+}
+
 # Reports the services that have processes. Their control groups tell that without a call of systemctl.
 report_running_services() {
   for slice in /sys/fs/cgroup/system.slice /sys/fs/cgroup/systemd/system.slice; do
     for service_group in "$slice"/*.service "$slice"/*.slice/*.service; do
-      if [ -d "$service_group" ]; then v running-service "${service_group##*/}"; fi
+      # systemd 239 also keeps the groups of services that have ended.
+      if has_process "$service_group"; then v running-service "${service_group##*/}"; fi
     done
   done
 }

@@ -11,10 +11,10 @@ if [ "$REQUIRED" = 0 ]; then
   if [ $(($(date +%s) - booted)) -lt 3600 ]; then exit 4; fi
   exit 0
 fi
-# Debian and Ubuntu.
-if [ -e /run/reboot-required ]; then exit 0; fi
+# Debian and Ubuntu; SUSE.
+if [ -e /run/reboot-required ] || [ -e /run/reboot-needed ]; then exit 0; fi
 # Fedora, RHEL and their relatives.
-case $(needs-restarting -r 2>/dev/null) in *'eboot is required'*) exit 0;; esac
+case $(needs-restarting -r 2>/dev/null || dnf --cacheonly needs-restarting -r 2>/dev/null </dev/null) in *'eboot is required'*) exit 0;; esac
 # Everywhere: a kernel was installed since the host booted.
 for kernel in /boot/vmlinuz-*; do
   if [ -e "$kernel" ] && [ "$(stat -c %Z "$kernel")" -gt "$booted" ]; then exit 0; fi
