@@ -1,5 +1,14 @@
 # `make` lists what can be made. The demo and the lab tests need root: they run hosts of their own, in namespaces on this machine.
 SHELL := /bin/bash
+# With sudo, root uses the user's toolchain, unless it has one of its own.
+ifneq ($(SUDO_USER),)
+ifeq ($(wildcard $(or $(CARGO_HOME),$(HOME)/.cargo)/bin/cargo),)
+USER_HOME := $(shell getent passwd '$(SUDO_USER)' | cut -d: -f6)
+export RUSTUP_HOME ?= $(USER_HOME)/.rustup
+# Root's downloads stay in its own home.
+export PATH := $(PATH):$(USER_HOME)/.cargo/bin
+endif
+endif
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 

@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: ./.github/actions/lab
         with:
           command: .ci/run ${{ matrix.part }}
@@ -24,7 +24,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - run: sudo env "PATH=$PATH" tests/lab/install-needs build
       - run: cargo package --workspace --locked

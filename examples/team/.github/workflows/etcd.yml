@@ -26,7 +26,7 @@ jobs:
       ETCD_PASSWORD: ${{ secrets.ETCD_PASSWORD }}
       MEMBER_S3_CREDENTIALS: ${{ secrets.MEMBER_S3_CREDENTIALS }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: |
           . ./write-keys.sh
           etcd-ha plan -i "$CLUSTER.yaml" --prune
@@ -47,7 +47,7 @@ jobs:
       MEMBER_S3_CREDENTIALS: ${{ secrets.MEMBER_S3_CREDENTIALS }}
       AGE_KEY: ${{ secrets.AGE_KEY }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: |
           . ./write-keys.sh
           etcd-ha deploy -i "$CLUSTER.yaml" --yes --frozen-pki --prune
@@ -68,7 +68,7 @@ jobs:
       AWS_ACCESS_KEY_ID: ${{ secrets.AWS_ACCESS_KEY_ID }}
       AWS_SECRET_ACCESS_KEY: ${{ secrets.AWS_SECRET_ACCESS_KEY }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: |
           . ./write-keys.sh
           etcd-ha status -i "$CLUSTER.yaml" --strict
