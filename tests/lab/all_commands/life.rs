@@ -145,6 +145,10 @@ pub fn every_command_works_with_uutils() {
     whole_life("uutils");
 }
 
+pub fn every_command_works_on_the_newest_hosts() {
+    whole_life("newest");
+}
+
 pub fn the_main_commands_work_on_hardened_hosts() {
     Life::on("hardened", &default_version())
         .live(STEPS.iter().filter(|(commands, _)| SHORT.iter().any(|start| commands.starts_with(start))));
