@@ -10,7 +10,8 @@ use operations::Data;
 /// Replace the cluster's data with a backup, or undo that.
 ///
 /// The backup is verified, and restored beside the current data while the cluster still serves. Then all members stop, and start with
-/// the restored data. Clients reach them only after their data was compared with the backup. The hosts may also be new and empty.
+/// the restored data. The members are compared with the backup, or else with each other, before clients reach them. If neither is
+/// possible, the members still open, and the exit code is 3. The hosts may also be new and empty.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true).args(["file", "resume", "undo", "discard_old"])))]
 pub(super) struct Restore {

@@ -17,7 +17,7 @@
 
 - keys: [paths.data, paths.wal]
   treatment: refused
-  does: No deploy moves data. For one host at a time, `remove` the host, add it with the new `paths` under it, and `replace` it.
+  does: No deploy moves data. For one host at a time, run `remove HOST`, write the host back into the inventory with its new `paths`, and run `replace HOST`.
   edits:
     - { name: data, edit: { paths: { data: /srv/data } }, outcome: refused, says: [under that host] }
     - { name: wal, edit: { first: { paths: { wal: /srv/wal } } }, outcome: refused, says: [under that host] }
@@ -240,7 +240,7 @@
 
 - keys: [backup.rewind]
   treatment: applied
-  does: The members restart with another `max-wals`, and start or stop recording the time of each revision.
+  does: The members restart with another `max-wals`, and start or stop recording the time every ten seconds.
   edits:
     - { name: rewind, edit: { backup: { rewind: true } }, says: ["backup.rewind: false → true"] }
 

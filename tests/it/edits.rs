@@ -47,7 +47,7 @@ fn every_key_has_one_treatment_and_an_edit_or_a_reason() {
 /// The last section of the inventory's reference.
 pub fn reference() -> String {
     let mut text = "\n## What a change does\n\nA key under a host acts like the same key for all hosts. \
-                    [Changing a cluster](../changes.md) explains the flags for changes that cut off clients or weaken security.\n\n\
+                    [Change settings](../changes.md) explains the flags for changes that cut off clients or weaken security.\n\n\
                     | key | a deploy | effect |\n|---|---|---|\n"
         .to_owned();
     for row in rows() {

@@ -21,11 +21,11 @@ pub enum ExitStatus {
     Usage,
     /// The cluster is not healthy.
     Unhealthy,
-    /// Refused, since it would cost quorum or data.
+    /// Refused, or stopped for a step that the user has to take.
     Refused,
     /// Another run holds the lock.
     Locked,
-    /// A change was rolled back.
+    /// A change was rolled back, or a restore was undone.
     RolledBack,
     /// Changes are pending (`plan --detailed-exitcode`).
     Pending,
@@ -74,9 +74,9 @@ impl ExitStatus {
             Self::Failed => "a host or a task failed",
             Self::Usage => "the command line, the inventory or the playbook is wrong",
             Self::Unhealthy => "the cluster is not healthy",
-            Self::Refused => "refused, since it would cost quorum or data",
+            Self::Refused => "refused, or stopped on purpose",
             Self::Locked => "another run is at work on this cluster",
-            Self::RolledBack => "a change did not come up and was rolled back",
+            Self::RolledBack => "a change failed and was undone",
             Self::Pending => "changes are pending (`plan --detailed-exitcode`)",
             Self::Interrupted => "interrupted",
             Self::Command(_) => "the exit code of a command that was run",
@@ -106,9 +106,13 @@ impl ExitStatus {
             Self::Failed => Some("fix the cause and run the same command again to continue"),
             Self::Usage => Some("nothing was changed; correct what the error points at"),
             Self::Unhealthy => Some("`etcd-ha explain` says which member, and why"),
-            Self::Refused => Some("also if something is missing, such as the CA key; the message says what to do"),
+            Self::Refused => Some(
+                "the run would cost quorum or data, lacks something such as the CA key, or needs a step of yours; the message says what to do",
+            ),
             Self::Locked => Some("wait for it to end, then run the same command again"),
-            Self::RolledBack => Some("the member runs what it ran before; its journal says what was wrong"),
+            Self::RolledBack => Some(
+                "a member runs its earlier files, or the old members serve again after a restore; the message and the journal say why",
+            ),
             Self::Pending => Some("`etcd-ha deploy` makes them"),
             Self::Interrupted => Some("also if a question was answered with no; run the same command again to go on"),
         }

@@ -23,12 +23,14 @@ A run's exit code says how it ended; of several failures the gravest counts.
   2    the command line, the inventory or the playbook is wrong: nothing was
        changed; correct what the error points at
   3    the cluster is not healthy: `etcd-ha explain` says which member, and why
-  4    refused, since it would cost quorum or data: also if something is
-       missing, such as the CA key; the message says what to do
+  4    refused, or stopped on purpose: the run would cost quorum or data, lacks
+       something such as the CA key, or needs a step of yours; the message says
+       what to do
   5    another run is at work on this cluster: wait for it to end, then run the
        same command again
-  6    a change did not come up and was rolled back: the member runs what it ran
-       before; its journal says what was wrong
+  6    a change failed and was undone: a member runs its earlier files, or the
+       old members serve again after a restore; the message and the journal say
+       why
   10   changes are pending (`plan --detailed-exitcode`): `etcd-ha deploy` makes
        them
   130  interrupted: also if a question was answered with no; run the same
@@ -110,7 +112,7 @@ fn manual_pages() {
             Command::new("groff").args(["-man", "-ww", "-Tutf8", "-P-cbou"]).arg(desk.path(page)).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stderr), "", "{page}: {text}");
         let shown = String::from_utf8_lossy(&output.stdout).into_owned();
-        for part in ["SYNOPSIS", "OPTIONS", "EXIT STATUS", "refused, since it would cost quorum or data"] {
+        for part in ["SYNOPSIS", "OPTIONS", "EXIT STATUS", "refused, or stopped on purpose"] {
             assert!(shown.contains(part), "{page}: {part}: {shown}");
         }
     }
