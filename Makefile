@@ -62,10 +62,11 @@ bench-lab: ## `maintain` and `repair` beside the steps by hand; for an idle mach
 official-releases: ## etcd's newest releases into target/releases, for `LAB_RELEASES=target/releases make test`
 	tests/lab/official-releases target/releases
 
-faults: ## every fault of the catalogue on lab hosts, and docs/contributors/faults.md, the table of what came of it (root)
+faults: ## every fault of the catalogue on lab hosts, and target/faults.md, the table of what came of it (root)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
-	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_LAB_FAULTS_PAGE=docs/contributors/faults.md cargo test --locked --test lab faults:: -- --nocapture --test-threads 1
+	@mkdir -p target
+	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_LAB_FAULTS_PAGE=$$PWD/target/faults.md cargo test --locked --test lab faults:: -- --nocapture --test-threads 1
 
 compat: ## builds the released commits, deploys with each, and manages those clusters with this program (root)
 	@$(ROOT)
@@ -86,13 +87,14 @@ manual: ## runs the commands of the tutorial and the guides on lab hosts, and wr
 # `make soak N=20 SEED=7`: so many rounds, and those of that seed.
 N ?= 200
 ETCD_HA_SOAK_OPERATIONS ?= all
-soak: ## N=200 controllers killed at random moments, and a million new simulated histories; writes docs/contributors/soak.md (root)
+soak: ## N=200 controllers killed at random moments, and a million new simulated histories; writes target/soak.md (root)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
+	@mkdir -p target
 	PROPTEST_RNG_SEED=$$RANDOM cargo test --locked
 	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 cargo test --locked $(OPTIMIZED) --test sim no_history -- --nocapture
 	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
-	  ETCD_HA_SOAK_OPERATIONS='$(ETCD_HA_SOAK_OPERATIONS)' ETCD_HA_SOAK_REPORT=docs/contributors/soak.md cargo test --locked --test lab soak::the_same_command
+	  ETCD_HA_SOAK_OPERATIONS='$(ETCD_HA_SOAK_OPERATIONS)' ETCD_HA_SOAK_REPORT=$$PWD/target/soak.md cargo test --locked --test lab soak::the_same_command
 	ETCD_HA_LAB=1 ETCD_HA_REPAIR_ROUNDS=$(N) ETCD_HA_REPAIR_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab repair::what -- --nocapture
 	ETCD_HA_LAB=1 ETCD_HA_COMBINATIONS=$(N) ETCD_HA_COMBINATIONS_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_RESCUES=$(N) ETCD_HA_RESCUES_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab combinations:: -- --nocapture

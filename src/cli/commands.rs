@@ -205,8 +205,8 @@ mod tests {
     fn commands_in_sentences_exist_with_their_flags() {
         use clap::error::ErrorKind::{InvalidSubcommand, UnknownArgument};
         let (mut count, mut wrong) = (0, Vec::new());
-        // These pages list mistakes, and the parser's own usage lines.
-        for page in pages().into_iter().filter(|page| !page.ends_with("faults.md") && !page.ends_with("commands.md")) {
+        // This page has the parser's own usage lines.
+        for page in pages().into_iter().filter(|page| !page.ends_with("commands.md")) {
             let text = std::fs::read_to_string(&page).unwrap().replace('\n', " ");
             let quoted = text.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2));
             for words in quoted

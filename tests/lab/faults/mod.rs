@@ -1,5 +1,5 @@
 //! The fault catalogue on real hosts. Each case creates a fault, runs a command, and checks its output and its changes.
-//! `docs/contributors/faults.md` lists the results.
+//! `make faults` writes the results into `target/faults.md`.
 
 mod data;
 mod results;

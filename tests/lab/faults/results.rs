@@ -29,7 +29,7 @@ pub fn store(scene: Scene, part: usize, results: BTreeMap<String, Result>, all: 
     fs::write(file(scene, part), serde_json::to_vec_pretty(&stored).unwrap()).unwrap();
 }
 
-/// Writes `docs/contributors/faults.md` from the results of all scenes.
+/// Writes `target/faults.md` from the results of all scenes.
 pub fn publish(page: &Path) {
     let mut all = BTreeMap::new();
     for (scene, part) in

@@ -1,4 +1,4 @@
-//! The results of the cases as a page, `docs/contributors/faults.md`.
+//! The results of the cases as a page, `target/faults.md`.
 
 use super::data::{Case, Kind, Then};
 use std::collections::BTreeMap;

@@ -25,7 +25,7 @@ fn the_sample_has_every_pair_of_values() {
     assert_eq!(name_pairs(&covering_sample()), name_pairs(&two_host_states()));
 }
 
-/// `docs/contributors/states.md` has these numbers. A rule that excludes more states shows here.
+/// `docs/contributors/testing.md` has these numbers. A rule that excludes more states shows here.
 #[test]
 fn the_table_has_as_many_states_as_the_manual_says() {
     assert_eq!(one_host_states().len(), 2_239);
