@@ -75,3 +75,9 @@ report_routes() {
   printf '%s\n' "route show table all proto $FORMER_ROUTES" 'link show lo' 'address show' "$ROUTES" \
     "${peer_address:+route get $peer_address}" | print_section routes ip -o -force -batch -
 }
+
+# Reports the marks that client connections have to be closed: on this host, and on another one that could not be reached.
+report_connection_marks() {
+  if [ -r "$CONNECTION_MARK" ]; then report_first_line connection-mark "$CONNECTION_MARK"; fi
+  if [ -e "$CONNECTION_MARK.elsewhere" ]; then v unmarked-host yes; fi
+}
