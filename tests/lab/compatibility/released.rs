@@ -292,7 +292,16 @@ fn deploy_with_one_restart_over(commit: &str) {
     let ran = site.run("deploy").exits(0).is_healthy(3);
     assert_eq!(ran.stderr.matches(" restart: changed").count(), 3, "{}", ran.report());
     site.run("plan --detailed-exitcode").exits(0);
-    site.run("rollback").exits(0).is_healthy(3);
+    if commit == "0d8ec60" {
+        // That release has stored no spec, so only its files could return, and those leave the peer port open to clients.
+        let pids = site.pids();
+        site.run("rollback").exits(4).says(&["the name that peers need"]);
+        assert_eq!(site.pids(), pids);
+        site.write(&Inventory { settings: "heartbeat-interval: 110".to_owned(), ..inventory });
+        site.run("deploy").exits(0).is_healthy(3);
+    } else {
+        site.run("rollback").exits(0).is_healthy(3);
+    }
     Members::of(&site, 3).assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("110"));
 }
 
