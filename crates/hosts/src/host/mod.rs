@@ -43,6 +43,7 @@ pub use resources::read_resources;
 pub use run::Script;
 pub use script::{
     AS_USER, DELETED_FILES, FREEZER, MARK_CONNECTIONS, MemberSection, ORIGIN, RETIRE, SELINUX, START_BLOCK, STARTED,
-    STOP_UNIT, SUDO_LOG, UNTRUSTED, VISIBLE, WAL_HEAD, WORK, member_script, rollback_script,
+    STOP_UNIT, SUDO_LOG, UNTRUSTED, VISIBLE, WAL_HEAD, WORK, member_script, member_script_for_kept_disk,
+    rollback_script,
 };
 pub use stream::Stream;

@@ -59,9 +59,21 @@ pub type MemberSection = ScriptSection<MemberScript<'static>>;
 /// Returns a whole script that runs `steps` in the member's config folder, with the functions that start, ask and stop the member.
 #[must_use]
 pub fn member_script(host: &Host, steps: MemberSection) -> String {
+    // A member that another tool has set up has no config folder of ours before its takeover.
+    let creates_config = host.adopted.is_some();
+    assemble_member_script(host, steps, creates_config)
+}
+
+/// The same for a host that may have nothing but the member's data, as under a new system.
+#[must_use]
+pub fn member_script_for_kept_disk(host: &Host, steps: MemberSection) -> String {
+    let creates_config = true;
+    assemble_member_script(host, steps, creates_config)
+}
+
+fn assemble_member_script(host: &Host, steps: MemberSection, creates_config: bool) -> String {
     let mut enter_config = EnterConfigScript.section();
-    if host.adopted.is_some() {
-        // A member that another tool has set up has no config folder of ours before its takeover.
+    if creates_config {
         enter_config = CreateConfigScript.section().followed_by(enter_config);
     }
     let layout = HostLayout::of(host);

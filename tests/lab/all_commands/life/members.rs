@@ -35,6 +35,11 @@ pub fn deploy(life: &Life) {
         edit(&life.site, "hosts:\n", "firewall: manage\nhosts:\n");
         (1..=3).for_each(|host| _ = life.host(host, "ufw delete allow 2379:2380/tcp"));
         life.host(1, "findmnt -no OPTIONS /tmp | grep noexec && ufw status verbose | grep 'deny (incoming)'");
+    } else if life.site.lab.profile() == "newest" {
+        life.host(
+            1,
+            "test -e /sys/fs/cgroup/cgroup.controllers && loginctl list-sessions && systemctl is-active systemd-logind",
+        );
     } else {
         life.host(1, "sync --version | grep uutils && sudo --version 2>&1 | grep sudo-rs && date | grep HKT");
     }

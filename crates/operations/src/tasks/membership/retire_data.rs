@@ -6,7 +6,7 @@ use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
-use hosts::host::{Script, member_script};
+use hosts::host::{Script, member_script_for_kept_disk};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::{ClusterHealth, HealthIssue};
@@ -113,7 +113,7 @@ impl HostTask for RetireData {
             rest_of: &rest_of,
             successors: &OtherHost::lines(&staying),
         };
-        let text = member_script(node.host, script.section());
+        let text = member_script_for_kept_disk(node.host, script.section());
         context.run(Script::new("move the old data aside", &text).extend_limit(LIMIT)).await
     }
 }

@@ -8,7 +8,7 @@ use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::{ExitStatus, Explain};
 use hosts::fleet::{Fleet, TaskError, write_left_out_hosts};
-use hosts::host::{Script, member_script};
+use hosts::host::{Script, member_script_for_kept_disk};
 use model::cluster::left_out::{left_out, outside};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Change, Cluster};
@@ -110,7 +110,7 @@ impl ControllerTask for LeaveOut {
         let build_script = |host: &Host| {
             let backup_unit = HostLayout::of(host).backup_unit();
             let script = LeaveOutScript { backup: &backup_unit, successors: &successors, kind: &kind, cause: &cause };
-            member_script(host, script.section())
+            member_script_for_kept_disk(host, script.section())
         };
         on_left_out(fleet, self.hosts_to_disable(restore).to_vec(), &build_script).await
     }
