@@ -67,8 +67,8 @@ impl Destroy {
     }
 }
 
-/// Says which hosts `destroy` affects, and what becomes of the data. The question repeats this, since the list of files
-/// before it is longer than a screen.
+/// Says which hosts `destroy` affects, and what becomes of the data. The question repeats this, since `-v` lists more
+/// files before it than a screen has lines.
 fn describe_loss(inventory: &Inventory, deletes_data: bool, snapshots: &SnapshotPlace) -> String {
     let hosts: Vec<String> = inventory.hosts.iter().map(|host| format!("{} ({})", host.name, host.address)).collect();
     let mut text = format!("This stops cluster {} on {}.\n", inventory.cluster, hosts.join(", "));

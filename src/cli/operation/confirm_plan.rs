@@ -9,7 +9,7 @@ use crate::cli::terminal::redirected::show_plan;
 use model::cluster::Change;
 use model::inventory::Confirm;
 use operations::{Finished, NotStarted, Outcome, Step};
-use report::{fold, visible};
+use report::{Detail, fold, visible};
 
 impl Confirmation {
     /// What remains of a subcommand's questions with this inventory and this user.
@@ -63,9 +63,14 @@ impl Confirmation {
         plan_events::changes(preview).into_iter().for_each(|event| reporter.emit(event));
         let _quiet = reporter.hold();
         if !context.is_json() || question.is_some() {
-            let mut text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), false));
-            for note in dialogue.execution.notes_on_endpoints(preview, &Finished::default()) {
-                text += &format!("{}\n", visible(&note));
+            let full = context.global.detail() >= Detail::Tasks;
+            let mut text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), full));
+            // That question names the new hosts, and the result has the endpoints.
+            let restores_onto_empty_hosts = preview.passes.iter().any(|planned| planned.pass.restores_onto_empty_hosts);
+            if full || !restores_onto_empty_hosts {
+                for note in dialogue.execution.notes_on_endpoints(preview, &Finished::default()) {
+                    text += &format!("{}\n", visible(&note));
+                }
             }
             let question_names_loss = matches!(self, Self::Name | Self::Destroy { .. });
             if !question_names_loss {

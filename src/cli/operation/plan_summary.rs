@@ -160,7 +160,7 @@ mod tests {
             ("node02", Change::Restart, "restart for 3.6"),
             ("node01", Change::Restart, "restart for 3.7"),
         ] {
-            let summary = Summary { text: text.into(), diff: None };
+            let summary = Summary::new(text);
             stakes.add_step(&Pending { host: host.into(), task: String::new(), change, summary });
         }
         let expected = "prod: in short

@@ -6,8 +6,8 @@ use common::units::boolean;
 use model::cluster::offer::ClientEffect;
 use model::desired::config::{OptionChange, option_changes};
 use model::inventory::{Inventory, KeyChange};
-use operations::engine::Plan;
-use operations::tasks::TextDiff;
+use operations::engine::{Pending, Plan};
+use operations::tasks::{ShortForm, Summary, TextDiff};
 use operations::{Outcome, Planned};
 use query::adopt::FILE_OPTIONS;
 use report::{Style, diff, host_names, pad, visible, width};
@@ -39,9 +39,12 @@ pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String 
         };
         if !own.is_empty() || !own.rolling.is_empty() {
             let new: Vec<&ClientEffect> = pass.client_effects.iter().filter(|one| !shown.contains(one)).collect();
-            parts.push(
-                heading + &plan(own, &pass.key_changes, inventory, style, full) + &clients(&new, own, inventory, style),
-            );
+            let steps = if pass.restores_onto_empty_hosts && !full {
+                plan(&join_steps_on_empty_hosts(own, inventory), &pass.key_changes, inventory, style, full)
+            } else {
+                plan(own, &pass.key_changes, inventory, style, full)
+            };
+            parts.push(heading + &steps + &clients(&new, own, inventory, style));
             shown.extend(new);
         }
     }
@@ -51,10 +54,31 @@ pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String 
     route(&outcome.run.versions) + &parts.join("\n")
 }
 
+/// Gives all steps on the hosts of a restore one line. The hosts have no data and no member, so nothing is at stake there.
+fn join_steps_on_empty_hosts(plan: &Plan, inventory: &Inventory) -> Plan {
+    let line = format!("install etcd {}, restore the backup, and start the member", inventory.version);
+    let mut joined = plan.clone();
+    for step in &mut joined.pending {
+        if inventory.host(&step.host).is_some() {
+            step.summary = Summary::new(&line);
+        }
+    }
+    joined
+}
+
 /// A line of a plan, and the hosts to which it applies.
 struct Row<'a> {
     text: String,
     hosts: Vec<&'a str>,
+}
+
+/// Adds a line for `host`. Hosts with the same line share a row.
+fn add_row<'a>(rows: &mut Vec<Row<'a>>, text: String, host: &'a str) {
+    match rows.iter_mut().find(|known| known.text == text) {
+        Some(known) if known.hosts.contains(&host) => {}
+        Some(known) => known.hosts.push(host),
+        None => rows.push(Row { text, hosts: vec![host] }),
+    }
 }
 
 fn table(rows: &[Row<'_>], inventory: &Inventory) -> String {
@@ -80,18 +104,15 @@ fn clients(effects: &[&ClientEffect], plan: &Plan, inventory: &Inventory, style:
     if table.is_empty() { table } else { format!("{}\n{table}", style.bold("warning: this affects clients")) }
 }
 
-/// The changed keys and all steps with their hosts, then the order in which members are changed. `full` adds the differences in
-/// text files.
+/// The changed keys and all steps with their hosts, then the order in which members are changed. `full` shows each step
+/// with its own text, and adds the differences in text files.
 fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style: Style, full: bool) -> String {
     let mut rows: Vec<Row<'_>> = Vec::new();
-    let mut add = |text: String, host| match rows.iter_mut().find(|known| known.text == text) {
-        Some(known) if known.hosts.contains(&host) => {}
-        Some(known) => known.hosts.push(host),
-        None => rows.push(Row { text, hosts: vec![host] }),
-    };
+    let mut add = |text: String, host| add_row(&mut rows, text, host);
     for (host, change) in keys {
         add(change.to_string(), host.as_str());
     }
+    let mut routine_steps: Vec<&Pending> = Vec::new();
     for pending in &plan.pending {
         match pending.summary.diff.as_ref().map(settings) {
             // The file may also have been changed on the host. Its URLs follow from other keys.
@@ -117,7 +138,17 @@ fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style:
                     }
                 }
             }
-            _ => add(pending.summary.text.clone(), &pending.host),
+            _ => match &pending.summary.short_form {
+                ShortForm::Omitted if !full => routine_steps.push(pending),
+                ShortForm::Shared(line) if !full => add(line.clone(), &pending.host),
+                _ => add(pending.summary.text.clone(), &pending.host),
+            },
+        }
+    }
+    // A plan with changes must not look empty.
+    if rows.is_empty() {
+        for step in routine_steps {
+            add_row(&mut rows, step.summary.text.clone(), &step.host);
         }
     }
     let mut text = table(&rows, inventory);
@@ -157,8 +188,7 @@ mod tests {
     use super::*;
     use crate::cli::operation::plan_events::{describe_outage, passes, pending};
     use model::cluster::Change;
-    use operations::engine::{Pending, Rolling};
-    use operations::tasks::Summary;
+    use operations::engine::Rolling;
     use report::{Event, json_line};
 
     fn inventory() -> Inventory {
@@ -168,7 +198,7 @@ mod tests {
     }
 
     fn change(host: &str, task: &str, change: Change, text: &str) -> Pending {
-        let summary = Summary { text: text.into(), diff: None };
+        let summary = Summary::new(text);
         Pending { host: host.into(), task: task.into(), change, summary }
     }
 
@@ -231,6 +261,36 @@ failures that the cluster tolerates: 0 → 0 → 1
 
 one member at a time: ";
         assert!(full.contains("  all hosts       write /etc/etcd/etcd.conf\n") && full.contains(diff), "{full}");
+    }
+
+    #[test]
+    fn only_a_full_plan_has_each_step() {
+        let step = |text: &str, short_form| {
+            let summary = Summary::new(text).shortened(short_form);
+            Pending { summary, ..change("node01", "task", Change::Harmless, "") }
+        };
+        let shared = ShortForm::Shared("delete files".into());
+        let pending =
+            vec![step("stage", ShortForm::Omitted), step("delete a", shared.clone()), step("delete b", shared)];
+        let mut steps = Plan { pending, rolling: Vec::new(), votes: Vec::new() };
+        let shown = |steps: &Plan, full| plan(steps, &[], &inventory(), Style::new(false), full);
+        assert_eq!(shown(&steps, false), "  node01  delete files\n");
+        assert_eq!(shown(&steps, true), "  node01  stage\n  node01  delete a\n  node01  delete b\n");
+        steps.pending.truncate(1);
+        assert_eq!(shown(&steps, false), "  node01  stage\n");
+    }
+
+    #[test]
+    fn empty_hosts_share_one_line() {
+        let inventory = inventory();
+        let steps = Plan { rolling: Vec::new(), votes: Vec::new(), ..a_plan() };
+        let text = plan(&join_steps_on_empty_hosts(&steps, &inventory), &[], &inventory, Style::new(false), false);
+        let expected = format!(
+            "  this machine  issue admin certificate: there is none yet\n  \
+             all hosts     install etcd {}, restore the backup, and start the member\n",
+            inventory.version
+        );
+        assert_eq!(text, expected);
     }
 
     #[test]

@@ -63,6 +63,21 @@ impl Stakes {
     pub async fn add_searched_places(&mut self, catalog: &Catalog<'_>) {
         self.searched = catalog.discover_places().await;
     }
+
+    /// Returns the lines on the backup, without the comparison with the cluster.
+    #[must_use]
+    pub fn describe_backup(&self) -> String {
+        let mut text = String::new();
+        if !self.searched.is_empty() {
+            let places: Vec<String> = self.searched.iter().map(|place| format!("`{place}`")).collect();
+            text += &format!("Searched:     {}\n", one_line(&places.join(", ")));
+        }
+        let age = match self.age {
+            Some(age) if !age.is_negative() => format!("{} old", whole_seconds(age.as_seconds_f64())),
+            _ => "of unknown age".to_owned(),
+        };
+        text + &format!("Backup:       {}, {age}, {}\n", one_line(&self.name), self.backup)
+    }
 }
 
 const NO_MEMBER_SERVES: &str = "no member serves";
@@ -98,15 +113,7 @@ impl fmt::Display for Content {
 /// Whole lines.
 impl fmt::Display for Stakes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.searched.is_empty() {
-            let places: Vec<String> = self.searched.iter().map(|place| format!("`{place}`")).collect();
-            writeln!(f, "Searched:     {}", one_line(&places.join(", ")))?;
-        }
-        let age = match self.age {
-            Some(age) if !age.is_negative() => format!("{} old", whole_seconds(age.as_seconds_f64())),
-            _ => "of unknown age".to_owned(),
-        };
-        writeln!(f, "Backup:       {}, {age}, {}", one_line(&self.name), self.backup)?;
+        f.write_str(&self.describe_backup())?;
         let cluster = match &self.cluster {
             Ok(cluster) => cluster,
             Err(reason) => return writeln!(f, "Cluster now:  its keys could not be counted: {}", one_line(reason)),

@@ -37,6 +37,8 @@ pub struct Pass {
     pub edit: Option<Edit>,
     /// What the user has to agree to, if the plan does not say it.
     pub loss: Option<String>,
+    /// Whether it restores a backup onto hosts that have neither data nor a member.
+    pub restores_onto_empty_hosts: bool,
     /// One sentence each.
     pub warnings: Vec<String>,
     /// What the user is told at the end of the run, or of its preview.
@@ -144,6 +146,7 @@ impl Pass {
             consequence_of_failure: None,
             edit: None,
             loss: None,
+            restores_onto_empty_hosts: false,
             warnings,
             closing_notes: Vec::new(),
             shortfall: None,

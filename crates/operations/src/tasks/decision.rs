@@ -44,6 +44,19 @@ pub struct Summary {
     pub text: String,
     /// The difference in a text file. Never contains a secret.
     pub diff: Option<TextDiff>,
+    /// What a plan shows without `-v`.
+    pub short_form: ShortForm,
+}
+
+/// How a part of a change appears in a plan without `-v`. JSON and the run log always have the full text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ShortForm {
+    /// With its own text.
+    Same,
+    /// Not at all, since it only follows from other lines of the plan.
+    Omitted,
+    /// As this line, which it shares with similar parts.
+    Shared(String),
 }
 
 /// A text file before and after a change.
@@ -61,7 +74,13 @@ impl Summary {
     /// A summary without a diff.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), diff: None }
+        Self { text: text.into(), diff: None, short_form: ShortForm::Same }
+    }
+
+    /// This summary with another form for plans without `-v`.
+    #[must_use]
+    pub fn shortened(self, short_form: ShortForm) -> Self {
+        Self { short_form, ..self }
     }
 }
 
@@ -76,6 +95,12 @@ impl Decision {
     #[must_use]
     pub fn one(change: Change, text: impl Into<String>) -> Self {
         Self::Do(change, vec![Summary::new(text)])
+    }
+
+    /// A change with one part, which a plan shows only with `-v` or if it has nothing else.
+    #[must_use]
+    pub fn routine(change: Change, text: impl Into<String>) -> Self {
+        Self::Do(change, vec![Summary::new(text).shortened(ShortForm::Omitted)])
     }
 
     /// A wait for the members, which are not healthy yet.

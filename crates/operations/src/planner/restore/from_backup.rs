@@ -20,8 +20,9 @@ use model::cluster::restore::{Action, LastRestore, Restore};
 use model::host::{RestoreRecord, Stage};
 use model::inventory::Host;
 
-const LOSS_SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.\n\
-    If keys were only deleted, `etcd-ha undelete` or `backup put-back` brings them back without an outage.";
+const LOSS_SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.";
+const WAYS_OF_SERVING_CLUSTER: &str = "If keys were only deleted, `etcd-ha undelete` or `backup put-back` brings them back without an outage.\n\
+    Afterwards, `restore --undo` returns to the present data.";
 
 /// The backup that the user wants to restore.
 pub(super) struct RequestedBackup<'a> {
@@ -48,24 +49,47 @@ pub(super) fn plan_restore_of_backup(
     let inventory = choose_inventory_for_restore(planning, &restore);
     let inventory = with_implied_version(inventory, &restore.record.version)?;
     // The run has stored this comparison when it checked the backup against the members. A resumed restore may have none.
-    let comparison_with_cluster = evidence.of_snapshot.stakes.as_ref().map(ToString::to_string).unwrap_or_default();
+    let are_hosts_empty = are_all_hosts_empty(cluster);
+    let comparison_with_cluster = match &evidence.of_snapshot.stakes {
+        Some(stakes) if are_hosts_empty => stakes.describe_backup(),
+        Some(stakes) => stakes.to_string(),
+        None => String::new(),
+    };
     let figures = comparison_with_cluster + &describe_traffic_of_restore(cluster, &restore);
     // A dry run asks for no confirmation, so it shows the figures as a note.
     if planning.request.dry_run && !figures.is_empty() {
         planning.remarks.push(Remark::Note(figures.clone()));
     }
-    let loss = describe_loss(&figures, &restore.record);
-    build_restore_pass(restore, &inventory, &loss)
+    let loss = if are_hosts_empty { describe_empty_hosts(&inventory.hosts) } else { describe_loss(&restore.record) };
+    let mut pass = build_restore_pass(restore, &inventory, &(figures + &loss))?;
+    pass.restores_onto_empty_hosts = are_hosts_empty;
+    Ok(pass)
 }
 
-/// Returns the text that the user confirms before a backup is restored. It mentions the undo if members were serving.
-fn describe_loss(figures: &str, record: &RestoreRecord) -> String {
-    let mut loss = format!("{figures}{LOSS_SINCE_BACKUP}");
+/// Whether no host has a log, a database or a process of etcd. The caller has made sure that all hosts were observed.
+fn are_all_hosts_empty(cluster: &Cluster<'_>) -> bool {
+    cluster.observed().all(|(_, facts)| {
+        let has_data = facts.has_wal() || facts.data_files.database_size > 0;
+        !has_data && facts.process.is_none()
+    })
+}
+
+/// Returns the text that the user confirms before a backup is restored onto empty hosts.
+fn describe_empty_hosts(hosts: &[Host]) -> String {
+    let hosts: Vec<String> = hosts.iter().map(|host| format!("{} ({})", host.name, host.address)).collect();
+    format!(
+        "Empty hosts:  {}\nThe restored cluster lacks everything that was written since the backup.",
+        hosts.join(", ")
+    )
+}
+
+/// Returns the text that the user confirms before a backup replaces data. The other ways need members that serve.
+fn describe_loss(record: &RestoreRecord) -> String {
     let had_serving_members = record.serving > 0;
     if had_serving_members {
-        loss += "\nAfterwards, `restore --undo` returns to the present data.";
+        return format!("{LOSS_SINCE_BACKUP}\n{WAYS_OF_SERVING_CLUSTER}");
     }
-    loss
+    LOSS_SINCE_BACKUP.to_owned()
 }
 
 /// Returns the interrupted restore that the request goes on with: the user has named no backup, or one with the same data.

@@ -5,7 +5,7 @@ use model::cluster::{Cluster, Fact, SnapshotPlace};
 use model::inventory::Host;
 use report::{count, human_bytes};
 
-const UNLESS_COMPRESSED: &str = " On a slow link, the data is compressed.";
+const UNLESS_COMPRESSED: &str = " A slow link gets it compressed.";
 
 /// Describes the transfers of the restore of a backup. Empty if the restore is resumed, and all hosts have the data.
 pub(super) fn describe_traffic_of_restore(cluster: &Cluster<'_>, restore: &Restore) -> String {

@@ -7,7 +7,7 @@ use super::keep_found;
 use super::rollback::{GRACE, timer_rollback_script};
 use crate::tasks::check::preflight::refuse;
 use crate::tasks::scripts::ActivateScript;
-use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
+use crate::tasks::{Decision, HostTask, ShortForm, Summary, TaskContext, TextDiff};
 use common::error::ExitStatus;
 use diagnosis::fitness::{overrides, quota_below_database};
 use hosts::fleet::TaskError;
@@ -144,7 +144,11 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     let mut text = |path: String, old: &Option<String>, new: &str| {
         if old.as_deref() != Some(new) {
             let diff = TextDiff { path: path.clone(), old: old.clone().unwrap_or_default(), new: new.to_owned() };
-            changes.push(Summary { text: format!("write {path}"), diff: Some(diff) });
+            // A plan names the changed settings instead. That the file has gone from a deployed host is news, though.
+            let is_lost = active.is_some() && old.is_none();
+            let is_routine = path == layout.environment_file() && !is_lost;
+            let short_form = if is_routine { ShortForm::Omitted } else { ShortForm::Same };
+            changes.push(Summary { text: format!("write {path}"), diff: Some(diff), short_form });
         }
     };
     text(
@@ -194,7 +198,7 @@ impl HostTask for Activate {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, desired) = (node.facts, node.desired()?);
         if self.only_stores_spec(node) {
-            return Ok(Decision::one(Change::Harmless, "record the deployed settings"));
+            return Ok(Decision::routine(Change::Harmless, "record the deployed settings"));
         }
         let member = has_member(facts) || facts.unit.ready();
         // With the same generation there is nothing to roll back.

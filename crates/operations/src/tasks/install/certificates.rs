@@ -1,7 +1,7 @@
 //! `certificates`: issues the CA and the certificates on the controller.
 
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
-use crate::tasks::{ControllerTask, Decision, Summary};
+use crate::tasks::{ControllerTask, Decision, ShortForm, Summary};
 use diagnosis::cause::{Obstacle, RightFolder};
 use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::{Fleet, TaskError};
@@ -54,7 +54,15 @@ impl ControllerTask for Certificates {
             diagnosis::clock::require_right_clock(cluster.observed().map(|(_, facts)| facts))
                 .map_err(TaskError::Refused)?;
         }
-        Ok(Decision::all(Change::Harmless, changes.iter().map(Summary::new).collect()))
+        // On empty hosts, each certificate has the same reason.
+        let are_hosts_empty = cluster.observed().filter(|(_, facts)| !facts.has_wal()).count() == hosts.len();
+        let short_form = match (are_hosts_empty, pki.new_ca) {
+            (true, true) => ShortForm::Shared("create a new CA, and issue certificates".to_owned()),
+            (true, false) => ShortForm::Shared("issue certificates with the present CA".to_owned()),
+            (false, _) => ShortForm::Same,
+        };
+        let summaries = changes.iter().map(|change| Summary::new(change).shortened(short_form.clone()));
+        Ok(Decision::all(Change::Harmless, summaries.collect()))
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {

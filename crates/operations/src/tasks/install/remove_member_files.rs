@@ -6,7 +6,7 @@
 use crate::tasks::check::check_owner::{objections, refused};
 use crate::tasks::scripts::RemoveMemberFilesScript;
 use crate::tasks::service::start_dependents::left_stopped;
-use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use crate::tasks::{Decision, HostTask, ShortForm, Summary, TaskContext};
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
@@ -15,6 +15,7 @@ use model::host::{InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR};
 use model::inventory::Paths;
 use report::human_bytes;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -68,15 +69,9 @@ impl HostTask for RemoveMemberFiles {
         if stops {
             changes.push(Summary::new("stop etcd permanently"));
         }
-        for file in self.to_delete(node, installed) {
-            let path = &file.path;
-            changes.push(Summary::new(match file.kind {
-                InstalledKind::Data => format!("delete the data in {path} ({})", human_bytes(file.bytes)),
-                InstalledKind::Release => format!("delete {path} ({})", human_bytes(file.bytes)),
-                _ => format!("delete {path}"),
-            }));
-        }
-        let deletes_data = self.to_delete(node, installed).iter().any(|file| file.kind == InstalledKind::Data);
+        let files = self.to_delete(node, installed);
+        changes.extend(describe_deletions(&node.host.paths, &files));
+        let deletes_data = files.iter().any(|file| file.kind == InstalledKind::Data);
         let change = if deletes_data { Change::DeleteData } else { Change::Harmless };
         Ok(Decision::all(if stops { Change::Stop } else { change }, changes))
     }
@@ -84,17 +79,16 @@ impl HostTask for RemoveMemberFiles {
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let Ok(installed) = node.installed() else { return Vec::new() };
         let mut warnings = left_stopped(node.facts);
-        let data: Vec<&InstalledFile> = installed.ours.iter().filter(|file| file.kind == InstalledKind::Data).collect();
-        if !self.data && !data.is_empty() {
+        let has_data = installed.ours.iter().any(|file| file.kind == InstalledKind::Data);
+        if !self.data && has_data {
             warnings.push(format!(
-                "its data stays in `{}` ({}), and so does `{}`, which names its cluster",
+                "its data stays in `{}`, and so does `{}`, which names its cluster",
                 node.host.paths.data,
-                human_bytes(data.iter().map(|file| file.bytes).sum()),
                 node.layout().environment_file(),
             ));
         }
         let backup = &node.cluster.inventory.backup;
-        if self.data && !data.is_empty() && backup.has_own_schedule() {
+        if self.data && has_data && backup.has_own_schedule() {
             warnings.push(format!("the backups that it took stay in `{}`", backup.member_folder));
         }
         let others: Vec<&str> = installed.others.iter().map(String::as_str).collect();
@@ -113,6 +107,33 @@ impl HostTask for RemoveMemberFiles {
         context.progress("stopping etcd and deleting its files");
         let text = script(node, &self.to_delete(node, node.installed()?));
         context.run(Script::new("stop etcd permanently and delete its files", &text).extend_limit(LIMIT)).await
+    }
+}
+
+/// Describes the deletion of each file. In a short plan, only data has lines of its own, and one line names the folders of the rest.
+fn describe_deletions(paths: &Paths, files: &[&InstalledFile]) -> Vec<Summary> {
+    let other_files = files.iter().filter(|file| file.kind != InstalledKind::Data);
+    let folders: BTreeSet<&str> = other_files.map(|file| find_main_folder(paths, &file.path)).collect();
+    let shared_line = format!("delete etcd-ha's files in {}", Vec::from_iter(folders).join(", "));
+    let mut summaries = Vec::new();
+    for file in files {
+        let (path, size) = (&file.path, human_bytes(file.bytes));
+        let short_form = ShortForm::Shared(shared_line.clone());
+        summaries.push(match file.kind {
+            InstalledKind::Data => Summary::new(format!("delete the data in {path} ({size})")),
+            InstalledKind::Release => Summary::new(format!("delete {path} ({size})")).shortened(short_form),
+            _ => Summary::new(format!("delete {path}")).shortened(short_form),
+        });
+    }
+    summaries
+}
+
+/// Returns the folder of the inventory's `paths` that contains `path`, or else the folder right above `path`.
+fn find_main_folder<'a>(paths: &'a Paths, path: &'a str) -> &'a str {
+    let mut own_folders = [&paths.install, &paths.config, &paths.data].into_iter().chain(&paths.wal);
+    match own_folders.find(|folder| Path::new(path).starts_with(folder)) {
+        Some(folder) => folder,
+        None => Path::new(path).parent().and_then(Path::to_str).unwrap_or(path),
     }
 }
 

@@ -46,7 +46,7 @@ impl HostTask for StageConfig {
         if node.facts.config.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
             return Ok(Decision::Nothing);
         }
-        Ok(Decision::one(Change::Stage, "stage configuration, certificates and unit"))
+        Ok(Decision::routine(Change::Stage, "stage configuration, certificates and unit"))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

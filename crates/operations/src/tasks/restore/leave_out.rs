@@ -5,7 +5,7 @@ use super::restoring::request;
 use crate::tasks::scripts::LeaveOutScript;
 use crate::tasks::service::start_dependents::stays_stopped;
 use crate::tasks::service::stop::LIMIT;
-use crate::tasks::{ControllerTask, Decision, Summary};
+use crate::tasks::{ControllerTask, Decision, ShortForm, Summary};
 use common::error::{ExitStatus, Explain};
 use hosts::fleet::{Fleet, TaskError, write_left_out_hosts};
 use hosts::host::{Script, member_script};
@@ -86,8 +86,11 @@ impl ControllerTask for LeaveOut {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let hosts = self.hosts_to_disable(request(cluster)?);
         let disable = hosts.iter().map(|host| format!("disable etcd and its backup timer on `{}`", host.name));
-        let note = (!list(cluster)?.1.is_empty()).then(|| "note the hosts that are left out".to_owned());
-        Ok(Decision::all(Change::Harmless, disable.chain(note).map(Summary::new).collect()))
+        let mut changes: Vec<Summary> = disable.map(Summary::new).collect();
+        if !list(cluster)?.1.is_empty() {
+            changes.push(Summary::new("note the hosts that are left out").shortened(ShortForm::Omitted));
+        }
+        Ok(Decision::all(Change::Harmless, changes))
     }
 
     /// The disabled hosts are not among the observed ones. Their script fails if it has no effect.
