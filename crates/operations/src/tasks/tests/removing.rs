@@ -1,7 +1,7 @@
 //! Deleting a cluster: the files that are deleted, and those that are kept.
 
 use super::{Case, case, changes, fails, nothing, refusal, task};
-use crate::tasks::{TaskKind, install::remove_member_files};
+use crate::tasks::{Decision, ShortForm, TaskKind, install::remove_member_files};
 use common::error::ExitStatus;
 use common::testing::sh;
 use etcd::snapshot::manifest::{Manifest, Proof};
@@ -278,10 +278,26 @@ fn what_stays_is_said() {
     let TaskKind::Host(some) = task("remove_member_files") else { panic!("it runs on hosts") };
     let foreign = "not created by etcd-ha, and therefore kept: `/etc/etcd/notes`, `/opt/etcd/mine`";
     let said = some.warnings(&scene.node(&scene.cluster()));
-    let data = "its data stays in `/var/lib/etcd` (122.00 MiB), and so does `/etc/etcd/active/etcd.conf`, which names its cluster";
+    let data = "its data stays in `/var/lib/etcd`, and so does `/etc/etcd/active/etcd.conf`, which names its cluster";
     assert_eq!(said, [data, foreign]);
     let TaskKind::Host(all) = task(ALL) else { panic!("it runs on hosts") };
     assert_eq!(all.warnings(&scene.node(&scene.cluster())), [foreign]);
+}
+
+#[test]
+fn a_short_plan_names_the_data_and_the_folders_of_all_else() {
+    let scene = whole();
+    let TaskKind::Host(all) = task(ALL) else { panic!("it runs on hosts") };
+    let Ok(Decision::Do(_, changes)) = all.check(&scene.node(&scene.cluster())) else { panic!("it deletes files") };
+    let mut lines = Vec::new();
+    for change in changes {
+        let line = if let ShortForm::Shared(line) = change.short_form { line } else { change.text };
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    let files = "delete etcd-ha's files in /etc/etcd, /etc/systemd/system, /opt/etcd, /usr/local/bin, /var/lib/etcd";
+    assert_eq!(lines, ["stop etcd permanently", files, "delete the data in /var/lib/etcd/member (122.00 MiB)"]);
 }
 
 /// Paths in a host's answer that cannot be ours are ignored.
