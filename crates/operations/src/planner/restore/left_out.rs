@@ -179,14 +179,17 @@ fn was_host_reached(evidence: &Evidence, host: &OtherHost) -> bool {
     evidence.hosts.iter().any(|(tried_host, facts)| tried_host.address == host.address && facts.is_some())
 }
 
-/// Warns of each host that a restore leaves out and cannot reach, since its member may start again with the old data.
+/// Warns of the hosts that a restore leaves out and cannot reach, since their members may start again with the old data.
 fn warn_of_unreachable_hosts(evidence: &Evidence, left_out_hosts: &[OtherHost], remarks: &mut Vec<Remark>) {
-    for host in left_out_hosts {
-        if !was_host_reached(evidence, host) {
-            remarks.push(Remark::Warning(format!(
-                "`{}` cannot be reached, so its etcd cannot be disabled; if it still runs or starts again, there may be two clusters",
-                host.name
-            )));
-        }
-    }
+    let unreachable_hosts = left_out_hosts.iter().filter(|host| !was_host_reached(evidence, host));
+    let names: Vec<String> = unreachable_hosts.map(|host| format!("`{}`", host.name)).collect();
+    let owner = match names.len() {
+        0 => return,
+        1 => "its",
+        _ => "their",
+    };
+    remarks.push(Remark::Warning(format!(
+        "{} cannot be reached, so {owner} etcd cannot be disabled; if it still runs or starts again, there may be two clusters",
+        names.join(", ")
+    )));
 }
