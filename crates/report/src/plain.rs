@@ -56,6 +56,8 @@ impl<W: Write + Send> Sink for Plain<W> {
     }
 
     fn tick(&mut self, now: OffsetDateTime) -> Result<(), ReportError> {
+        let overdue_lines = self.story.tell_overdue(now, self.columns);
+        self.write(now, &overdue_lines)?;
         let line = self.live.line(now);
         let is_transferring = self.live.has_transferred_for(now, SECONDS_BEFORE_FIRST_LINE);
         let silence = if is_transferring { Duration::seconds(SECONDS_BETWEEN_LINES.into()) } else { SILENCE };
@@ -63,6 +65,16 @@ impl<W: Write + Send> Sink for Plain<W> {
             return Ok(());
         }
         self.write(now, &[line])
+    }
+
+    fn hold(&mut self) {
+        let lines = self.story.tell_gathered(self.columns);
+        // If the stream is broken, the next line reports that.
+        let _ = self.write(OffsetDateTime::now_utc(), &lines);
+    }
+
+    fn finish(&mut self) {
+        self.hold();
     }
 }
 

@@ -4,13 +4,16 @@ use super::chart::bars;
 use super::{Event, Outcome, Style, Symbols, TripPart};
 use crate::TaskName;
 use common::error::ExitStatus;
-use common::text::{count, fold, human_seconds, human_span, one_line, pad, some_of, visible, without_host};
+use common::text::{count, cut, fold, human_seconds, human_span, one_line, pad, some_of, visible, without_host};
 use indicatif::ProgressStyle;
 use std::path::PathBuf;
-use time::OffsetDateTime;
+use time::{Duration, OffsetDateTime};
 
 /// The number of lines that are shown from the end of a long error. The run log has all of them.
 const LAST_LINES: usize = 10;
+
+/// How long a line about one host waits for the same news of other hosts.
+const GATHERING: Duration = Duration::milliseconds(300);
 
 /// How much is told.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +42,16 @@ pub struct Story {
     play: Option<Play>,
     /// The warnings so far, with their hosts. A run repeats those of its preview.
     warned: Vec<(Option<String>, String)>,
+    gathered: Option<Gathered>,
+}
+
+/// News about hosts that is not told yet, so that several hosts can share a line. With `-v`, nothing is gathered.
+#[derive(Debug, Clone)]
+struct Gathered {
+    since: OffsetDateTime,
+    /// The names and addresses of the hosts that do not answer.
+    silent_hosts: Vec<(String, String)>,
+    warnings: Vec<Failure>,
 }
 
 /// The words for [`Event::HostAwaited`].
@@ -80,7 +93,7 @@ impl Failure {
 impl Story {
     #[must_use]
     pub fn new(style: Style, symbols: Symbols, detail: Detail, run_log: Option<PathBuf>) -> Self {
-        Self { style, symbols, detail, run_log, has_changed: false, play: None, warned: Vec::new() }
+        Self { style, symbols, detail, run_log, has_changed: false, play: None, warned: Vec::new(), gathered: None }
     }
 
     pub(super) fn is_quiet(&self) -> bool {
@@ -132,23 +145,17 @@ impl Story {
                 }
                 lines.extend(self.task(host, outcome));
             }
-            Event::HostAwaited { host, address } if normal => {
+            Event::HostAwaited { host, address } if tasks => {
                 lines.push(style.dim(format!("  {}", describe_wait(host, address))));
+            }
+            Event::HostAwaited { host, address } if normal => {
+                self.gather(at).silent_hosts.push((host.clone(), address.clone()));
             }
             Event::TurnFinished { host, changes, seconds } if normal => {
                 let text = format!("{}  {}", one_line(host), one_line(&changes.join(", ")));
                 lines.push(self.done(&text, *seconds));
             }
-            Event::Warning { host, message } if !self.warned.contains(&(host.clone(), message.clone())) => {
-                self.warned.push((host.clone(), message.clone()));
-                let hosts: Vec<String> = host.iter().cloned().collect();
-                let warning = Failure { hosts, error: message.clone(), hint: None };
-                match &mut self.play {
-                    // Other hosts may cause the same warning.
-                    Some(play) if !play.rolling && host.is_some() => add(&mut play.warnings, warning),
-                    _ => lines.push(self.warning(&warning)),
-                }
-            }
+            Event::Warning { host, message } => lines.extend(self.note_warning(at, host.as_ref(), message)),
             Event::RoundTrip { host, what, seconds, parts, failed, .. } if self.detail >= Detail::RoundTrips => {
                 let parts = parts.iter().map(|TripPart { what, seconds }| format!(", {what} {}", human_span(*seconds)));
                 let failed = if *failed { ", failed" } else { "" };
@@ -179,7 +186,8 @@ impl Story {
             }
             Event::RunFinished { exit, message, notes, seconds, .. } => {
                 lines.push(self.result(*exit, message, *seconds));
-                lines.extend(notes.iter().map(|note| format!("  {}", one_line(note))));
+                let new_notes = notes.iter().filter(|note| !self.has_warned(note));
+                lines.extend(new_notes.map(|note| format!("  {}", one_line(note))));
                 if let Some(path) = &self.run_log
                     && !matches!(exit, ExitStatus::Done | ExitStatus::Pending)
                     && (self.has_changed || *exit != ExitStatus::Interrupted)
@@ -192,6 +200,65 @@ impl Story {
         if let (Event::Probed { .. }, Some(play)) = (event, &mut self.play) {
             play.probe = std::mem::take(&mut lines);
         }
+        let mut told = if lines.is_empty() { Vec::new() } else { self.tell_gathered(columns) };
+        told.extend(lines.iter().flat_map(|line| hanging(line, columns)));
+        told
+    }
+
+    fn has_warned(&self, message: &str) -> bool {
+        self.warned.iter().any(|(_, known)| known == message)
+    }
+
+    /// Notes a warning, and returns its line if that is new and cannot wait for other hosts.
+    fn note_warning(&mut self, at: OffsetDateTime, host: Option<&String>, message: &str) -> Option<String> {
+        let said = (host.cloned(), message.to_owned());
+        if self.warned.contains(&said) {
+            return None;
+        }
+        let was_told_of_other_host = self.has_warned(message);
+        self.warned.push(said);
+        let warning = Failure { hosts: Vec::from_iter(host.cloned()), error: message.to_owned(), hint: None };
+        if host.is_none() {
+            return Some(self.warning(&warning));
+        }
+        let is_verbose = self.detail >= Detail::Tasks;
+        match &mut self.play {
+            Some(play) if !play.rolling => add(&mut play.warnings, warning),
+            _ if is_verbose => return Some(self.warning(&warning)),
+            // A rolling play takes long, so the first host's warning cannot wait for its end. The other hosts share a line then.
+            Some(play) if was_told_of_other_host => {
+                let beginning = cut(&one_line(message), 50, "...");
+                add(&mut play.warnings, Failure { error: format!("as above: {beginning}"), ..warning });
+            }
+            Some(_) => return Some(self.warning(&warning)),
+            None => add(&mut self.gather(at).warnings, warning),
+        }
+        None
+    }
+
+    fn gather(&mut self, at: OffsetDateTime) -> &mut Gathered {
+        self.gathered.get_or_insert_with(|| Gathered { since: at, silent_hosts: Vec::new(), warnings: Vec::new() })
+    }
+
+    /// The lines that have waited long enough for other hosts.
+    pub(super) fn tell_overdue(&mut self, now: OffsetDateTime, columns: usize) -> Vec<String> {
+        let is_overdue = self.gathered.as_ref().is_some_and(|gathered| now - gathered.since >= GATHERING);
+        if is_overdue { self.tell_gathered(columns) } else { Vec::new() }
+    }
+
+    /// All lines that wait for other hosts. They have to come before any other line, a question, or the end.
+    pub(super) fn tell_gathered(&mut self, columns: usize) -> Vec<String> {
+        let Some(Gathered { silent_hosts, warnings, .. }) = self.gathered.take() else { return Vec::new() };
+        let mut lines = Vec::new();
+        match &silent_hosts[..] {
+            [] => {}
+            [(host, address)] => lines.push(self.style.dim(format!("  {}", describe_wait(host, address)))),
+            hosts => {
+                let hosts: Vec<String> = hosts.iter().map(|(host, address)| format!("{host} ({address})")).collect();
+                lines.push(self.style.dim(format!("  waiting for {} to answer", some_of(&hosts))));
+            }
+        }
+        lines.extend(warnings.iter().map(|warning| self.warning(warning)));
         lines.iter().flat_map(|line| hanging(line, columns)).collect()
     }
 

@@ -49,6 +49,13 @@ impl Terminal {
         }
     }
 
+    fn write(&self, lines: &[String]) {
+        if !lines.is_empty() {
+            // The bar's own `println` ends lines with spaces, so a copied command would include the next line.
+            _ = self.bar.suspend(|| self.screen.write_line(&lines.join("\n")));
+        }
+    }
+
     fn draw(&mut self, now: OffsetDateTime) {
         let text = self.live.text(now);
         if text.is_empty() || self.story.is_quiet() {
@@ -80,24 +87,25 @@ impl Sink for Terminal {
         if let Event::RunFinished { .. } = event {
             self.bar.finish_and_clear();
         }
-        if !lines.is_empty() {
-            // The bar's own `println` ends lines with spaces, so a copied command would include the next line.
-            _ = self.bar.suspend(|| self.screen.write_line(&lines.join("\n")));
-        }
+        self.write(&lines);
         Ok(())
     }
 
     fn tick(&mut self, now: OffsetDateTime) -> Result<(), ReportError> {
+        let overdue_lines = self.story.tell_overdue(now, self.columns);
+        self.write(&overdue_lines);
         self.draw(now);
         Ok(())
     }
 
     fn hold(&mut self) {
         self.bar.finish_and_clear();
+        let lines = self.story.tell_gathered(self.columns);
+        self.write(&lines);
     }
 
     fn finish(&mut self) {
-        self.bar.finish_and_clear();
+        self.hold();
     }
 }
 

@@ -104,8 +104,7 @@ fn equal_failures_share_a_line() {
 
 #[test]
 fn hosts_share_a_warning() {
-    let warning =
-        |host: &str, message: &str| Event::Warning { host: Some(host.to_owned()), message: message.to_owned() };
+    let warning = |host, message| warning(Some(host), message);
     let events = [
         play("Check the hosts", "parallel", &HOSTS),
         warning("node01", "the disk is slow"),
@@ -183,4 +182,46 @@ fn a_title_replaces_the_name_of_its_task() {
     };
     let text = told(Detail::Tasks, 80, &[event]);
     assert!(text.contains("node01 Set the limits: ok"), "{text}");
+}
+
+fn warning(host: Option<&str>, message: &str) -> Event {
+    Event::Warning { host: host.map(str::to_owned), message: message.to_owned() }
+}
+
+#[test]
+fn the_result_does_not_repeat_a_warning() {
+    let events = [warning(None, "it is late"), end(ExitStatus::Done, "done", &["it is late", "go home"])];
+    assert_eq!(told(Detail::Normal, 80, &events), "! it is late\n✓ done (6.2 s)\n  go home");
+}
+
+#[test]
+fn hosts_share_a_line_outside_of_a_play() {
+    let awaited = |host: &str| Event::HostAwaited { host: host.to_owned(), address: "::1".to_owned() };
+    let slow = |host| warning(Some(host), "it is slow");
+    let events = [awaited("c"), awaited("d"), slow("a"), slow("b"), end(ExitStatus::Done, "done", &[])];
+    let expected = "  waiting for c (::1), d (::1) to answer\n! a, b: it is slow\n✓ done (6.2 s)";
+    assert_eq!(told(Detail::Normal, 80, &events), expected);
+    assert!(told(Detail::Tasks, 80, &events).contains("! a: it is slow\n! b: it is slow\n"));
+}
+
+#[test]
+fn a_rolling_play_warns_at_once_and_names_the_later_hosts_at_its_end() {
+    let mut story = Story::new(Style::new(false), Symbols::UNICODE, Detail::Normal, None);
+    let begin = OffsetDateTime::UNIX_EPOCH;
+    let slow = |host| warning(Some(host), "it is slow");
+    story.tell(begin, &play("Restart", "rolling", &["a", "b", "c"]), 80);
+    assert_eq!(story.tell(begin, &slow("a"), 80), ["! a: it is slow"]);
+    story.tell(begin, &slow("b"), 80);
+    story.tell(begin, &slow("c"), 80);
+    let last_lines = story.tell(begin, &end(ExitStatus::Done, "done", &[]), 80);
+    assert_eq!(last_lines, ["! b, c: as above: it is slow", "✓ done (6.2 s)"]);
+}
+
+#[test]
+fn a_warning_waits_only_briefly_for_other_hosts() {
+    let mut story = Story::new(Style::new(false), Symbols::UNICODE, Detail::Normal, None);
+    let begin = OffsetDateTime::UNIX_EPOCH;
+    assert!(story.tell(begin, &warning(Some("a"), "it is slow"), 80).is_empty());
+    assert!(story.tell_overdue(begin, 80).is_empty());
+    assert_eq!(story.tell_overdue(begin + GATHERING, 80), ["! a: it is slow"]);
 }
