@@ -96,7 +96,7 @@ impl Init {
             write_new(&schema, &json_schema())?;
             wrote += &format!(" and {}", schema.display());
         }
-        for warning in inventory.warnings.iter().chain(&inventory.advice) {
+        for warning in inventory.warnings.iter().chain(&inventory.warn_of_single_member()).chain(&inventory.advice) {
             context.output.warn(warning);
         }
         context.output.err(&format!(

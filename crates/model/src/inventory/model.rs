@@ -155,6 +155,13 @@ pub enum Supervisor {
 }
 
 impl Inventory {
+    /// The warning for a new inventory or a new cluster with only one member. Later runs do not repeat it.
+    #[must_use]
+    pub fn warn_of_single_member(&self) -> Option<String> {
+        let warning = "1 member tolerates no failure: while its host is down, so is the cluster";
+        (self.hosts.len() == 1).then(|| warning.to_owned())
+    }
+
     /// Whether clients can use TLS.
     #[must_use]
     pub fn serves_https(&self) -> bool {

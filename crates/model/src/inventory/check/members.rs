@@ -95,8 +95,8 @@ pub(super) fn member_count(members: usize) -> Option<String> {
         count => format!("{count} failures"),
     };
     match members {
-        0 | 3 | 5 | 7 => None,
-        1 => Some("1 member tolerates no failure: while its host is down, so is the cluster".to_owned()),
+        // A single member is a common choice. `Inventory::warn_of_single_member` is for the moment of that choice.
+        0 | 1 | 3 | 5 | 7 => None,
         2 => Some(
             "2 members tolerate no failure, as 1 does; quorum is 2, so the cluster stops when either host is down"
                 .to_owned(),
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn member_counts() {
         for (members, expected) in [
-            (1, Some("1 member tolerates no failure: while its host is down, so is the cluster")),
+            (1, None),
             (
                 2,
                 Some(

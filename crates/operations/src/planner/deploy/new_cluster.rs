@@ -27,6 +27,7 @@ pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Pa
         let search = ask_for_backup_search(cluster)?;
         founding_pass.warnings.extend(describe_backups_beside_new_cluster(search, cluster.inventory));
     }
+    founding_pass.warnings.extend(cluster.inventory.warn_of_single_member());
     founding_pass.warnings.extend(warn_of_open_access(cluster));
 
     let hosts: Vec<String> = cluster.inventory.hosts.iter().map(|host| host.name.clone()).collect();
