@@ -61,8 +61,9 @@ fn every_example_is_valid() {
             Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), Some(Path::new("/home/user")))
                 .unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
         let single = "1 member tolerates no failure: while its host is down, so is the cluster";
-        let want = if path.ends_with("single.yaml") { &[single][..] } else { &[] };
-        assert_eq!(inventory.warnings, want, "{}", path.display());
+        let want = path.ends_with("single.yaml").then_some(single);
+        assert_eq!(inventory.warn_of_single_member().as_deref(), want, "{}", path.display());
+        assert!(inventory.warnings.is_empty(), "{}", path.display());
         // The lab has only Debian's releases.
         assert!(path.ends_with("lab.yaml") || inventory.version == version::recommended(), "{}", path.display());
     }
