@@ -88,10 +88,17 @@ fn is_about_value_in_row(cause: &Cause) -> bool {
     )
 }
 
-/// The finding in one line. A notice has its steps, since the user has no reason to run `explain`.
+/// The finding in one line. A notice has its steps if they are few, since the user has no reason to run `explain`.
 fn line(finding: &Finding, file: &str) -> String {
     let mut parts = vec![finding.headline()];
     parts.extend(finding.evidence.first().map(|text| one_line(text)));
+    // The commands for several hosts are too many for one sentence.
+    let command_count = finding.steps().filter(|step| step.command().is_some()).count();
+    let is_about_several_hosts = matches!(finding.cause, Cause::LeftOut { .. }) && command_count > 1;
+    if is_about_several_hosts {
+        parts.push(format!("`etcd-ha explain -i {file}` lists what to do"));
+        return parts.join("; ");
+    }
     for step in finding.steps() {
         match (step, step.command()) {
             (_, Some(command)) if shows_commands(finding) => parts.push(format!("next is `{}`", command.line(file))),
