@@ -25,7 +25,8 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
     assert_eq!(terminal.end().0, Some(4));
     site.run(&format!("{RECOVER} --without node02,node03 --from node01")).exits(0).is_healthy(1);
     assert_eq!(site.lab.read("node02", "systemctl is-enabled etcd || :"), "disabled");
-    site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha remove -i lab.yaml node03="]);
+    site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha explain -i lab.yaml` lists what to do"]);
+    site.run("explain").says(&["etcd-ha remove -i lab.yaml node03="]);
     site.run("remove node03").exits(4).says(&["`--forget`"]);
     site.run("destroy --dry-run").exits(0).says(&["nothing looks for it after this; `etcd-ha remove node03="]);
 
@@ -190,7 +191,7 @@ pub fn a_recovery_asks_the_hosts_that_it_leaves_out_by_every_route() {
     // Nothing does.
     on_others("mv /root/ops /etc/sudoers.d; systemctl stop ssh");
     let mut terminal = Terminal::open(&site, "NO_COLOR=1 LANG=C.UTF-8 etcd-ha recover --without node02,node03");
-    terminal.wait_for("its etcd cannot be disabled", 2);
+    terminal.wait_for("`node02`, `node03` cannot be reached, so their etcd cannot be disabled", 1);
     let (code, screen) = terminal.answer(&[(", to continue: ", "lab\n")]);
     assert_eq!(code, Some(0), "{screen}");
     assert!(screen.contains("✓ Stop all members") && !screen.contains("✓ Disable"), "{screen}");
