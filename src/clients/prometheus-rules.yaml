@@ -37,7 +37,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "etcd cluster {{ $labels.cluster }}: a round trip from member {{ $labels.instance }} to {{ $labels.To }} takes {{ $value | humanizeDuration }}"
+          summary: "etcd cluster {{ $labels.cluster }}: a round trip from member {{ $labels.instance }} to {{ with printf `etcd_server_id{cluster='%s',server_id='%s'}` $labels.cluster $labels.To | query }}{{ . | first | label `instance` }}{{ else }}the member with ID {{ $labels.To }}{{ end }} takes {{ $value | humanizeDuration }}"
           runbook: "etcd-ha manual, docs/alerts.md#etcdmembercommunicationslow"
       - alert: etcdHighNumberOfFailedProposals
         expr: 'max by (cluster) (increase(etcd_server_proposals_failed_total{job=~"etcd-.+"}[15m])) > 5'
@@ -81,56 +81,57 @@ groups:
         annotations:
           summary: "etcd cluster {{ $labels.cluster }}: less than half of the database of member {{ $labels.instance }} is in use; defragment it"
           runbook: "etcd-ha manual, docs/alerts.md#etcddatabasehighfragmentationratio"
-  # These need `backup.metrics_folder` in the inventory, and node_exporter on the members.
+  # These need `backup.metrics_folder` in the inventory, and node_exporter on the members. Their alerts have the label
+  # `cluster`, too, so that one route fits both groups.
   - name: etcd-ha
     rules:
       - alert: etcdBackupOverdue
         # The member that took the last backup may be down.
         expr: 'max by (etcd_cluster, target) (last_over_time(etcd_ha_backup_due_timestamp_seconds[15d])) < time() and on (etcd_cluster, target) etcd_ha_backup_due_timestamp_seconds'
         for: 15m
-        labels: { severity: critical }
+        labels: { severity: critical, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: two backups in a row have not reached the target {{ $labels.target }}; run `etcd-ha status`"
           runbook: "etcd-ha manual, docs/alerts.md#etcdbackupoverdue"
       - alert: etcdBackupJobFailed
         expr: 'max by (etcd_cluster, member) (etcd_ha_backup_job_failed) > 0'
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: the backup job of member {{ $labels.member }} failed; run `etcd-ha status`"
           runbook: "etcd-ha manual, docs/alerts.md#etcdbackupjobfailed"
       - alert: etcdBackupJobSilent
         expr: 'max by (etcd_cluster, member) (etcd_ha_backup_job_due_timestamp_seconds) < time()'
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: the backup job of member {{ $labels.member }} has not reported for two rounds; check its timer"
           runbook: "etcd-ha manual, docs/alerts.md#etcdbackupjobsilent"
       - alert: etcdBackupMetricsMissing
         expr: 'count by (etcd_cluster) (count_over_time(etcd_ha_backup_job_failed[7d])) unless count by (etcd_cluster) (etcd_ha_backup_job_failed)'
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: no member reports its backups any more; check node_exporter"
           runbook: "etcd-ha manual, docs/alerts.md#etcdbackupmetricsmissing"
       - alert: etcdRewindGap
         expr: 'max by (etcd_cluster) (etcd_ha_rewind_log_reaches_backup) == 0'
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: the log no longer reaches from one backup to the next; take backups more often, or raise `max-wals`"
           runbook: "etcd-ha manual, docs/alerts.md#etcdrewindgap"
       - alert: etcdCertificateExpiresSoon
         expr: 'min by (etcd_cluster, certificate) (etcd_ha_certificate_expiry_timestamp_seconds) - time() < 21 * 86400'
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: a {{ $labels.certificate }} certificate has less than 21 days left; run `etcd-ha certs verify`"
           runbook: "etcd-ha manual, docs/alerts.md#etcdcertificateexpiressoon"
       - alert: etcdCertificateExpires
         expr: 'min by (etcd_cluster, certificate) (etcd_ha_certificate_expiry_timestamp_seconds) - time() < 3 * 86400'
         for: 15m
-        labels: { severity: critical }
+        labels: { severity: critical, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: a {{ $labels.certificate }} certificate has less than 3 days left; run `etcd-ha certs verify`"
           runbook: "etcd-ha manual, docs/alerts.md#etcdcertificateexpires"
@@ -138,7 +139,7 @@ groups:
         # A client that is gone stops alerting a week after its certificate has expired.
         expr: 'max by (etcd_cluster, client) (etcd_ha_client_certificate_expiry_timestamp_seconds) - time() > -7 * 86400 < 21 * 86400'
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, cluster: "{{ $labels.etcd_cluster }}" }
         annotations:
           summary: "etcd cluster {{ $labels.etcd_cluster }}: the certificate of the client {{ $labels.client }} has less than 21 days left; `etcd-ha certs show` lists all clients"
           runbook: "etcd-ha manual, docs/alerts.md#etcdclientcertificateexpires"

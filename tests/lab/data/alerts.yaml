@@ -15,6 +15,29 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3h
         exp_samples: [{ labels: '{alertname="etcdBackupOverdue"}', value: 1 }]
+      - expr: count by (cluster, etcd_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 3h
+        exp_samples: [{ labels: '{cluster="c",etcd_cluster="c"}', value: 1 }]
+  - name: a slow peer has its name, or else its ID
+    interval: 1m
+    input_series:
+      - { series: 'etcd_server_id{job="etcd-c",cluster="c",instance="b",server_id="b1"}', values: 1+0x40 }
+      - { series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="etcd-c",cluster="c",instance="a",To="b1",le="1"}', values: 0+0x40 }
+      - { series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="etcd-c",cluster="c",instance="a",To="b1",le="+Inf"}', values: 0+1x40 }
+      - { series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="etcd-c",cluster="c",instance="a",To="c1",le="1"}', values: 0+0x40 }
+      - { series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="etcd-c",cluster="c",instance="a",To="c1",le="+Inf"}', values: 0+1x40 }
+    alert_rule_test:
+      - alertname: etcdMemberCommunicationSlow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c, instance: a, To: b1 }
+            exp_annotations:
+              summary: "etcd cluster c: a round trip from member a to b takes 1s"
+              runbook: "etcd-ha manual, docs/alerts.md#etcdmembercommunicationslow"
+          - exp_labels: { severity: warning, cluster: c, instance: a, To: c1 }
+            exp_annotations:
+              summary: "etcd cluster c: a round trip from member a to the member with ID c1 takes 1s"
+              runbook: "etcd-ha manual, docs/alerts.md#etcdmembercommunicationslow"
   - name: a job stops, and its file stays
     interval: 5m
     input_series:
