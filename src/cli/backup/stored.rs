@@ -67,10 +67,13 @@ pub(super) struct Delete {
 
 fn as_json(backup: &Stored, proof: &Proof) -> serde_json::Value {
     let manifest = json!(backup.manifest);
+    let is_confirmed = proof.is_confirmed();
     let mut proof = json!(proof);
     // Only some manifests have the kind of a damage, so scripts could not rely on it.
     if let Some(fields) = proof.as_object_mut() {
         fields.shift_remove("kind");
+        // The state `verified` only says that the file is intact.
+        fields.insert("confirmed".to_owned(), is_confirmed.into());
     }
     json!({ "v": 1, "backup": backup.to_string(), "size": backup.size, "taken": manifest["taken"], "proof": proof,
         "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true, "rewound": manifest["rewound"],
