@@ -256,8 +256,8 @@ impl MemberCredentials {
         let may_lack_key = self.inventory.pki.dir.join("ca.pem").exists() && self.controller.pki().await.is_err();
         let or_key = if may_lack_key { " or its key" } else { "" };
         format!(
-            "`{folder}` lacks the cluster's CA{or_key}, so the members' own certificates were used; put the folder back, or change to \
-             a new CA with `etcd-ha certs rotate-ca -i {file}`"
+            "`{folder}` lacks the cluster's CA{or_key}, so the members' own certificates were used; get the folder from a \
+             colleague or a backup. Only if all copies are lost, `etcd-ha certs rotate-ca -i {file}` makes a new CA"
         )
     }
 
