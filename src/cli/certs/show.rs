@@ -98,8 +98,10 @@ struct TableFormat {
 
 const HEADER: [&str; 5] = ["FILE", "SUBJECT", "NAMES", "ISSUER", "DAYS LEFT"];
 
-/// The index of the column with the names.
+/// The indexes of the columns that are shortened for a narrow terminal.
+const SUBJECT: usize = 1;
 const NAMES: usize = 2;
+const ISSUER: usize = 3;
 
 fn as_table(certificates: &[CertificateInfo], format: TableFormat) -> String {
     let mut rows = vec![HEADER.map(str::to_owned).to_vec()];
@@ -140,8 +142,21 @@ fn days(details: &Details, format: TableFormat) -> String {
     }
 }
 
-/// Shortens the lists of names until the table fits into `columns`.
+/// Returns the `CN=…` of a subject or an issuer, or all of it if it has none.
+fn keep_common_name(distinguished_name: &str) -> String {
+    let common_name = distinguished_name.split(',').map(str::trim).find(|part| part.starts_with("CN="));
+    common_name.unwrap_or(distinguished_name).to_owned()
+}
+
+/// Shortens the subjects, the issuers and then the lists of names, until the table fits into `columns`.
 fn narrow(rows: &mut [Vec<String>], columns: usize) {
+    if table(rows).lines().all(|line| width(line) <= columns) {
+        return;
+    }
+    for row in rows.iter_mut() {
+        row[SUBJECT] = keep_common_name(&row[SUBJECT]);
+        row[ISSUER] = keep_common_name(&row[ISSUER]);
+    }
     let widest = |column: usize| rows.iter().map(|row| width(&row[column])).max().unwrap_or_default();
     let others: usize = (0..HEADER.len()).filter(|column| *column != NAMES).map(|column| widest(column) + 2).sum();
     let room = columns.saturating_sub(others);
@@ -227,6 +242,18 @@ clients/old.pem   CN=node01  -                                          CN=prod 
         let coloured = as_table(&certificates(), format(Some(80), true));
         assert_eq!(console_free(&coloured), narrow);
         assert!(coloured.contains("\x1b[33m12 soon\x1b[0m") && coloured.contains("\x1b[31m-3 expired\x1b[0m"));
+    }
+
+    #[test]
+    fn a_narrow_table_has_only_the_common_names() {
+        let mut certificates = certificates();
+        for details in certificates.iter_mut().filter_map(|certificate| certificate.details.as_mut()) {
+            details.subject = format!("C=DE, L=Berlin, O=Example Company, OU=Databases, {}", details.subject);
+            details.issuer = format!("C=DE, L=Berlin, O=Example Company, OU=Databases, {}", details.issuer);
+        }
+        let narrow = as_table(&certificates, format(Some(110), false));
+        assert!(narrow.lines().all(|line| width(line) <= 110) && narrow.contains("::1  CN=prod etcd CA"), "{narrow}");
+        assert!(as_table(&certificates, format(None, false)).contains("OU=Databases, CN=node01"));
     }
 
     fn console_free(text: &str) -> String {
