@@ -17,7 +17,7 @@ use hosts::host::{MemberSection, Script, member_script};
 use model::cluster::{Change, HostNode};
 use model::desired::config::{additional, options_in, runs_with_others, values};
 use model::desired::served::as_served;
-use model::host::{HostFacts, Installation};
+use model::host::{HostFacts, Installation, digest_of};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,12 +69,32 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
         _ if facts.installation().runs_foreign() => None,
         None => Some("its process was not started by etcd-ha's unit"),
         Some(_) if !facts.runs_active() && altered() => Some("the configuration was changed"),
-        Some(_) if !facts.runs_active() => Some("the binary, unit or CA was changed"),
+        Some(_) if !facts.runs_active() => {
+            Some(name_changed_part(facts).unwrap_or("the binary, unit or CA was changed"))
+        }
         Some(_) if altered() => Some("the member runs with options that were changed on the host"),
         // An interrupted run wrote the unit, but did not reload systemd.
         Some(_) if facts.unit.needs_reload => Some("systemd has not read its unit file since it was changed"),
         Some(_) => None,
     }
+}
+
+/// Says in which part the active generation differs from the running one; of several, the weightiest. `None` if the host no longer has
+/// the running generation.
+fn name_changed_part(facts: &HostFacts) -> Option<&'static str> {
+    let running_digest = facts.running_generation()?;
+    let (_, running) = facts.config.generations.iter().find(|(name, _)| digest_of(name) == running_digest)?;
+    let active = facts.generation()?;
+    if running.release_folder() != active.release_folder() {
+        return Some("the binary was changed");
+    }
+    if !running.trusts_like(active) {
+        return Some("the CA or the revocation list was changed");
+    }
+    if running.sha256("etcd.service") != active.sha256("etcd.service") {
+        return Some("the unit was changed");
+    }
+    None
 }
 
 /// An option of etcd that the process has got, although neither its files nor a drop-in set it.
