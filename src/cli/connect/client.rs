@@ -15,6 +15,7 @@ use hosts::fleet::TaskError;
 use model::desired::addresses::client_url;
 use model::inventory::Inventory;
 use pki::{ClientName, ClientRequest, Connected, Fingerprint, PkiError};
+use report::Detail;
 use std::cell::Cell;
 use time::OffsetDateTime;
 
@@ -161,7 +162,11 @@ impl<'a> Connecting<'a> {
         }
         if self.folder != Fingerprint::of(settings) {
             self.record_on_hosts();
-            output.err(&(changed(self.inventory) + "\n"));
+            // The hosts have the record now, and a certificate can be issued again. A password is only in the folder.
+            let has_password = pki::client_files(settings, &self.client.name).login_file().exists();
+            if has_password || self.context.global.detail() >= Detail::Tasks {
+                output.err(&(changed(self.inventory) + "\n"));
+            }
         }
         ExitStatus::Done
     }
