@@ -48,7 +48,7 @@ impl Help {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if let [topic] = &self.topic[..] {
             let columns = context.around.columns.map_or(80, usize::from).clamp(40, 80);
-            if let Some(text) = topics::text(topic, columns) {
+            if let Some(text) = topics::text(topic, columns, context.global.detail()) {
                 context.output.out(&text)?;
                 return Ok(ExitStatus::Done);
             }

@@ -4,8 +4,8 @@ use crate::cli::commands::parser;
 use crate::cli::overview::all_commands;
 use common::error::ExitStatus;
 use model::inventory::build_usual_schema;
-use operations::tasks::{ControllerTaskKind, HostTaskKind, VARIABLES};
-use report::{pad, width, wrap};
+use operations::tasks::{ControllerTaskKind, HostTaskKind, TaskKind, VARIABLES};
+use report::{Detail, pad, width, wrap};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -41,12 +41,12 @@ const ENVIRONMENT: [(&str, &str); 21] = [
 ];
 
 /// The text of a topic.
-pub(super) fn text(topic: &str, columns: usize) -> Option<String> {
+pub(super) fn text(topic: &str, columns: usize, detail: Detail) -> Option<String> {
     match topic {
         "all" => Some(all_commands(&parser(), columns)),
         "recovery" => Some(include_str!("recovery.txt").to_owned()),
         "inventory" => Some(inventory(columns)),
-        "playbook" => Some(playbook(columns)),
+        "playbook" => Some(playbook(columns, detail >= Detail::Tasks)),
         "exit-codes" => Some(exit_codes(columns)),
         "environment" => {
             let rows: Vec<_> = ENVIRONMENT.map(|(name, about)| (name.to_owned(), about.to_owned())).into();
@@ -65,9 +65,15 @@ fn exit_codes(columns: usize) -> String {
     format!("{}\n\n{}", wrapped(head, columns), two_columns(&ExitStatus::ALL.map(row), columns))
 }
 
-fn playbook(columns: usize) -> String {
+/// The topic `playbook`. Unless it `lists_all_tasks`, it leaves out the steps of the built-in playbooks.
+fn playbook(columns: usize, lists_all_tasks: bool) -> String {
     let rows = |about: &[(&str, &str)]| -> Vec<(String, String)> {
         about.iter().map(|(name, about)| ((*name).to_owned(), about.trim().to_owned())).collect()
+    };
+    let task_rows = |about: &[(&str, &str)]| {
+        let mut tasks = rows(about);
+        tasks.retain(|(name, _)| lists_all_tasks || TaskKind::USUAL.contains(&name.as_str()));
+        tasks
     };
     let parts = [
         (
@@ -98,8 +104,8 @@ fn playbook(columns: usize) -> String {
                 ("rolling", "One member after the other, the leader last, each only if the others can spare it."),
             ]),
         ),
-        ("Tasks on hosts:", rows(HostTaskKind::ABOUT)),
-        ("Tasks on the controller:", rows(ControllerTaskKind::ABOUT)),
+        ("Tasks on hosts:", task_rows(HostTaskKind::ABOUT)),
+        ("Tasks on the controller:", task_rows(ControllerTaskKind::ABOUT)),
     ];
     let mut text = String::new();
     for (head, rows) in parts {
@@ -107,6 +113,12 @@ fn playbook(columns: usize) -> String {
         if !rows.is_empty() {
             text += &format!("{}\n", two_columns(&rows, columns));
         }
+    }
+    if !lists_all_tasks {
+        text += &format!(
+            "{}\n\n",
+            wrapped("`etcd-ha help playbook -v` also lists the tasks of the built-in playbooks.", columns)
+        );
     }
     let tail = format!("Variables in parameters, such as {{{{ cluster }}}}: {}.", VARIABLES.join(", "));
     text + &format!("{}\n\nThe subcommand's own flags: etcd-ha playbook show --help\n", wrapped(&tail, columns))
@@ -186,14 +198,14 @@ mod tests {
     fn topics_fit_the_width() {
         for topic in NAMES {
             for columns in [40, 80, 100] {
-                let text = text(topic, columns).unwrap();
+                let text = text(topic, columns, Detail::Tasks).unwrap();
                 let long = text.lines().find(|line| width(line) > columns && !line.contains("flags:"));
                 // A word that is longer than the line is not split.
                 assert!(columns == 40 || long.is_none(), "{topic}: {long:?}");
                 assert!(text.lines().count() > 8, "{text}");
             }
         }
-        assert_eq!(text("deploy", 80), None);
+        assert_eq!(text("deploy", 80, Detail::Normal), None);
     }
 
     #[test]

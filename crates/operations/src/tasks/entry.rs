@@ -1,6 +1,7 @@
 //! An entry in a playbook's list of tasks.
 
 use super::{ControllerTaskKind, HostTaskKind, none};
+use common::words::nearest;
 use serde::Deserialize;
 use std::marker::PhantomData;
 
@@ -41,12 +42,11 @@ fn unknown<E: serde::de::Error>(name: &str) -> E {
     if HostTaskKind::OWN.iter().chain(ControllerTaskKind::OWN).any(|own| *own == name) {
         return E::custom(format_args!("`{name}` is part of each member's turn; leave it out"));
     }
-    let near = TaskKind::names().max_by(|a, b| strsim::jaro(a, name).total_cmp(&strsim::jaro(b, name)));
-    match near.filter(|near| strsim::jaro(near, name) > 0.7) {
+    match nearest(name, TaskKind::names()) {
         Some(near) => E::custom(format_args!("there is no task `{name}`; did you mean `{near}`?")),
         None => E::custom(format_args!(
-            "there is no task `{name}`; there are: {}",
-            TaskKind::names().collect::<Vec<_>>().join(", ")
+            "there is no task `{name}`; the usual ones are {}, and `etcd-ha help playbook -v` lists all",
+            TaskKind::USUAL.join(", ")
         )),
     }
 }
@@ -105,6 +105,9 @@ pub enum TaskKind {
 }
 
 impl TaskKind {
+    /// The tasks that users need for playbooks of their own. The others are steps of the built-in playbooks.
+    pub const USUAL: [&str; 8] = ["command", "copy", "systemd", "wait_for", "restart", "reboot", "snapshot", "health"];
+
     /// The task's name.
     #[must_use]
     pub fn name(&self) -> &'static str {

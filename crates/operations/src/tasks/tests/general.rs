@@ -351,6 +351,10 @@ fn parameters_that_mean_nothing_are_refused() {
         (r#"{"title": "only a title"}"#, "an entry without a task"),
         (r#""move_leadership""#, "`move_leadership` is part of each member's turn; leave it out"),
         (r#""strat""#, "there is no task `strat`; did you mean `start`?"),
+        (
+            r#""shell""#,
+            "there is no task `shell`; the usual ones are command, copy, systemd, wait_for, restart, reboot, snapshot, health, and `etcd-ha help playbook -v` lists all",
+        ),
     ] {
         let error = serde_json::from_str::<Entry>(written).unwrap_err().to_string();
         let words = error.split(" at line ").next().unwrap();
