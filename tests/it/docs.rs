@@ -95,7 +95,7 @@ fn reference_pages_are_current() {
     let topic = |title: &str, topic: &str| format!("# {title}\n\n```text\n{}```\n", help(&format!("help {topic}")));
     for (name, text) in [
         ("inventory", inventory::render_page()),
-        ("playbook", topic("Playbook", "playbook")),
+        ("playbook", topic("Playbook", "playbook -v")),
         ("exit-codes", topic("Exit codes", "exit-codes")),
         ("environment", topic("Environment variables", "environment")),
         ("commands", commands::page()),

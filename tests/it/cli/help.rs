@@ -41,7 +41,12 @@ A run's exit code says how it ended; of several failures the gravest counts.
 fn topics_match_the_parsers() {
     let desk = Desk::new();
     let told_of = |topic: &str| desk.run(&format!("help {topic}")).stdout;
-    let playbook = told_of("playbook");
+    let short_playbook = told_of("playbook");
+    for task in operations::tasks::TaskKind::USUAL {
+        assert!(short_playbook.contains(&format!("\n  {task} ")), "{task}: {short_playbook}");
+    }
+    assert!(short_playbook.lines().count() <= 60 && !short_playbook.contains("swap_data"), "{short_playbook}");
+    let playbook = told_of("playbook -v");
     for task in operations::tasks::TaskKind::names() {
         assert!(playbook.lines().any(|line| line.starts_with(&format!("  {task} "))), "{task}: {playbook}");
     }
