@@ -32,6 +32,11 @@ pub fn only_an_answer_after_the_plan_and_its_warnings_counts() {
         assert!(code == Some(2) && last_words.join(" ").contains(stake), "{stake}: {screen}");
     }
 
+    site.run("backup").exits(0);
+    for words in ["destroy", "destroy --data", "restore latest"] {
+        Terminal::open(&site, &format!("etcd-ha {words} -i lab.yaml --plain")).decline_on_one_screen();
+    }
+
     site.write_settings("heartbeat-interval: 150");
     site.run("deploy").exits(0);
     let (code, screen) = Terminal::open(&site, "etcd-ha rollback -i lab.yaml").answer(&[(QUESTION, "n\n")]);

@@ -39,6 +39,18 @@ impl Terminal {
         }
     }
 
+    /// Waits for the question for the cluster's name, and declines it. Asserts that all up to the question fits into 24 lines, and
+    /// returns it. The command needs `--plain`, so that no progress line is drawn.
+    #[track_caller]
+    pub fn decline_on_one_screen(mut self) -> String {
+        self.wait_for("to continue: ", 1);
+        let screen = self.screen();
+        self.press("no\n");
+        self.end();
+        assert!(screen.lines().count() <= 24, "{screen}");
+        screen
+    }
+
     pub fn press(&mut self, keys: &str) {
         self.keys.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }

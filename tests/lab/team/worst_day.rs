@@ -99,7 +99,13 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     site.write(&inventory(4..=6, "write: [audit/]"));
     let second = Colleague::with_key(&site, "second");
     shell(&site.path(""), "cp backup.key second/");
-    second.run("restore latest --yes-restore lab").exits(0).says(&["its backup job is not set up"]);
+    let preview = second.run("restore latest --dry-run").exits(0).says(&["Backup: ", "restore the backup, and start"]);
+    preview.never_says(&["Cluster now", "clients cannot read or write", "issue peer certificate"]);
+    let restored = second.run("restore latest --yes-restore lab").exits(0).says(&["its backup job is not set up"]);
+    for warning in ["cannot be disabled", "may have known certificates"] {
+        assert_eq!(restored.stderr.matches(warning).count(), 1, "{}", restored.report());
+    }
+    second.run("status").says(&["former1, former2, former3", "lists what to do"]).never_says(&["--forget"]);
     for client in [&shop, &billing, &audit] {
         client.assert_is_served_by(&[4, 5, 6]);
     }
