@@ -258,7 +258,11 @@ impl Story {
                 lines.push(self.style.dim(format!("  waiting for {} to answer", some_of(&hosts))));
             }
         }
-        lines.extend(warnings.iter().map(|warning| self.warning(warning)));
+        for mut warning in warnings {
+            // They are in the order in which the hosts have answered.
+            warning.hosts.sort();
+            lines.push(self.warning(&warning));
+        }
         lines.iter().flat_map(|line| hanging(line, columns)).collect()
     }
 

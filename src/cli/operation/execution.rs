@@ -16,7 +16,7 @@ use model::cluster::health::{AccessDenial, ClusterHealth, Verdict};
 use operations::Intent;
 use operations::Planned;
 use operations::{Edit, Finished, NotStarted, Outcome, Pass, Remark, Request, Step, User};
-use report::{Detail, Event, Reporter, visible};
+use report::{Detail, Event, Reporter};
 use std::cell::RefCell;
 use tokio::sync::watch;
 
@@ -109,16 +109,19 @@ impl User for Dialogue<'_> {
 }
 
 impl Execution<'_> {
-    /// Prints a notice. A warning gets the sign that the run's other warnings have.
+    /// Prints a notice. A warning joins the run's other warnings, so that it is printed only once.
     pub fn notify(&self, notice: Notice) {
-        let (_quiet, context) = (self.reporter.hold(), self.context);
         match notice {
-            Notice::Warning(text) if !context.is_json() => {
-                let sign = context.around.stderr_style().warn(context.around.symbols().attention);
-                context.bar.clear();
-                context.output.err(&format!("{sign} {}\n", visible(&text).replace('\n', "\n  ")));
+            Notice::Warning(message) if !self.context.is_json() => {
+                self.context.bar.clear();
+                self.reporter.emit(Event::Warning { host: None, message });
+                // What follows may be printed without the reporter.
+                drop(self.reporter.hold());
             }
-            other => tell(context, other),
+            other => {
+                let _quiet = self.reporter.hold();
+                tell(self.context, other);
+            }
         }
     }
 
