@@ -6,7 +6,7 @@ use hosts::fleet::TaskError;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::{Found, of_others};
 use model::cluster::left_out::left_out;
-use model::host::{HostFacts, HostLayout, OtherHost, is_ours};
+use model::host::{HostFacts, HostLayout, is_ours};
 use model::inventory::{Host, Inventory};
 use serde::Deserialize;
 
@@ -27,14 +27,17 @@ impl ControllerTask for CheckOwner {
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let warning = |host: OtherHost| {
-            format!(
-                "{} may still have the data from before a restore, and nothing looks for it after this; `etcd-ha remove {host}` \
-                 retires it",
-                host.name
-            )
+        let hosts = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
+        let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+        let advice = match &hosts[..] {
+            [] => return Vec::new(),
+            [host] => format!("`etcd-ha remove {host}` retires it"),
+            _ => "`etcd-ha explain` says how to retire them".to_owned(),
         };
-        left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts)).into_iter().map(warning).collect()
+        let names = names.join(", ");
+        vec![format!(
+            "{names} may still have the data from before a restore, and nothing looks for it after this; {advice}"
+        )]
     }
 }
 
