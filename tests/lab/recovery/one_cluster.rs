@@ -28,7 +28,8 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
     site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha explain -i lab.yaml` lists what to do"]);
     site.run("explain").says(&["etcd-ha remove -i lab.yaml node03="]);
     site.run("remove node03").exits(4).says(&["`--forget`"]);
-    site.run("destroy --dry-run").exits(0).says(&["nothing looks for it after this; `etcd-ha remove node03="]);
+    let warning = "node02, node03 may still have the data from before a restore, and nothing looks for it after this";
+    site.run("destroy --dry-run").exits(0).says(&[warning, "`etcd-ha explain` says how to retire them"]);
 
     site.lab.run(&["heal", "node03"]);
     assert!(!site.lab.exec("node02", "systemctl start etcd").status.success());
