@@ -29,7 +29,9 @@ pub fn connect(life: &Life) {
         life.run(&format!("connect {client} --name {client} {flags}")).says(&[&life.site.lab.name(3)]);
         assert!(is_admitted(life, client), "{client}");
     }
-    assert_eq!(life.etcdctl("user list"), "client\nkubeadm\nroot");
+    let users = life.etcdctl("user list");
+    let (jobs, clients): (Vec<&str>, Vec<&str>) = users.lines().partition(|user| user.starts_with("etcd-ha-backup/"));
+    assert_eq!((clients, jobs.len()), (vec!["client", "kubeadm", "root"], 3));
 }
 
 pub fn renew_and_revoke(life: &Life) {
