@@ -243,6 +243,7 @@ impl Hosts {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());
         }
         risks.extend(unread_v2_keys);
+        risks.extend(inventory.warn_of_single_member());
         risks.extend(inventory.warnings.iter().cloned());
         let mut has_old_systemd = false;
         for (host, facts) in hosts.iter().zip(&facts) {

@@ -69,7 +69,7 @@ pub(super) fn plan_restore_of_backup(
 /// Whether no host has a log, a database or a process of etcd. The caller has made sure that all hosts were observed.
 fn are_all_hosts_empty(cluster: &Cluster<'_>) -> bool {
     cluster.observed().all(|(_, facts)| {
-        let has_data = facts.has_wal() || facts.data_files.database_size > 0;
+        let has_data = facts.has_wal() || facts.data_files.has_database_without_wal();
         !has_data && facts.process.is_none()
     })
 }
