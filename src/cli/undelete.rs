@@ -144,6 +144,7 @@ impl Undelete {
             // A restore by hand drops keys without a deletion.
             if has_nothing {
                 let other_data = Box::pin(find_other_data(&writer.hosts, SearchFor::Everything)).await;
+                other_data.unread.iter().for_each(|sentence| context.output.warn(sentence));
                 for notice in other_data.notices {
                     context.output.err(&notice.text(&writer.hosts.inventory().shell_path()));
                 }

@@ -79,6 +79,7 @@ impl Hosts {
             Box::pin(find_clients_without_user(fleet, &cluster, &mut details.unexamined)),
             Box::pin(self.find_data_beside_quorum(&cluster))
         );
+        details.unexamined.extend(other_data.unread.iter().map(|reason| format!("unused data ({reason})")));
         details.upkeep = Some(Upkeep { reach, returned, clients_without_user, ..upkeep });
         let unchecked = diagnose(&Observation::new(&cluster, &details));
         Box::pin(add_inputs_of_named_hosts(fleet, &cluster, &unchecked, limit, &mut details)).await;

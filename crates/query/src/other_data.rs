@@ -14,15 +14,17 @@ pub struct OtherData {
     pub notices: Vec<Finding>,
     /// The highest revision of all unused copies.
     pub revision: Option<i64>,
+    /// A sentence for each host or file that could not be examined.
+    pub unread: Vec<String>,
 }
 
-/// Searches the hosts that were observed before, and warns of copies that cannot be compared.
+/// Searches the hosts that were observed before.
 pub async fn find_other_data(hosts: &Hosts, wanted: SearchFor) -> OtherData {
     match compare_with_cluster(hosts, wanted).await {
         Ok(other_data) => other_data,
         Err(error) => {
-            hosts.fleet.warn("controller", format!("the hosts were not searched for other data: {}", line(&error)));
-            OtherData::default()
+            let unread = vec![format!("the hosts were not searched: {}", line(&error))];
+            OtherData { unread, ..OtherData::default() }
         }
     }
 }
@@ -35,12 +37,10 @@ async fn compare_with_cluster(hosts: &Hosts, mut wanted: SearchFor) -> Result<Ot
         wanted = SearchFor::Everything;
     }
     let unused = existing::search_hosts(fleet, wanted).await;
-    for sentence in unused.unread {
-        fleet.warn("controller", sentence);
-    }
     Ok(OtherData {
         notices: report_other_data(&fleet.inventory, &unused.databases, live),
         revision: unused.databases.iter().map(|database| database.revision).max(),
+        unread: unused.unread,
     })
 }
 

@@ -56,7 +56,7 @@ impl<W: Write + Send> Sink for Plain<W> {
     }
 
     fn tick(&mut self, now: OffsetDateTime) -> Result<(), ReportError> {
-        let overdue_lines = self.story.tell_overdue(now, self.columns);
+        let overdue_lines = self.story.take_overdue_lines(now, self.columns);
         self.write(now, &overdue_lines)?;
         let line = self.live.line(now);
         let is_transferring = self.live.has_transferred_for(now, SECONDS_BEFORE_FIRST_LINE);
@@ -68,7 +68,7 @@ impl<W: Write + Send> Sink for Plain<W> {
     }
 
     fn hold(&mut self) {
-        let lines = self.story.tell_gathered(self.columns);
+        let lines = self.story.take_lines_before_question(self.columns);
         // If the stream is broken, the next line reports that.
         let _ = self.write(OffsetDateTime::now_utc(), &lines);
     }

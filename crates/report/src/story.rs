@@ -13,7 +13,7 @@ use time::{Duration, OffsetDateTime};
 const LAST_LINES: usize = 10;
 
 /// How long a line about one host waits for the same news of other hosts.
-const GATHERING: Duration = Duration::milliseconds(300);
+const MAX_GATHERING_TIME: Duration = Duration::milliseconds(300);
 
 /// How much is told.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -200,7 +200,7 @@ impl Story {
         if let (Event::Probed { .. }, Some(play)) = (event, &mut self.play) {
             play.probe = std::mem::take(&mut lines);
         }
-        let mut told = if lines.is_empty() { Vec::new() } else { self.tell_gathered(columns) };
+        let mut told = if lines.is_empty() { Vec::new() } else { self.take_gathered_lines(columns) };
         told.extend(lines.iter().flat_map(|line| hanging(line, columns)));
         told
     }
@@ -227,7 +227,10 @@ impl Story {
             _ if is_verbose => return Some(self.warning(&warning)),
             // A rolling play takes long, so the first host's warning cannot wait for its end. The other hosts share a line then.
             Some(play) if was_told_of_other_host => {
-                let beginning = cut(&one_line(message), 50, "...");
+                let shorten = |text: &str| cut(&one_line(text), 50, "...");
+                let is_ambiguous =
+                    self.warned.iter().any(|(_, other)| other != message && shorten(other) == shorten(message));
+                let beginning = if is_ambiguous { one_line(message) } else { shorten(message) };
                 add(&mut play.warnings, Failure { error: format!("as above: {beginning}"), ..warning });
             }
             Some(_) => return Some(self.warning(&warning)),
@@ -241,13 +244,23 @@ impl Story {
     }
 
     /// The lines that have waited long enough for other hosts.
-    pub(super) fn tell_overdue(&mut self, now: OffsetDateTime, columns: usize) -> Vec<String> {
-        let is_overdue = self.gathered.as_ref().is_some_and(|gathered| now - gathered.since >= GATHERING);
-        if is_overdue { self.tell_gathered(columns) } else { Vec::new() }
+    pub(super) fn take_overdue_lines(&mut self, now: OffsetDateTime, columns: usize) -> Vec<String> {
+        let is_overdue = self.gathered.as_ref().is_some_and(|gathered| now - gathered.since >= MAX_GATHERING_TIME);
+        if is_overdue { self.take_gathered_lines(columns) } else { Vec::new() }
     }
 
-    /// All lines that wait for other hosts. They have to come before any other line, a question, or the end.
-    pub(super) fn tell_gathered(&mut self, columns: usize) -> Vec<String> {
+    /// Removes and returns all lines that are held back, also the warnings of a play that goes on.
+    pub(super) fn take_lines_before_question(&mut self, columns: usize) -> Vec<String> {
+        let mut lines = self.take_gathered_lines(columns);
+        let warnings = self.play.as_mut().map(|play| std::mem::take(&mut play.warnings)).unwrap_or_default();
+        for warning in &warnings {
+            lines.extend(hanging(&self.warning(warning), columns));
+        }
+        lines
+    }
+
+    /// Removes and returns the lines that are held back for other hosts to share. Print them before any other line.
+    fn take_gathered_lines(&mut self, columns: usize) -> Vec<String> {
         let Some(Gathered { silent_hosts, warnings, .. }) = self.gathered.take() else { return Vec::new() };
         let mut lines = Vec::new();
         match &silent_hosts[..] {
@@ -259,7 +272,7 @@ impl Story {
             }
         }
         for mut warning in warnings {
-            // They are in the order in which the hosts have answered.
+            // Hosts answer in any order.
             warning.hosts.sort();
             lines.push(self.warning(&warning));
         }

@@ -92,7 +92,7 @@ impl Sink for Terminal {
     }
 
     fn tick(&mut self, now: OffsetDateTime) -> Result<(), ReportError> {
-        let overdue_lines = self.story.tell_overdue(now, self.columns);
+        let overdue_lines = self.story.take_overdue_lines(now, self.columns);
         self.write(&overdue_lines);
         self.draw(now);
         Ok(())
@@ -100,7 +100,7 @@ impl Sink for Terminal {
 
     fn hold(&mut self) {
         self.bar.finish_and_clear();
-        let lines = self.story.tell_gathered(self.columns);
+        let lines = self.story.take_lines_before_question(self.columns);
         self.write(&lines);
     }
 

@@ -114,7 +114,8 @@ pub(crate) fn pause(output: Output, reporter: Reporter, stop: watch::Receiver<bo
     Box::new(move |between| {
         let (reporter, output, stop) = (reporter.clone(), output.clone(), stop.clone());
         Box::pin(async move {
-            reporter.flush();
+            // That also prints the warnings that are held back.
+            drop(reporter.hold());
             confirm(&output, &pause_question(&between), stop).await
         })
     })

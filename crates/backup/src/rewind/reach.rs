@@ -111,13 +111,15 @@ async fn estimate_with_places(fleet: &Fleet, catalog: &Catalog<'_>, places: &[Pl
 }
 
 /// Names those of the `hosts` whose log can be applied to something: to an older database on a host, to a backup, or to nothing because
-/// it has all writes. A log that cannot be checked counts, too: `recover` checks it again before it changes anything.
+/// it has all writes. A log that cannot be checked gets a sentence in `unread`, and counts, too:
+/// `recover` checks it again before it changes anything.
 #[boxed(?Send)]
 pub async fn find_hosts_with_base_for_log(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
     hosts: &[Host],
     unused: &UnusedData,
+    unread: &mut Vec<String>,
 ) -> BTreeSet<String> {
     const LISTING_LIMIT: Duration = Duration::from_secs(4);
     let lists = catalog.sample_backups_with_timeout(&catalog.discover_places().await, LISTING_LIMIT).await;
@@ -128,7 +130,7 @@ pub async fn find_hosts_with_base_for_log(
         let may_have_base = match has_base_for_log(fleet, catalog, host, &backups, unused).await {
             Ok(has_base) => has_base || has_silent_place,
             Err(error) => {
-                fleet.warn(&host.name, format!("its log was not checked: {}", line(&error)));
+                unread.push(format!("the log of {} was not checked: {}", host.name, line(&error)));
                 true
             }
         };

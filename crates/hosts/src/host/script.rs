@@ -64,7 +64,7 @@ pub fn member_script(host: &Host, steps: MemberSection) -> String {
     assemble_member_script(host, steps, creates_config)
 }
 
-/// The same for a host that may have nothing but the member's data, as under a new system.
+/// Like [`member_script`], for a host that has kept its data but may have lost its config folder, as after a reinstallation.
 #[must_use]
 pub fn member_script_for_kept_disk(host: &Host, steps: MemberSection) -> String {
     let creates_config = true;

@@ -75,6 +75,8 @@ pub struct ClusterEvidence {
     pub hosts_with_base_for_log: Option<BTreeSet<String>>,
     /// The answer to [`Need::Databases`], by host. It lacks those that cannot be read.
     pub databases: Option<BTreeMap<String, StoredCluster>>,
+    /// A sentence for each log or database that could not be read for the last two answers.
+    pub unread_sources: Vec<String>,
     /// The highest revision of the members that answer.
     pub revision: Option<i64>,
     /// The cluster's authentication now, if a member tells it.

@@ -68,8 +68,8 @@ pub async fn search_hosts(fleet: &Fleet, wanted: SearchFor) -> UnusedData {
 }
 
 /// Reads the databases of the observed members that are not ready, by host. Leaves out those that are missing or damaged, and
-/// warns of those that cannot be read.
-pub(crate) async fn read_databases(fleet: &Fleet) -> BTreeMap<String, StoredCluster> {
+/// adds a sentence to `unread` for each one that cannot be read.
+pub(crate) async fn read_databases(fleet: &Fleet, unread: &mut Vec<String>) -> BTreeMap<String, StoredCluster> {
     let mut databases = BTreeMap::new();
     for host in &fleet.inventory.hosts {
         let Some(facts) = fleet.last_facts(host).await else { continue };
@@ -79,7 +79,7 @@ pub(crate) async fn read_databases(fleet: &Fleet) -> BTreeMap<String, StoredClus
         match read_database(fleet, host).await {
             Ok(Some(stored)) => _ = databases.insert(host.name.clone(), stored),
             Ok(None) => {}
-            Err(error) => fleet.warn(&host.name, format!("its database was not read: {}", line(&error))),
+            Err(error) => unread.push(format!("the database of {} was not read: {}", host.name, line(&error))),
         }
     }
     databases

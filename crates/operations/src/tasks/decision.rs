@@ -97,7 +97,7 @@ impl Decision {
         Self::Do(change, vec![Summary::new(text)])
     }
 
-    /// A change with one part, which a plan shows only with `-v` or if it has nothing else.
+    /// A change with a single summary. A plan hides it, unless `-v` is given or the plan has nothing else to show.
     #[must_use]
     pub fn routine(change: Change, text: impl Into<String>) -> Self {
         Self::Do(change, vec![Summary::new(text).shortened(ShortForm::Omitted)])

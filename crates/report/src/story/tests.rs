@@ -212,9 +212,11 @@ fn a_rolling_play_warns_at_once_and_names_the_later_hosts_at_its_end() {
     story.tell(begin, &play("Restart", "rolling", &["a", "b", "c"]), 80);
     assert_eq!(story.tell(begin, &slow("a"), 80), ["! a: it is slow"]);
     story.tell(begin, &slow("b"), 80);
+    assert_eq!(story.take_lines_before_question(80), ["! b: as above: it is slow"]);
     story.tell(begin, &slow("c"), 80);
+    story.tell(begin, &slow("d"), 80);
     let last_lines = story.tell(begin, &end(ExitStatus::Done, "done", &[]), 80);
-    assert_eq!(last_lines, ["! b, c: as above: it is slow", "✓ done (6.2 s)"]);
+    assert_eq!(last_lines, ["! c, d: as above: it is slow", "✓ done (6.2 s)"]);
 }
 
 #[test]
@@ -222,6 +224,6 @@ fn a_warning_waits_only_briefly_for_other_hosts() {
     let mut story = Story::new(Style::new(false), Symbols::UNICODE, Detail::Normal, None);
     let begin = OffsetDateTime::UNIX_EPOCH;
     assert!(story.tell(begin, &warning(Some("a"), "it is slow"), 80).is_empty());
-    assert!(story.tell_overdue(begin, 80).is_empty());
-    assert_eq!(story.tell_overdue(begin + GATHERING, 80), ["! a: it is slow"]);
+    assert!(story.take_overdue_lines(begin, 80).is_empty());
+    assert_eq!(story.take_overdue_lines(begin + MAX_GATHERING_TIME, 80), ["! a: it is slow"]);
 }

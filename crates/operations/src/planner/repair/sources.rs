@@ -63,7 +63,9 @@ pub(super) fn list_sources(cluster: &Cluster<'_>, evidence: &Evidence) -> Result
     let rank_of_copies = if has_later_copy { Rank::LaterCopy } else { Rank::Copy };
     sources.extend(restores.into_iter().map(|restore| (rank_of_copies, restore)));
     sources.sort_by_key(|(rank, _)| *rank);
-    Ok(sources.into_iter().map(|(_, remedy)| remedy).collect())
+    let mut remedies: Vec<Remedy> = evidence.cluster.unread_sources.iter().map(Remedy::text).collect();
+    remedies.extend(sources.into_iter().map(|(_, remedy)| remedy));
+    Ok(remedies)
 }
 
 /// The best backup, and the best of the databases that no member uses.

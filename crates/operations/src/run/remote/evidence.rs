@@ -198,10 +198,15 @@ impl Remote<'_> {
                 let workspace = self.workspace(self.tell)?;
                 let catalog = Catalog::new(fleet, &workspace);
                 let unused = fleet.unused_data.lock().await.clone().unwrap_or_default();
-                let names = backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts, &unused).await;
+                let unread = &mut evidence.cluster.unread_sources;
+                let names =
+                    backup::rewind::find_hosts_with_base_for_log(fleet, &catalog, &hosts, &unused, unread).await;
                 evidence.cluster.hosts_with_base_for_log = Some(names);
             }
-            Need::Databases => evidence.cluster.databases = Some(existing::read_databases(fleet).await),
+            Need::Databases => {
+                let databases = existing::read_databases(fleet, &mut evidence.cluster.unread_sources).await;
+                evidence.cluster.databases = Some(databases);
+            }
             Need::UnusedData => {
                 let unused = existing::search_hosts(fleet, hosts::fleet::SearchFor::Everything).await;
                 *fleet.unused_data.lock().await = Some(unused);

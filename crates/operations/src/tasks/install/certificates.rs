@@ -61,7 +61,10 @@ impl ControllerTask for Certificates {
             (true, false) => ShortForm::Shared("issue certificates with the present CA".to_owned()),
             (false, _) => ShortForm::Same,
         };
-        let summaries = changes.iter().map(|change| Summary::new(change).shortened(short_form.clone()));
+        let summaries = changes.iter().map(|change| {
+            let is_upkeep = pki.upkeep.contains(change);
+            Summary::new(change).shortened(if is_upkeep { ShortForm::Same } else { short_form.clone() })
+        });
         Ok(Decision::all(Change::Harmless, summaries.collect()))
     }
 
