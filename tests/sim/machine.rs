@@ -85,7 +85,7 @@ pub struct Disk {
     pub is_data_unlinked: bool,
     /// Whether the system was installed anew around the data.
     pub is_under_new_system: bool,
-    /// The data that somebody has moved to another folder of the host.
+    /// The data that a user has moved to another folder of the host.
     pub moved_data: Option<Data>,
     /// Whether the data of a removed member lies beside it.
     pub retired: bool,

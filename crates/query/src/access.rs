@@ -52,7 +52,7 @@ pub(crate) async fn find_clients_without_user(
     cluster: &Cluster<'_>,
     unexamined: &mut Vec<String>,
 ) -> Vec<String> {
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if !has_quorum {
         return Vec::new();
     }

@@ -109,7 +109,7 @@ impl Hosts {
 
     /// Without a quorum, such data is among the choices of the advice.
     async fn find_data_beside_quorum(&self, cluster: &Cluster<'_>) -> OtherData {
-        let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        let has_quorum = cluster.has_quorum();
         if !has_quorum {
             return OtherData::default();
         }

@@ -126,7 +126,7 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
 
 /// Finds out what a deploy would change in etcd's users. It tries no client's password, so it needs none.
 async fn compare_users(fleet: &Fleet, cluster: &Cluster<'_>) -> UserComparison {
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if !cluster.inventory.users.is_declared() || !has_quorum {
         return UserComparison::NotMade;
     }

@@ -4,6 +4,7 @@ use crate::Hosts;
 use common::error::line;
 use diagnosis::finding::Finding;
 use diagnosis::other_data::{LiveData, report_other_data};
+use etcd::api::REVISION_OF_NEW_CLUSTER;
 pub use hosts::fleet::SearchFor;
 use hosts::fleet::{Fleet, TaskError};
 use operations::existing;
@@ -30,7 +31,6 @@ pub async fn find_other_data(hosts: &Hosts, wanted: SearchFor) -> OtherData {
 }
 
 async fn compare_with_cluster(hosts: &Hosts, mut wanted: SearchFor) -> Result<OtherData, TaskError> {
-    const REVISION_OF_NEW_CLUSTER: i64 = 1;
     let fleet = &hosts.fleet;
     let Some(live) = read_live_data(fleet).await? else { return Ok(OtherData::default()) };
     if live.revision == REVISION_OF_NEW_CLUSTER {

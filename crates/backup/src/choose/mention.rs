@@ -5,6 +5,7 @@ use super::latest::{describe_doubt, pick_one_copy_of_each};
 use crate::catalog::name::BackupKind;
 use crate::catalog::{Catalog, Stored};
 use common::boxed;
+use etcd::api::REVISION_OF_NEW_CLUSTER;
 use model::cluster::{BackupSearch, DataCopy};
 use model::inventory::{Inventory, Place};
 use report::one_line;
@@ -87,7 +88,6 @@ fn may_be_older_than(backup: &Stored, time: OffsetDateTime) -> bool {
 
 /// False if the manifest shows that the backup has no keys, or that its cluster was never written to.
 fn may_have_data(backup: &Stored) -> bool {
-    const REVISION_OF_NEW_CLUSTER: i64 = 1;
     let content = backup.entry().point;
     content.keys != Some(0) && content.revision != Some(REVISION_OF_NEW_CLUSTER)
 }

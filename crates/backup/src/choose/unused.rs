@@ -5,6 +5,7 @@ use crate::catalog::Catalog;
 use common::boxed;
 use common::error::line;
 use common::text::some_of;
+use etcd::api::REVISION_OF_NEW_CLUSTER;
 use etcd::identity::{ClusterId, MemberId, WalHead};
 use etcd::snapshot::{StoredCluster, StoredRevisions};
 use futures::future::join_all;
@@ -26,7 +27,6 @@ const MAX_DATABASES: usize = 8;
 const MAX_ARCHIVES: usize = 2;
 /// An archive has to be downloaded and unpacked before it tells its revision.
 const ARCHIVE_LIMIT: Duration = Duration::from_secs(5);
-const REVISION_WITHOUT_WRITES: i64 = 1;
 
 /// The files on one host.
 struct HostFiles<'a> {
@@ -149,7 +149,7 @@ async fn read_files(
         let cluster = identify_cluster(&members, &identities.logs, &identities.clusters_of_hosts);
         let has_id_of_hosts = cluster.is_some_and(|id| identities.clusters_of_hosts.contains(&id));
         let is_ours = has_id_of_hosts || has_member_on(&stored, &fleet.inventory.hosts);
-        if is_ours && revisions.current > REVISION_WITHOUT_WRITES {
+        if is_ours && revisions.current > REVISION_OF_NEW_CLUSTER {
             unused.databases.push(UnusedDatabase {
                 host: host.name.clone(),
                 path: file.path.clone(),

@@ -125,7 +125,7 @@ async fn observe_if_copy_is_allowed<'a>(
 /// Whether other tools have installed etcd on one of the hosts, and the members have no quorum or demand a password
 /// that the inventory lacks.
 fn is_unmanaged_and_inaccessible(cluster: &Cluster<'_>, backup_error: &TaskError) -> bool {
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let has_quorum = cluster.has_quorum();
     let is_installed_by_others = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
     // A wrong password stays an error, or a scheduled command would hide it forever.
     let lacks_password = cluster.inventory.auth.is_none() && is_login_refused(cluster, backup_error);

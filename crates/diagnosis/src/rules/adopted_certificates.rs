@@ -11,7 +11,7 @@ use model::inventory::Host;
 
 /// Whether expired certificates of adopted members keep this machine from seeing a quorum.
 pub fn expired_certificates_hide_quorum(cluster: &Cluster<'_>) -> bool {
-    !expired_adopted(cluster).is_empty() && !cluster.members.as_ref().is_some_and(|members| members.has_quorum())
+    !expired_adopted(cluster).is_empty() && !cluster.has_quorum()
 }
 
 /// The place of a CA key on a host.

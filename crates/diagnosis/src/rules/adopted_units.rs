@@ -59,15 +59,11 @@ fn choose_remedy_without_unit(observation: &Observation<'_>, node: &HostNode<'_>
         // This fix starts the same data with etcd-ha's own unit and program.
         return Some(Remedy::Repair(Fix::RestoreFiles));
     }
-    if !has_quorum(node.cluster) {
+    if !node.cluster.has_quorum() {
         return None;
     }
     let loss = "gives it the data of the others, and loses the writes that only this member has";
     Some(Remedy::Choose(Command::Replace(node.host.name.clone()), loss.to_owned()))
-}
-
-fn has_quorum(cluster: &Cluster<'_>) -> bool {
-    cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum)
 }
 
 /// Lists the hosts that have their data and are safe to start. `None` if they are too few for a quorum.
@@ -83,7 +79,7 @@ fn list_majority_without_hazard(observation: &Observation<'_>) -> Option<Vec<Str
 /// That is the user's choice, since the forced member may have served alone for long. It replaces the other remedies for those
 /// members: they only look removed, because the forced member has told them so.
 fn offer_start_without_forced_member(observation: &Observation<'_>, findings: &mut [Finding]) {
-    if has_quorum(observation.cluster) {
+    if observation.cluster.has_quorum() {
         return;
     }
     let Some(forced_node) = observation.nodes().find(may_have_forced_others_out) else { return };

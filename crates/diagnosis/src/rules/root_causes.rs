@@ -201,7 +201,7 @@ fn hosts_removed(observation: &Observation<'_>) -> Option<Finding> {
 /// The members that a restore onto other hosts has retired. A host that the restore could not reach has no mark, but the same data.
 fn retired_without_successor(observation: &Observation<'_>) -> Vec<Finding> {
     let cluster = observation.cluster;
-    if cluster.members.as_ref().is_some_and(|members| members.has_quorum()) {
+    if cluster.has_quorum() {
         return Vec::new();
     }
     let has_successor = |facts: &HostFacts| {

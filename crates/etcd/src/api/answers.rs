@@ -9,6 +9,8 @@ use std::time::Duration;
 pub const NOSPACE: &str = "NOSPACE";
 /// etcd's name for the alarm of members with different data.
 pub const CORRUPT: &str = "CORRUPT";
+/// The revision of a cluster to which no client has written.
+pub const REVISION_OF_NEW_CLUSTER: i64 = 1;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {

@@ -190,6 +190,12 @@ impl<'a> Cluster<'a> {
     pub fn leaving(&self) -> Option<&'a Host> {
         self.inventory.hosts.iter().find(|host| Some(host.name.as_str()) == self.pass.leaving)
     }
+
+    /// Whether the members were asked, and have a quorum.
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        self.members.as_deref().is_some_and(ClusterHealth::has_quorum)
+    }
 }
 
 impl<'a> HostNode<'a> {

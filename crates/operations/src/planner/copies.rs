@@ -142,7 +142,7 @@ pub(super) fn describe_backups_beside_new_cluster(search: &BackupSearch, invento
 pub(super) fn advise_put_back_before_undo(planning: &mut Planning<'_>) -> Result<(), Halt> {
     let cluster = planning.cluster;
     let is_undo = matches!(planning.request.intent, Intent::Restore { data: Data::Before { .. }, .. });
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if !is_undo || !has_quorum {
         return Ok(());
     }

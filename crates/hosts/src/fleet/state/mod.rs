@@ -62,7 +62,7 @@ pub struct Fleet {
     pub copies: Semaphore,
     /// The result of the last search for backups. A search takes seconds, so an observation only passes this on.
     pub backup_search: Mutex<Option<BackupSearch>>,
-    /// The same for the search of the hosts.
+    /// The result of the last search of the hosts for data that no member uses. An observation only passes it on, too.
     pub unused_data: Mutex<Option<model::cluster::UnusedData>>,
     pub(crate) early_probes: EarlyProbes,
     pub started: OffsetDateTime,

@@ -147,7 +147,7 @@ impl Foreseen {
 
     /// In a cluster without a quorum, changes the facts of members in a crash loop to those after their next crash.
     fn foresee_crashes(cluster: &mut Cluster<'_>) {
-        if cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {
+        if cluster.has_quorum() {
             return;
         }
         let mut crashed = Vec::new();
@@ -165,7 +165,7 @@ impl Foreseen {
 
     /// Has the members that are starting come up, once they and the others are a quorum. Returns all hosts with a new process.
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
-        let had_quorum = cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
+        let had_quorum = cluster.has_quorum();
         let starts = |host: &Host, facts: &HostFacts| {
             let is_crashing =
                 if had_quorum { facts.unit.fails_to_start() } else { is_crashing_without_quorum(host, facts) };

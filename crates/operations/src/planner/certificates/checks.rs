@@ -208,7 +208,7 @@ pub(super) fn is_controller_locked_out(cluster: &Cluster<'_>) -> bool {
     if is_login_denied(cluster) {
         return true;
     }
-    let quorum_answers = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    let quorum_answers = cluster.has_quorum();
     let all_members_run = list_members_with_data(cluster).iter().all(|facts| facts.unit.ready());
     all_members_run && !quorum_answers
 }

@@ -213,7 +213,7 @@ fn refuse_cluster_recreated_since_adoption(cluster: &Cluster<'_>) -> Result<(), 
         // A restore by etcd-ha itself may have changed the ID.
         return Ok(());
     }
-    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if !has_quorum {
         // The user must be able to rescue a broken cluster, whatever its ID is.
         return Ok(());

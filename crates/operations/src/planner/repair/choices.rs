@@ -89,7 +89,7 @@ pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Fi
 
 /// Whether the search of the hosts may change the finding: the member has lost its log, and cannot get it from a quorum.
 fn may_have_moved_data(cluster: &Cluster<'_>, finding: &Finding) -> bool {
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let has_quorum = cluster.has_quorum();
     !has_quorum && matches!(finding.cause, Cause::LogLost { .. })
 }
 
@@ -247,7 +247,7 @@ fn for_restore(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence: &Eviden
     let choice = |source, loss: &str| Remedy::Choose(Command::Restore(source, without.clone()), loss.to_owned());
     if cluster.last_restore().is_some_and(|last| last.has_failed) {
         choices.push(choice(Source::Before, "loses nothing, since the restore failed before any client had access"));
-        if cluster.members.as_ref().is_some_and(|health| health.has_quorum()) {
+        if cluster.has_quorum() {
             return Ok(choices);
         }
     } else if cluster

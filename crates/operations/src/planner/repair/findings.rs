@@ -57,7 +57,7 @@ pub(crate) fn findings(cluster: &Cluster<'_>, evidence: &Evidence, mut details: 
     own_writes::leave_own_writes_to_user(cluster, evidence, &mut findings)?;
     hold_back_older_logs(cluster, evidence, &mut findings)?;
     // The members that start first would decide which data clients get.
-    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if !has_quorum && findings.iter().any(|finding| finding.cause == Cause::OwnWrites) {
         findings.iter_mut().filter(|finding| finding.fix().is_some()).for_each(Finding::postpone);
         findings.iter_mut().filter(|finding| finding.cause.is_of_quorum()).for_each(|finding| finding.remedies.clear());

@@ -221,7 +221,7 @@ fn refuse_changed_latest_backup(
         }));
     }
     // The mark of a failure stays for months, and must not be in the way once the cluster is down.
-    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if last_restore.has_failed && is_other_backup && has_quorum {
         return Err(refused(RestoreObstacle::LatestChangedSinceFailure {
             restore: last_restore.record.to_string(),
@@ -244,7 +244,7 @@ fn refuse_repeat_of_completed_restore(
     }
     let Some(last_restore) = cluster.last_restore() else { return Ok(()) };
     let is_same_backup = last_restore.record.sha256 == snapshot.sha256;
-    let has_quorum = cluster.members.as_ref().is_some_and(|health| health.has_quorum());
+    let has_quorum = cluster.has_quorum();
     if is_same_backup && last_restore.is_at(Stage::Done) && has_quorum {
         return Err(refused(RestoreObstacle::Complete { restore: last_restore.record.to_string() }));
     }

@@ -117,7 +117,8 @@ fn describe_deletions(paths: &Paths, files: &[&InstalledFile]) -> Vec<Summary> {
     let shared_line = format!("delete etcd-ha's files in {}", Vec::from_iter(folders).join(", "));
     let mut summaries = Vec::new();
     for file in files {
-        let (path, size) = (&file.path, human_bytes(file.bytes));
+        let path = &file.path;
+        let size = human_bytes(file.bytes);
         let short_form = ShortForm::Shared(shared_line.clone());
         summaries.push(match file.kind {
             InstalledKind::Data => Summary::new(format!("delete the data in {path} ({size})")),

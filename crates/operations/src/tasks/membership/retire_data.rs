@@ -9,7 +9,7 @@ use hosts::fleet::TaskError;
 use hosts::host::{Script, member_script_for_kept_disk};
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::strays;
-use model::cluster::health::{ClusterHealth, HealthIssue};
+use model::cluster::health::HealthIssue;
 use model::cluster::left_out::host_of;
 use model::cluster::{Change, HostNode, MemberState};
 use model::host::{HostLayout, Installation, OLD_DATA, OtherHost};
@@ -78,7 +78,7 @@ impl HostTask for RetireData {
             }));
         }
         // A member that is cut off from the others may have an old member list. After a removal, they may elect a leader first.
-        if !node.cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {
+        if !node.cluster.has_quorum() {
             let waiting = "without a quorum, it is not certain that the others have removed the member";
             return Ok(Decision::unhealthy(waiting, ObservedIn::Cluster));
         }

@@ -48,7 +48,7 @@ impl HostTask for ForceRestart {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         reload_and_check_edited_unit(node, context).await?;
-        let others_have_quorum = node.cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        let others_have_quorum = node.cluster.has_quorum();
         if !others_have_quorum && !node.facts.runtime.holds_deleted_files {
             context.progress("checking that it makes no progress, and that its data is intact");
             require_hang(node, context).await?;
