@@ -130,6 +130,25 @@ fn a_start_that_hangs_after_a_crash_has_a_way_out() {
     assert!(trace.contains("BY HAND"), "{trace}");
 }
 
+/// The seed selects how the user runs the repair: with `--yes`, at a terminal, or after a dry run.
+#[test]
+fn one_repair_gives_members_their_files_back_beside_an_alarm() {
+    for lost_files in [&["unit-deleted"][..], &["unit-deleted", "unit-deleted"], &["release-deleted", "unit-deleted"]] {
+        let mut faults = vec![(index_of_fault("corrupt-alarm"), 4)];
+        for (host, what) in lost_files.iter().enumerate() {
+            faults.push((index_of_fault(what), host));
+        }
+        for seed in 1..=8 {
+            let (violation, trace) = Runner::new().on_cluster(5, seed, true, async |sequence| {
+                sequence.break_cluster(&faults).await;
+                let exit = sequence.run(&Command::Repair, true).await;
+                assert_eq!(exit, Some(ExitStatus::Done), "{lost_files:?}: {:?}", sequence.site.borrow().trace);
+            });
+            assert_eq!(violation, None, "{trace}");
+        }
+    }
+}
+
 /// Ends the faults on the hosts that the advice names. Returns whether there were any.
 pub fn do_by_hand(site: &mut Site, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
     let is_named = |(host, _): &mut (usize, Fault)| {

@@ -176,6 +176,8 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             None => {}
             // A member with a full database votes, and can wait.
             Some(issue) if issue.is_full() => {}
+            // A member that is down may start beside an alarm, so it may also get the files that its start needs.
+            Some(HealthIssue::Alarm(_)) if down => {}
             // Neither that host nor the one to be repaired is a part of the quorum.
             Some(HealthIssue::Stray(_) | HealthIssue::Misplaced(_)) if !target_healthy && margin.has_quorum() => {}
             Some(

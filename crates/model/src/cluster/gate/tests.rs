@@ -152,7 +152,13 @@ fn answers() {
             "one of five that is down, while another has an alarm",
             &[Leads, Down, Alarm("CORRUPT"), Follows, Follows],
             2,
-            "refuse: member `node03`: alarm CORRUPT (5 voters, 3 healthy, 3 needed: 0 to spare)".into(),
+            "go: 5 voters, 3 healthy, 3 needed: 0 to spare".into(),
+        ),
+        (
+            "one of five that serves, while another has an alarm",
+            &[Leads, Follows, Alarm("CORRUPT"), Follows, Follows],
+            2,
+            "refuse: member `node03`: alarm CORRUPT (5 voters, 4 healthy, 3 needed: 1 to spare)".into(),
         ),
     ] {
         assert_eq!(answer(states, place), want, "{what}");

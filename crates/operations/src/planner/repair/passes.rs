@@ -23,6 +23,7 @@ use diagnosis::Details;
 use diagnosis::cause::Cause;
 use diagnosis::finding::Finding;
 use diagnosis::remedy::{Fix, Remedy};
+use etcd::api::CORRUPT;
 use model::cluster::Cluster;
 use model::cluster::health::HealthIssue;
 use model::inventory::Inventory;
@@ -55,19 +56,23 @@ pub(crate) fn plan_repair(planning: &mut Planning<'_>, announced_findings: &mut 
 fn choose_most_urgent_fix(cluster: &Cluster<'_>, findings: &[Finding]) -> Option<Fix> {
     // Fixes that others depend on sort first.
     let first_in_order = findings.iter().filter_map(Finding::fix).min()?;
-    // No member may start with changed files while a voter's data differs from the majority's. All removals come first then.
+    // A member that starts with changed files could catch up from a voter with wrong data. All removals come first then.
     let changes_files = matches!(first_in_order, Fix::RollBack | Fix::RestoreFiles);
-    if changes_files && findings.iter().any(|finding| removes_diverged_member(cluster, finding)) {
+    if changes_files && findings.iter().any(|finding| removes_member_with_suspect_data(cluster, finding)) {
         return Some(Fix::Remove);
     }
     Some(first_in_order)
 }
 
-/// Whether the finding's fix removes a member whose data differs from the majority's.
-fn removes_diverged_member(cluster: &Cluster<'_>, finding: &Finding) -> bool {
+/// Whether the finding's fix removes a member whose data differs from the majority's, or that has the alarm CORRUPT.
+fn removes_member_with_suspect_data(cluster: &Cluster<'_>, finding: &Finding) -> bool {
     let (Some(health), Some(host_name)) = (&cluster.members, finding.host()) else { return false };
-    let has_diverged = health.member(host_name).is_some_and(|member| member.issue == Some(HealthIssue::Diverged));
-    has_diverged && finding.fix() == Some(Fix::Remove)
+    let has_suspect_data = match health.member(host_name).and_then(|member| member.issue.as_ref()) {
+        Some(HealthIssue::Diverged) => true,
+        Some(HealthIssue::Alarm(kind)) => kind == CORRUPT,
+        _ => false,
+    };
+    has_suspect_data && finding.fix() == Some(Fix::Remove)
 }
 
 /// What a repair has found, and may do about it.
