@@ -254,3 +254,21 @@ fn the_undo_of_a_staged_restore_names_an_earlier_one_that_is_unfinished() {
         assert_eq!(violation, None, "{trace}");
     }
 }
+
+/// The members have no leader yet, so nothing shows that one of them is cut off.
+#[test]
+fn a_preview_names_the_wait_that_it_assumes_to_end() {
+    let remove = Command::Remove { host: 2, forget: false };
+    for is_cut_off in [false, true] {
+        let (violation, trace) = Runner::new().on_cluster(3, 1, true, async |sequence| {
+            sequence.pause(10_000).await;
+            if is_cut_off {
+                sequence.site.borrow_mut().start_fault(Fault::Alone(0));
+            }
+            let preview = dry_run(sequence, &remove).await.expect("the dry run begins");
+            assert_eq!(preview.run.exit(), ExitStatus::Done);
+            assert_eq!(!preview.run.plan.waits.is_empty(), is_cut_off, "{:?}", preview.run.plan);
+        });
+        assert_eq!(violation, None, "{trace}");
+    }
+}

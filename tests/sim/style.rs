@@ -51,9 +51,10 @@ pub fn difference(preview: &Ended, run: &Ended) -> Option<String> {
     let (Ok(preview), Ok(run)) = (preview, run) else { return differs() };
     // The preview says where it ends, and what the run would wait for.
     let is_whole = preview.is_whole() && preview.run.plan.rolling.iter().all(|turn| turn.is_open);
+    let announces_refusal = !is_whole || !preview.run.plan.waits.is_empty();
     let (planned, taken) = (steps(preview), steps(run));
     match exit {
-        _ if refuses(exit) && is_whole => differs(),
+        _ if refuses(exit) && !announces_refusal => differs(),
         ExitStatus::Done if !passes(run).starts_with(&passes(preview)) => {
             Some(format!("the preview has {:?}, and the run {:?}", passes(preview), passes(run)))
         }

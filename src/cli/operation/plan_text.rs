@@ -162,6 +162,9 @@ fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style:
             let _ = writeln!(text, "  {} {}", member.host, member.gate);
         }
     }
+    for reason in &plan.waits {
+        let _ = writeln!(text, "the run would wait, and is refused if this lasts: {reason}");
+    }
     text + &describe_voters(&plan.votes)
 }
 
@@ -228,6 +231,7 @@ mod tests {
                 turn("node02", margin),
                 turn("node03", "would be refused: node01 is down"),
             ],
+            waits: ["member `node01`: no leader".to_owned()].into(),
             votes: vec![1, 2, 3],
         }
     }
@@ -241,6 +245,7 @@ mod tests {
   node03          write /etc/etcd/etcd.conf
 one member at a time: node01, node02, node03
   node03 would be refused: node01 is down
+the run would wait, and is refused if this lasts: member `node01`: no leader
 voters: 1 → 2 → 3
 failures that the cluster tolerates: 0 → 0 → 1
 ";
@@ -272,7 +277,7 @@ one member at a time: ";
         let shared = ShortForm::Shared("delete files".into());
         let pending =
             vec![step("stage", ShortForm::Omitted), step("delete a", shared.clone()), step("delete b", shared)];
-        let mut steps = Plan { pending, rolling: Vec::new(), votes: Vec::new() };
+        let mut steps = Plan { pending, ..Plan::default() };
         let shown = |steps: &Plan, full| plan(steps, &[], &inventory(), Style::new(false), full);
         assert_eq!(shown(&steps, false), "  node01  delete files\n");
         assert_eq!(shown(&steps, true), "  node01  stage\n  node01  delete a\n  node01  delete b\n");
@@ -283,7 +288,7 @@ one member at a time: ";
     #[test]
     fn empty_hosts_share_one_line() {
         let inventory = inventory();
-        let steps = Plan { rolling: Vec::new(), votes: Vec::new(), ..a_plan() };
+        let steps = Plan { pending: a_plan().pending, ..Plan::default() };
         let text = plan(&join_steps_on_empty_hosts(&steps, &inventory), &[], &inventory, Style::new(false), false);
         let expected = format!(
             "  this machine  issue admin certificate: there is none yet\n  \

@@ -104,7 +104,7 @@ impl<W: World> Steps<'_, W> {
         let world = self.engine.world;
         let mut limit = Instant::now() + self.engine.health_timeout;
         let mut transfers = Transfers::default();
-        let mut is_skipped = false;
+        let mut skipped_wait: Option<String> = None;
         loop {
             let needs = Needs { members: true, hashes: true, ..Needs::default() };
             let (known, asked) = (known.take(), Instant::now());
@@ -124,6 +124,7 @@ impl<W: World> Steps<'_, W> {
                 Gate::Go(margin) if may_be_old && !margin.has_quorum() => continue,
                 Gate::Refuse { .. } | Gate::Wait(_) if may_be_old => continue,
                 Gate::Go(margin) => {
+                    self.record.plan.borrow_mut().waits.extend(skipped_wait);
                     *self.served.borrow_mut() = list_other_serving_hosts(&members, host);
                     return Ok((margin, None));
                 }
@@ -136,10 +137,10 @@ impl<W: World> Steps<'_, W> {
                 Gate::Refuse { reason, fix } => {
                     return Err(Refusal { change: Some(change), ..Refusal::of_gate(reason, fix) }.into());
                 }
-                Gate::Wait(reason) if is_skipped => {
+                Gate::Wait(reason) if skipped_wait.is_some() => {
                     return Ok((Margin { voters: members.voters(), healthy: members.voters() }, Some(reason)));
                 }
-                Gate::Wait(_) if self.skip_wait().await => is_skipped = true,
+                Gate::Wait(reason) if self.skip_wait().await => skipped_wait = Some(reason),
                 Gate::Wait(reason) => {
                     if transfers.track_progress(world, &cluster).await {
                         limit = Instant::now() + self.engine.health_timeout;

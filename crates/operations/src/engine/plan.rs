@@ -2,6 +2,7 @@
 
 use crate::tasks::Summary;
 use model::cluster::Change;
+use std::collections::BTreeSet;
 
 /// All pending changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -10,6 +11,8 @@ pub struct Plan {
     pub pending: Vec<Pending>,
     /// The members that rolling plays would change, in that order.
     pub rolling: Vec<Rolling>,
+    /// Why the gate would wait before it opens. A preview assumes that each of these waits ends, which the run may not find.
+    pub waits: BTreeSet<String>,
     /// The number of voters now, and after each member that joins or leaves. Empty if that does not change.
     pub votes: Vec<usize>,
 }

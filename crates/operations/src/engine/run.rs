@@ -58,6 +58,7 @@ impl Run {
         let Self { changes, touched, founded, passes, versions, mut plan, .. } = std::mem::take(self);
         plan.add(next.plan.pending);
         plan.rolling.extend(next.plan.rolling);
+        plan.waits.extend(next.plan.waits);
         let (changes, touched, founded) = (changes + next.changes, touched || next.touched, founded || next.founded);
         *self = Self { changes, touched, founded, passes, versions, plan, ..next };
     }
