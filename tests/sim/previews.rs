@@ -249,7 +249,10 @@ fn the_undo_of_a_staged_restore_names_an_earlier_one_that_is_unfinished() {
             let preview = dry_run(sequence, &undo).await.expect("the dry run begins");
             let pass = &preview.passes[0].pass;
             assert_eq!(pass.scope.restore.as_ref().map(|restore| restore.action), Some(Action::Cancel));
-            assert_eq!(pass.closing_notes.iter().any(|note| note.contains("is not finished")), is_earlier_killed);
+            let reason = pass.shortfall.as_ref().map(|shortfall| shortfall.reason()).unwrap_or_default();
+            assert_eq!(reason.contains("is not finished"), is_earlier_killed);
+            let expected = if is_earlier_killed { ExitStatus::Unhealthy } else { ExitStatus::Done };
+            assert_eq!(sequence.run(&undo, true).await, Some(expected));
         });
         assert_eq!(violation, None, "{trace}");
     }

@@ -21,7 +21,16 @@ pub const STYLES: [Style; 3] = [Style::Yes, Style::Terminal, Style::DryRunFirst]
 pub type Ended = Result<Outcome, NotStarted>;
 
 pub fn exit_of(ended: &Ended) -> ExitStatus {
-    ended.as_ref().map_or_else(NotStarted::exit, |outcome| outcome.run.exit())
+    let outcome = match ended {
+        Ok(outcome) => outcome,
+        Err(error) => return error.exit(),
+    };
+    // A revocation that falls short has still changed the members, and is judged like one that is complete.
+    let restore = outcome.passes.last().filter(|planned| planned.pass.scope.restore.is_some());
+    match (outcome.run.exit(), restore.and_then(|planned| planned.pass.shortfall.as_ref())) {
+        (ExitStatus::Done, Some(shortfall)) => shortfall.exit,
+        (exit, _) => exit,
+    }
 }
 
 /// The changes of members. Their order follows the leader, which may change at any time.

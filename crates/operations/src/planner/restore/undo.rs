@@ -10,6 +10,9 @@ use crate::planner::planning::Planning;
 use crate::playbook::{Play, Playbook, Tasks};
 use crate::request::Request;
 use crate::tasks::{ControllerTaskKind, DiscardOldData};
+use common::error::ExitStatus;
+use diagnosis::cause::Cause;
+use diagnosis::refusal::{Joint, Refusal};
 use diagnosis::undo::{Undo, former_inventory, undo};
 use model::cluster::Cluster;
 use model::cluster::gate::why_keep_old_data;
@@ -58,9 +61,9 @@ fn plan_pass_for_undo(planning: &mut Planning<'_>, undo_method: Undo, gone_hosts
         // The restore has not stopped any member yet.
         Undo::Cancel(record) => {
             let loss = "This deletes only the staged files.";
-            let note = describe_unfinished_earlier_restore(request, cluster, &record);
+            let shortfall = explain_unfinished_earlier_restore(request, cluster, &record);
             let mut pass = build_restore_pass(Restore::of(Action::Cancel, record), &request.inventory, loss)?;
-            pass.closing_notes.extend(note);
+            pass.shortfall = shortfall;
             Ok(pass)
         }
         // An earlier undo was interrupted.
@@ -89,12 +92,12 @@ fn plan_pass_for_undo(planning: &mut Planning<'_>, undo_method: Undo, gone_hosts
     }
 }
 
-/// Returns a note if the `cancelled` restore was to take the place of an unfinished one, whose members may still be stopped.
-fn describe_unfinished_earlier_restore(
+/// Says why the cluster may stay down, if the `cancelled` restore was to take the place of an unfinished one.
+fn explain_unfinished_earlier_restore(
     request: &Request,
     cluster: &Cluster<'_>,
     cancelled: &RestoreRecord,
-) -> Option<String> {
+) -> Option<Refusal> {
     let mut facts_afterwards: Vec<HostFacts> = cluster.observed().map(|(_, facts)| facts.clone()).collect();
     for facts in &mut facts_afterwards {
         if facts.restores.last.as_ref().is_none_or(|last| last.record == *cancelled) {
@@ -103,7 +106,8 @@ fn describe_unfinished_earlier_restore(
     }
     let unfinished = LastRestore::on(facts_afterwards.iter())?.unfinished()?;
     let file = request.inventory.shell_path();
-    Some(format!("{unfinished}, so the cluster may be down; `etcd-ha explain -i {file}` says how to go on"))
+    let hint = format!("the cluster may be down; `etcd-ha explain -i {file}` says how to go on");
+    Some(Refusal::of(Cause::Restoring(unfinished)).text(Joint::Also, hint).with_exit(ExitStatus::Unhealthy))
 }
 
 /// The data that a restore has put aside on the hosts.
