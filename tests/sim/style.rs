@@ -49,6 +49,10 @@ fn passes(outcome: &Outcome) -> Vec<&Step> {
     steps.filter(|step| !matches!(step, Step::Repair(Fix::Disarm, _))).collect()
 }
 
+fn is_wait(step: &Step) -> bool {
+    matches!(step, Step::Repair(Fix::Wait, _))
+}
+
 /// How a run differs from the dry run before it, on a cluster that nothing else has changed.
 pub fn difference(preview: &Ended, run: &Ended) -> Option<String> {
     let (expected, exit) = (exit_of(preview), exit_of(run));
@@ -62,9 +66,14 @@ pub fn difference(preview: &Ended, run: &Ended) -> Option<String> {
     let is_whole = preview.is_whole() && preview.run.plan.rolling.iter().all(|turn| turn.is_open);
     let announces_refusal = !is_whole || !preview.run.plan.waits.is_empty();
     let (planned, taken) = (steps(preview), steps(run));
+    let mut expected_passes = passes(preview);
+    // A member that was starting during the dry run may be ready when the run begins.
+    if !passes(run).into_iter().any(is_wait) {
+        expected_passes.retain(|step| !is_wait(step));
+    }
     match exit {
         _ if refuses(exit) && !announces_refusal => differs(),
-        ExitStatus::Done if !passes(run).starts_with(&passes(preview)) => {
+        ExitStatus::Done if !passes(run).starts_with(&expected_passes) => {
             Some(format!("the preview has {:?}, and the run {:?}", passes(preview), passes(run)))
         }
         ExitStatus::Done if is_whole && planned != taken => {
