@@ -80,6 +80,11 @@ impl Invariants {
         }
     }
 
+    /// Whether the member has served after `time`, and has stopped serving since.
+    pub fn has_stopped_serving_after(&self, place: usize, time: Time) -> bool {
+        self.unhealthy_since[place].is_some_and(|since| since > time)
+    }
+
     /// A member that an earlier command took down counts as one that has failed.
     pub fn forget_changes(&mut self) {
         self.being_changed.fill(false);

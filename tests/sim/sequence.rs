@@ -449,9 +449,10 @@ fn was_quiet_since(site: &Site, before: &Site) -> bool {
     let is_disturbed = |place: usize| {
         let (was, is) = (&before.machines[place], &site.machines[place]);
         let leader = site.cluster_of(place).and_then(|cluster| site.clusters[cluster].leader);
-        let is_lost =
-            is.died > before.now || leader.is_some_and(|leader| leader != place && !site.peers[place][leader]);
-        is.slow || was.timer.is_some() || (before.is_healthy(place) && is_lost)
+        let has_crashed = before.is_healthy(place) && is.died > before.now;
+        let has_served = before.is_healthy(place) || site.invariants.has_stopped_serving_after(place, before.now);
+        let is_cut_off = leader.is_some_and(|leader| leader != place && !site.peers[place][leader]);
+        is.slow || was.timer.is_some() || has_crashed || (has_served && is_cut_off)
     };
     site.faults_seen == before.faults_seen && !(0..MAX_HOSTS).any(is_disturbed)
 }
