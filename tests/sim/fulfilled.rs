@@ -173,11 +173,17 @@ impl Change<'_> {
             without.iter().all(|host| !self.hosts.contains(host)),
             "a host that is gone is still in the inventory",
         )?;
+        // The rerun of a complete restore only edits the inventory. A host that was added there since is left to `deploy`.
+        let only_edits_inventory = !without.is_empty() && after.controller.steps == 0;
+        let is_added = |host: usize| only_edits_inventory && !after.machines[host].disk.has_any_data();
         self.all("has not finished", |host| {
-            restores(host).last.as_ref().is_some_and(|note| note.stage == Stage::Done)
+            is_added(host) || restores(host).last.as_ref().is_some_and(|note| note.stage == Stage::Done)
         })?;
-        let cluster = after.cluster_of(self.hosts[0]).ok_or("no member runs")?;
-        self.all("does not serve the restored data", |host| after.endpoints(cluster).any(|place| place == host))?;
+        let first_host = self.hosts.iter().copied().find(|host| !is_added(*host)).ok_or("no host has data")?;
+        let cluster = after.cluster_of(first_host).ok_or("no member runs")?;
+        self.all("does not serve the restored data", |host| {
+            is_added(host) || after.endpoints(cluster).any(|place| place == host)
+        })?;
         let restored = after.clusters[cluster].origin.ok_or("the cluster was not restored")?;
         require(origin.is_none_or(|origin| origin == restored), "the cluster has the data of another backup")?;
         // Without `--from`, a recovery keeps every write that a survivor has.
