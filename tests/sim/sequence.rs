@@ -156,6 +156,7 @@ impl<'a> Sequence<'a> {
         }
         for pause in [random.pick(&[0, 1000]), 60_000] {
             self.pause(pause).await;
+            self.finish_undo_of_failed_restore(command, &before).await;
             let exit = self.run(command, true).await;
             if exit.is_none_or(|exit| exit == ExitStatus::Done)
                 || self.runner.fulfils(command, &before, &self.site.borrow()).is_ok()
@@ -165,6 +166,16 @@ impl<'a> Sequence<'a> {
         }
         if is_only_killed && self.succeeds_unkilled(command, before, runs).await {
             self.site.borrow_mut().invariants.report(5, format!("after a kill, {command:?} does not finish the job"));
+        }
+    }
+
+    /// Runs `restore --undo` if the refusal of a restore has advised that, since the killed run had begun to undo its own work.
+    async fn finish_undo_of_failed_restore(&self, command: &Command, before: &Site) {
+        let Command::Restore { data: Data::Backup { .. }, without } = command else { return };
+        let is_advised = self.site.borrow().controller.advice.contains("`etcd-ha restore --undo` finishes it");
+        if is_advised && !is_restoring(before, &self.hosts()) {
+            let undo = Command::Restore { data: Data::Before { allow_outage: false }, without: without.clone() };
+            self.run(&undo, true).await;
         }
     }
 
