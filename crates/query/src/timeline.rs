@@ -24,8 +24,6 @@ use tokio::time::{sleep, timeout};
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit for a short answer of a host.
 const LIMIT: Duration = Duration::from_secs(10);
-/// A smaller difference of clocks may be the time that an answer took.
-const MIN_SKEW: f64 = 2.0;
 /// A run whose end is not recorded counts for so many seconds.
 const UNFINISHED: f64 = 120.0;
 
@@ -98,8 +96,7 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
         });
         return (evidence, Vec::new());
     };
-    evidence.skew =
-        facts.system.clock_skew.filter(|skew| skew.is_finite() && skew.abs() > MIN_SKEW).unwrap_or_default();
+    evidence.skew = facts.system.clock_correction();
     let (first, first_failure) = sample(fleet, host, facts, answers).await;
     sleep(INTERVAL).await;
     let (second, second_failure) = sample(fleet, host, facts, answers).await;

@@ -76,6 +76,16 @@ pub struct Package {
     pub is_deb: bool,
 }
 
+impl System {
+    /// The seconds to add to a time of the controller to get the host's. Zero if the clocks may as well agree, since the measured
+    /// skew includes the time that the answer took.
+    #[must_use]
+    pub fn clock_correction(&self) -> f64 {
+        const MIN_SKEW: f64 = 2.0;
+        self.clock_skew.filter(|skew| skew.is_finite() && skew.abs() > MIN_SKEW).unwrap_or_default()
+    }
+}
+
 impl Package {
     /// A package that `dpkg` or `rpm` knows. `None` if that cannot be its name, since the host is not trusted.
     pub fn new(manager: &str, name: &str) -> Option<Self> {
@@ -98,6 +108,19 @@ impl Package {
             format!("rm -f /var/lib/dpkg/info/{name}.prerm /var/lib/dpkg/info/{name}.postrm && apt-get purge {name}")
         } else {
             format!("rpm -e --noscripts {name}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::System;
+
+    #[test]
+    fn a_slow_answer_corrects_no_time() {
+        for (clock_skew, expected) in [(None, 0.0), (Some(-0.4), 0.0), (Some(f64::NAN), 0.0), (Some(-90.0), -90.0)] {
+            let correction = System { clock_skew, ..System::default() }.clock_correction();
+            assert!((correction - expected).abs() < f64::EPSILON, "{clock_skew:?}");
         }
     }
 }
