@@ -118,9 +118,9 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     let findings = second.run("explain").says(&["former1, former2, former3"]);
     let forgetting: Vec<&str> = findings.stdout.lines().filter(|line| line.ends_with("--forget")).collect();
     assert_eq!(forgetting.len(), 3, "{}", findings.report());
-    for line in forgetting {
-        second.run(&format!("{} --yes", line.split_once("etcd-ha ").unwrap().1)).exits(0);
-    }
+    second.run(&format!("{} --yes", forgetting[0].split_once("etcd-ha ").unwrap().1)).exits(0);
+    second.run("remove former2 node04 --forget --yes").exits(2).says(&["one at a time"]);
+    second.run("remove former2 former3 --forget --yes").exits(0);
     // The lost hosts still have keys of this CA.
     let findings = second.run("explain").never_says(&["--forget", "former1, former2"]);
     findings.says(&["`former1` has left the cluster, but its keys still work", "certs rotate-ca"]);
