@@ -82,19 +82,7 @@ commands! {
 }
 
 /// The subcommands whose output has the format of another program, or is only for people.
-pub(super) const WITHOUT_JSON: [&str; 11] = [
-    "init",
-    "connect kubeadm",
-    "connect patroni",
-    "connect prometheus",
-    "connect client",
-    "etcdctl",
-    "playbook show",
-    "schema",
-    "completions",
-    "man",
-    "help",
-];
+pub(super) const WITHOUT_JSON: [&str; 7] = ["init", "etcdctl", "playbook show", "schema", "completions", "man", "help"];
 
 /// Runs the program with `args`, the first of which is its name.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {

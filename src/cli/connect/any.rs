@@ -107,9 +107,7 @@ impl AnyClient {
         if role::create(&connecting, user)?.is_break() {
             return Ok(declined(&context.output));
         }
-        if !has_password {
-            context.output.out(&configuration)?;
-        }
+        connecting.print_configuration(if has_password { None } else { Some(&configuration) })?;
         Ok(connecting.finish())
     }
 }
@@ -125,12 +123,11 @@ fn refresh_endpoints(connecting: Connecting<'_>, name: &ClientName) -> Result<Ex
     }
     let has_files = pki::client_files(&inventory.pki, name).certificate.exists();
     if has_files || ca_without_client_certificate(inventory).is_some() {
-        context.output.out(&configuration)?;
+        connecting.print_configuration(Some(&configuration))?;
     } else {
         // The comments are about files that this folder lacks.
-        context
-            .output
-            .out(&configuration.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect::<String>())?;
+        let settings: String = configuration.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect();
+        connecting.print_configuration(Some(&settings))?;
     }
     if !connecting.is_recorded && !connecting.is_recorded_on_hosts() {
         context.output.warn(&format!(

@@ -14,9 +14,12 @@ use etcd_ha::clients::prometheus::scrape_url;
 use hosts::fleet::TaskError;
 use model::desired::addresses::client_url;
 use model::inventory::Inventory;
+use operations::files::ca_without_client_certificate;
 use pki::{ClientName, ClientRequest, Connected, Fingerprint, PkiError};
 use report::Detail;
+use serde_json::json;
 use std::cell::Cell;
+use std::path::Path;
 use time::OffsetDateTime;
 
 /// A run of `connect` for one client.
@@ -148,6 +151,31 @@ impl<'a> Connecting<'a> {
             common_name: common_name.to_string(),
         })
         .into())
+    }
+
+    /// Prints the client's configuration. `None` stands for one with a password, which is only in its private file. JSON has the
+    /// endpoints and the files in either case.
+    pub fn print_configuration(&self, configuration: Option<&str>) -> Result<(), Error> {
+        if !self.context.is_json() {
+            self.context.output.out(configuration.unwrap_or_default())?;
+            return Ok(());
+        }
+        let files = pki::client_files(&self.inventory.pki, &self.client.name);
+        let ca = ca_without_client_certificate(self.inventory).unwrap_or_else(|| files.ca.clone());
+        let if_present = |file: &Path| file.exists().then(|| file.display().to_string());
+        let answer = json!({
+            "v": 1,
+            "cluster": self.inventory.cluster,
+            "name": self.client.name.to_string(),
+            "endpoints": self.client.endpoints,
+            "ca": if_present(&ca),
+            "certificate": if_present(&files.certificate),
+            "key": if_present(&files.key),
+            "login": if_present(&files.login_file()),
+            "configuration": configuration,
+        });
+        self.context.output.out(&format!("{answer}\n"))?;
+        Ok(())
     }
 
     /// Notes which endpoints the client is given, so that later changes of the members can spare it.

@@ -125,7 +125,7 @@ pub(super) fn connect(
         configuration += &format!("  username: {}\n", scalar(&client.user));
         write_login_file(&connecting, name, &configuration, &password)?;
     }
-    context.output.out(&configuration)?;
+    connecting.print_configuration(Some(&configuration))?;
     if client.kind == ClientKind::Patroni
         && let Some(warning) = etcd::version::patroni_warning(&inventory.version)
     {

@@ -68,7 +68,8 @@ impl Kubeadm {
                 return Ok(declined(&context.output));
             }
         }
-        context.output.out(&configuration(&inventory, &self.name, self.control_plane_endpoint.as_deref()))?;
+        let configuration = configuration(&inventory, &self.name, self.control_plane_endpoint.as_deref());
+        connecting.print_configuration(Some(&configuration))?;
         if self.control_plane_endpoint.is_none() {
             context.output.warn("for more than one control-plane node, add `--control-plane-endpoint HOST:PORT`");
         }

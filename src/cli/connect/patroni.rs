@@ -79,7 +79,7 @@ impl Patroni {
         };
         let configuration = configuration(&inventory, &self.name);
         if !self.role {
-            context.output.out(&configuration)?;
+            connecting.print_configuration(Some(&configuration))?;
             return super::any::update_login_file(connecting, &self.name, &configuration);
         }
         connecting.require_no_common_name(&common_name)?;
@@ -91,6 +91,7 @@ impl Patroni {
         if role::create(&connecting, user)?.is_break() {
             return Ok(declined(&context.output));
         }
+        connecting.print_configuration(None)?;
         Ok(connecting.finish())
     }
 }

@@ -41,6 +41,9 @@ pub(super) struct Prometheus {
 
 impl Prometheus {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
+        if context.is_json() && (self.rules || self.dashboard) {
+            context.output.warn("`-o json` has no effect with `--rules` or `--dashboard`");
+        }
         if self.rules {
             context.output.out(RULES)?;
             return Ok(ExitStatus::Done);
@@ -59,7 +62,7 @@ impl Prometheus {
             self.all_keys.require_limit_or_consent(&connecting)?;
             connecting.certificate(None, &self.passphrase)?;
         }
-        context.output.out(&scrape_config(&inventory, tls.then_some(&self.name)))?;
+        connecting.print_configuration(Some(&scrape_config(&inventory, tls.then_some(&self.name))))?;
         Ok(connecting.finish())
     }
 }

@@ -306,6 +306,22 @@ fn connect_names_files_that_exist() {
 }
 
 #[test]
+fn the_json_of_connect_has_the_text_and_names_files_that_exist() {
+    let desk = issued();
+    for kind in ["client", "kubeadm", "patroni", "prometheus --all-keys"] {
+        let line = format!("connect {kind} -i prod.yaml --name app1");
+        let text = desk.run(&line).stdout;
+        let said = desk.run(&format!("{line} -o json"));
+        let answer: serde_json::Value = serde_json::from_str(&said.stdout).unwrap();
+        assert_eq!(answer["configuration"], text, "{said:?}");
+        for file in ["ca", "certificate", "key"] {
+            assert!(desk.path(answer[file].as_str().unwrap()).exists(), "{said:?}");
+        }
+        assert!(answer["login"].is_null() && !answer["endpoints"].as_array().unwrap().is_empty(), "{said:?}");
+    }
+}
+
+#[test]
 fn connect_warns_a_client_of_the_gateway_that_it_is_off() {
     let desk = Desk::new();
     for is_on in [true, false] {
