@@ -5,9 +5,20 @@ use etcd::api::url_host;
 use model::desired::addresses::client_url;
 use model::inventory::{Host, Inventory};
 use pki::ClientName;
+use url::Url;
 
 /// The alert rules.
 pub const RULES: &str = include_str!("prometheus-rules.yaml");
+
+/// The alert rules, each with a link to its section of the page at `runbook`, which is a copy of `docs/alerts.md`.
+#[must_use]
+pub fn rules_with_links(runbook: &Url) -> String {
+    let mut page = runbook.clone();
+    page.set_fragment(None);
+    // Prometheus would take `{{` for a template, and YAML a backslash for an escape.
+    let page = page.as_str().replace('{', "%7B").replace('\\', "%5C");
+    RULES.replace("runbook: \"etcd-ha manual, docs/alerts.md#", &format!("runbook_url: \"{page}#"))
+}
 
 const CA: &str = "/etc/prometheus/etcd/ca.pem";
 const CERTIFICATE: &str = "/etc/prometheus/etcd/cert.pem";

@@ -10,8 +10,9 @@ use crate::cli::pki_folder::query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::dashboard;
-use etcd_ha::clients::prometheus::{RULES, scrape_config};
+use etcd_ha::clients::prometheus::{RULES, rules_with_links, scrape_config};
 use pki::ClientName;
+use url::Url;
 
 /// Print the configuration with which Prometheus scrapes the members.
 #[derive(Debug, Args)]
@@ -28,6 +29,9 @@ pub(super) struct Prometheus {
     /// Print alert rules instead.
     #[arg(long)]
     rules: bool,
+    /// Where your team reads the manual's page on alerts. Each rule then links to its section, in `runbook_url`.
+    #[arg(long, value_name = "URL", requires = "rules", value_parser = web_address)]
+    runbook: Option<Url>,
     /// Print a Grafana dashboard instead.
     #[arg(long, conflicts_with = "rules")]
     dashboard: bool,
@@ -39,13 +43,23 @@ pub(super) struct Prometheus {
     change: ChangeFlags,
 }
 
+fn web_address(text: &str) -> Result<Url, &'static str> {
+    match Url::parse(text) {
+        Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(url),
+        _ => Err("expected a URL such as `https://wiki.example.com/etcd-ha/alerts.html`"),
+    }
+}
+
 impl Prometheus {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if context.is_json() && (self.rules || self.dashboard) {
             context.output.warn("`-o json` has no effect with `--rules` or `--dashboard`");
         }
         if self.rules {
-            context.output.out(RULES)?;
+            match &self.runbook {
+                Some(runbook) => context.output.out(&rules_with_links(runbook))?,
+                None => context.output.out(RULES)?,
+            }
             return Ok(ExitStatus::Done);
         }
         if self.dashboard {
