@@ -14,11 +14,24 @@ debian_mirror() {
   { sed -n 's,^Debian|Debian|\(.*[^/]\)/*$,\1,p' <<<"$targets"
     sed -n 's,^|*\([a-z+]*://[^/]*/debian\)/*$,\1,p' <<<"$targets"
     # A machine that is no Debian: what mmdebstrap itself takes.
-    grep -o 'http://deb[.][a-z.]*/debian' "$(command -v mmdebstrap)" || true; } | sed -n 1p
+    debian_default_mirror; } | sed -n 1p
+}
+
+debian_default_mirror() { grep -m 1 -o 'http://deb[.][a-z.]*/debian' "$(command -v mmdebstrap)" || true; }
+
+# debian_mirror_of SUITE: the mirror, or Debian's archive once Debian 11 has left the mirrors.
+debian_mirror_of() {
+  local mirror
+  mirror=$(debian_mirror)
+  if [ "$1" = bullseye ] && [ "$(curl -sIL -m 30 -o /dev/null -w '%{http_code}' "$mirror/dists/$1/Release")" = 404 ]; then
+    mirror=$(debian_default_mirror)
+    mirror=${mirror/deb./archive.}
+  fi
+  echo "$mirror"
 }
 
 # A mirror that lags behind, or stands still, serves an expired sid. An old package is no danger to a test: the signature counts.
-debian_source() { echo "deb [signed-by=$DEBIAN_KEYRING check-valid-until=no] $(debian_mirror) $1 main"; }
+debian_source() { echo "deb [signed-by=$DEBIAN_KEYRING check-valid-until=no] $(debian_mirror_of "$1") $1 main"; }
 
 # debian_lists DIR SUITE...: fetch the package lists of these suites into DIR.
 debian_lists() {
