@@ -32,7 +32,7 @@ note_due() { due=$(second_round); if [ -n "$due" ]; then note due "$due"; fi; }
 # Takes a backup, unless a member before this one does.
 take_in_turn() {
   survey
-  if ! another_took_it; then take; fi
+  if another_took_it; then echo "another member has taken the backup of this round" >&2; else take; fi
 }
 
 round() {
