@@ -56,7 +56,7 @@ pub(crate) fn client_effect(ClientEffect { effect, hosts, connected, recorded, c
     }
 }
 
-/// The steps and the turns.
+/// The steps, the turns, and a warning for each wait.
 pub(crate) fn pending(plan: &Plan) -> Vec<Event> {
     let changes = plan.pending.iter().map(|pending| Event::ChangePending {
         host: pending.host.clone(),
@@ -68,7 +68,11 @@ pub(crate) fn pending(plan: &Plan) -> Vec<Event> {
         }),
     });
     let turns = plan.rolling.iter().map(|turn| Event::TurnPending { host: turn.host.clone(), gate: turn.gate.clone() });
-    changes.chain(turns).collect()
+    let waits = plan.waits.iter().map(|reason| Event::Warning {
+        host: None,
+        message: format!("the run has to wait, and is refused if this lasts: {reason}"),
+    });
+    changes.chain(turns).chain(waits).collect()
 }
 
 /// The passes as events, if there is more than one.

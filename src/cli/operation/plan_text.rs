@@ -162,9 +162,6 @@ fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style:
             let _ = writeln!(text, "  {} {}", member.host, member.gate);
         }
     }
-    for reason in &plan.waits {
-        let _ = writeln!(text, "the run would wait, and is refused if this lasts: {reason}");
-    }
     text + &describe_voters(&plan.votes)
 }
 
@@ -231,8 +228,8 @@ mod tests {
                 turn("node02", margin),
                 turn("node03", "would be refused: node01 is down"),
             ],
-            waits: ["member `node01`: no leader".to_owned()].into(),
             votes: vec![1, 2, 3],
+            ..Plan::default()
         }
     }
 
@@ -245,7 +242,6 @@ mod tests {
   node03          write /etc/etcd/etcd.conf
 one member at a time: node01, node02, node03
   node03 would be refused: node01 is down
-the run would wait, and is refused if this lasts: member `node01`: no leader
 voters: 1 → 2 → 3
 failures that the cluster tolerates: 0 → 0 → 1
 ";
@@ -266,6 +262,13 @@ failures that the cluster tolerates: 0 → 0 → 1
 
 one member at a time: ";
         assert!(full.contains("  all hosts       write /etc/etcd/etcd.conf\n") && full.contains(diff), "{full}");
+    }
+
+    #[test]
+    fn a_wait_is_a_warning() {
+        let steps = Plan { waits: ["member `node01`: no leader".to_owned()].into(), ..Plan::default() };
+        let message = "the run has to wait, and is refused if this lasts: member `node01`: no leader".to_owned();
+        assert_eq!(pending(&steps), [report::Event::Warning { host: None, message }]);
     }
 
     #[test]
