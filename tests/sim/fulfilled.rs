@@ -175,7 +175,9 @@ impl Change<'_> {
         )?;
         // The rerun of a complete restore only edits the inventory. A host that was added there since is left to `deploy`.
         let only_edits_inventory = !without.is_empty() && after.controller.steps == 0;
-        let is_added = |host: usize| only_edits_inventory && !after.machines[host].disk.has_any_data();
+        let members = self.members();
+        let is_added =
+            |host: usize| only_edits_inventory && !members.contains(&host) && !after.machines[host].disk.has_any_data();
         self.all("has not finished", |host| {
             is_added(host) || restores(host).last.as_ref().is_some_and(|note| note.stage == Stage::Done)
         })?;

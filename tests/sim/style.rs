@@ -2,6 +2,7 @@
 
 use common::error::{ExitStatus, Explain as _};
 use diagnosis::remedy::Fix;
+use hosts::fleet::{TaskError, TurnError};
 use model::cluster::Change;
 use operations::{NotStarted, Outcome, Step};
 use std::collections::BTreeSet;
@@ -64,11 +65,13 @@ pub fn difference(preview: &Ended, run: &Ended) -> Option<String> {
     let (Ok(preview), Ok(run)) = (preview, run) else { return differs() };
     // The preview says where it ends, and what the run would wait for.
     let is_whole = preview.is_whole() && preview.run.plan.rolling.iter().all(|turn| turn.is_open);
-    let announces_refusal = !is_whole || !preview.run.plan.waits.is_empty();
+    let has_timed_out =
+        run.run.failures.iter().any(|failure| matches!(failure.source, TaskError::Turn(TurnError::TimedOut { .. })));
+    let announces_refusal = !is_whole || (has_timed_out && !preview.run.plan.waits.is_empty());
     let (planned, taken) = (steps(preview), steps(run));
     let mut expected_passes = passes(preview);
     // A member that was starting during the dry run may be ready when the run begins.
-    if !passes(run).into_iter().any(is_wait) {
+    if !passes(run).into_iter().any(is_wait) && planned == taken {
         expected_passes.retain(|step| !is_wait(step));
     }
     match exit {
