@@ -10,6 +10,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use model::inventory::Inventory;
 use operations::{Intent, NamedHost};
+use std::collections::BTreeSet;
 
 /// Remove a member from the cluster, and its host from the inventory.
 #[derive(Debug, Args)]
@@ -42,16 +43,21 @@ impl Remove {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.operation.target.load()?;
         if self.hosts.len() > 1 {
-            refuse_members(&inventory, &self.hosts)?;
+            require_distinct_former_hosts(&inventory, &self.hosts)?;
         }
-        let mut exit = ExitStatus::Done;
-        for host in &self.hosts {
-            exit = self.remove_host(inventory.clone(), host.clone(), &context)?;
-            if !matches!(exit, ExitStatus::Done | ExitStatus::Pending) {
-                break;
+        let mut has_unknown_host = false;
+        for (index, host) in self.hosts.iter().enumerate() {
+            match self.remove_host(inventory.clone(), host.clone(), &context)? {
+                ExitStatus::Done => {}
+                // An interrupted command may have dealt with this host already. Its rerun has to reach the others.
+                ExitStatus::Usage => has_unknown_host = true,
+                exit => {
+                    warn_of_skipped_hosts(&context, &self.hosts[index + 1..]);
+                    return Ok(exit);
+                }
             }
         }
-        Ok(exit)
+        Ok(if has_unknown_host { ExitStatus::Usage } else { ExitStatus::Done })
     }
 
     fn remove_host(&self, inventory: Inventory, mut host: NamedHost, context: &Context) -> Result<ExitStatus, Error> {
@@ -70,14 +76,25 @@ impl Remove {
     }
 }
 
-/// Refuses a list of hosts if one of them may have a member. No plan would show the quorum after all of those removals.
-fn refuse_members(inventory: &Inventory, hosts: &[NamedHost]) -> Result<(), Error> {
+/// Refuses a list that names a host twice, or a host that may have a member. No plan would show the quorum after several removals.
+fn require_distinct_former_hosts(inventory: &Inventory, hosts: &[NamedHost]) -> Result<(), Error> {
+    let mut seen_names = BTreeSet::new();
     for host in hosts {
         let name = resolve_leaving_member(inventory, &host.name);
         if host.address.is_some() || inventory.host(&name).is_some() {
             let problem = format!("`{name}` may have a member, and members are removed one at a time");
             return Err(usage(problem, "name only that host, or only hosts that a restore left out"));
         }
+        if !seen_names.insert(name.clone()) {
+            return Err(usage(format!("`{name}` is named twice"), "name each host once"));
+        }
     }
     Ok(())
+}
+
+fn warn_of_skipped_hosts(context: &Context, skipped_hosts: &[NamedHost]) {
+    let names: Vec<&str> = skipped_hosts.iter().map(|host| host.name.as_str()).collect();
+    if !names.is_empty() {
+        context.output.warn(&format!("nothing was done about {}", names.join(", ")));
+    }
 }

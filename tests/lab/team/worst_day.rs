@@ -120,7 +120,10 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     assert_eq!(forgetting.len(), 3, "{}", findings.report());
     second.run(&format!("{} --yes", forgetting[0].split_once("etcd-ha ").unwrap().1)).exits(0);
     second.run("remove former2 node04 --forget --yes").exits(2).says(&["one at a time"]);
-    second.run("remove former2 former3 --forget --yes").exits(0);
+    second.run("remove former2 former2 --forget --yes").exits(2).says(&["named twice"]);
+    second.run("remove former2 former3 --forget --dry-run").exits(0);
+    // As in the rerun of an interrupted command, the first host is done already.
+    second.run("remove former1 former2 former3 --forget --yes").exits(2).says(&["no restore has left out `former1`"]);
     // The lost hosts still have keys of this CA.
     let findings = second.run("explain").never_says(&["--forget", "former1, former2"]);
     findings.says(&["`former1` has left the cluster, but its keys still work", "certs rotate-ca"]);
