@@ -10,13 +10,12 @@ use url::Url;
 /// The alert rules.
 pub const RULES: &str = include_str!("prometheus-rules.yaml");
 
-/// The alert rules, each with a link to its section of the page at `runbook`, which is a copy of `docs/alerts.md`.
+/// The alert rules, each with a link to its section of the page at `runbook`, which is a copy of `docs/alerts.md`. The URL must have
+/// no fragment.
 #[must_use]
 pub fn rules_with_links(runbook: &Url) -> String {
-    let mut page = runbook.clone();
-    page.set_fragment(None);
-    // Prometheus would take `{{` for a template, and YAML a backslash for an escape.
-    let page = page.as_str().replace('{', "%7B").replace('\\', "%5C");
+    // Prometheus would take `{{` for a template. The other two have a meaning in a YAML string.
+    let page = runbook.as_str().replace('{', "%7B").replace('\\', "%5C").replace('"', "%22");
     RULES.replace("runbook: \"etcd-ha manual, docs/alerts.md#", &format!("runbook_url: \"{page}#"))
 }
 

@@ -30,7 +30,7 @@ pub(super) struct Prometheus {
     #[arg(long)]
     rules: bool,
     /// Where your team reads the manual's page on alerts. Each rule then links to its section, in `runbook_url`.
-    #[arg(long, value_name = "URL", requires = "rules", value_parser = web_address)]
+    #[arg(long, value_name = "URL", requires = "rules", conflicts_with = "dashboard", value_parser = web_address)]
     runbook: Option<Url>,
     /// Print a Grafana dashboard instead.
     #[arg(long, conflicts_with = "rules")]
@@ -45,6 +45,10 @@ pub(super) struct Prometheus {
 
 fn web_address(text: &str) -> Result<Url, &'static str> {
     match Url::parse(text) {
+        Ok(url) if url.password().is_some() => Err("each alert would show the password in this URL"),
+        Ok(url) if url.fragment().is_some() => {
+            Err("each alert adds `#` and its own section, so the URL cannot have one")
+        }
         Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(url),
         _ => Err("expected a URL such as `https://wiki.example.com/etcd-ha/alerts.html`"),
     }

@@ -322,6 +322,21 @@ fn the_json_of_connect_has_the_text_and_names_files_that_exist() {
 }
 
 #[test]
+fn a_runbook_is_a_web_page_without_a_password() {
+    let desk = Desk::new();
+    let said = desk.run("connect prometheus --rules --runbook https://wiki.example.com/a");
+    assert!(said.stdout.contains("runbook_url: \"https://wiki.example.com/a#etcdnoleader\""), "{said:?}");
+    for (url, reason) in [
+        ("docs/alerts.md", "expected a URL"),
+        ("https://ops:secret@wiki.example.com/a", "would show the password"),
+        ("https://wiki.example.com/#/a", "cannot have one"),
+    ] {
+        let said = desk.run(&format!("connect prometheus --rules --runbook {url}"));
+        assert!(said.stdout.is_empty() && said.stderr.contains(reason), "{said:?}");
+    }
+}
+
+#[test]
 fn connect_warns_a_client_of_the_gateway_that_it_is_off() {
     let desk = Desk::new();
     for is_on in [true, false] {

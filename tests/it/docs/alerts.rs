@@ -26,7 +26,7 @@ fn each_alert_names_its_section_of_the_runbook() {
 fn each_alert_links_to_its_section_of_the_users_copy() {
     for (typed, page) in [
         ("https://wiki.example.com/alerts.html", "https://wiki.example.com/alerts.html"),
-        ("https://wiki.example.com/on call/alerts.html#top", "https://wiki.example.com/on%20call/alerts.html"),
+        ("https://wiki.example.com/on call/alerts.html", "https://wiki.example.com/on%20call/alerts.html"),
         (r#"http://wiki/?page={{a}}\"b""#, "http://wiki/?page=%7B%7Ba}}%5C%22b%22"),
     ] {
         for rule in parse_alert_rules(&rules_with_links(&typed.parse().unwrap())) {
