@@ -39,7 +39,8 @@ pub(super) struct Remove {
 }
 
 impl Remove {
-    /// Takes one run per host, and ends with the first that fails.
+    /// Takes one run per host, and stops at the first failure. An unknown host, which ends its run with `Usage`, does not stop the
+    /// others, but sets the exit status.
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.operation.target.load()?;
         if self.hosts.len() > 1 {
@@ -76,7 +77,8 @@ impl Remove {
     }
 }
 
-/// Refuses a list that names a host twice, or a host that may have a member. No plan would show the quorum after several removals.
+/// Refuses a list with a duplicate, or with a host that may still run a member. Members are removed one at a time, because a plan
+/// shows the quorum after only one removal.
 fn require_distinct_former_hosts(inventory: &Inventory, hosts: &[NamedHost]) -> Result<(), Error> {
     let mut seen_names = BTreeSet::new();
     for host in hosts {

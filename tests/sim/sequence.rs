@@ -169,7 +169,7 @@ impl<'a> Sequence<'a> {
         }
     }
 
-    /// Runs `restore --undo` if the refusal of a restore has advised that, since the killed run had begun to undo its own work.
+    /// If a restore was killed while it undid its own work, the next one refuses, and advises `restore --undo`. Follows that advice.
     async fn finish_undo_of_failed_restore(&self, command: &Command, before: &Site) {
         let Command::Restore { data: Data::Backup { .. }, without } = command else { return };
         let is_advised = self.site.borrow().controller.advice.contains("`etcd-ha restore --undo` finishes it");

@@ -26,7 +26,7 @@ pub fn exit_of(ended: &Ended) -> ExitStatus {
         Ok(outcome) => outcome,
         Err(error) => return error.exit(),
     };
-    // A revocation that falls short has still changed the members, and is judged like one that is complete.
+    // Only a restore's shortfall changes the exit status. An incomplete revocation is checked like a complete one.
     let restore = outcome.passes.last().filter(|planned| planned.pass.scope.restore.is_some());
     match (outcome.run.exit(), restore.and_then(|planned| planned.pass.shortfall.as_ref())) {
         (ExitStatus::Done, Some(shortfall)) => shortfall.exit,

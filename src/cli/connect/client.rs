@@ -153,8 +153,8 @@ impl<'a> Connecting<'a> {
         .into())
     }
 
-    /// Prints the client's configuration. `None` stands for one with a password, which is only in its private file. JSON has the
-    /// endpoints and the files in either case.
+    /// Prints the client's configuration. `configuration` is `None` if it contains a password; it is then only in the client's
+    /// private file. JSON has the endpoints and the files in either case.
     pub fn print_configuration(&self, configuration: Option<&str>) -> Result<(), Error> {
         if !self.context.is_json() {
             self.context.output.out(configuration.unwrap_or_default())?;

@@ -77,8 +77,8 @@ pub struct Package {
 }
 
 impl System {
-    /// The seconds to add to a time of the controller to get the host's. Zero if the clocks may as well agree, since the measured
-    /// skew includes the time that the answer took.
+    /// The seconds to add to a time of the controller to get the host's. Zero if the skew is unknown, or so small that it may
+    /// only be the delay of the host's answer.
     #[must_use]
     pub fn clock_correction(&self) -> f64 {
         const MIN_SKEW: f64 = 2.0;

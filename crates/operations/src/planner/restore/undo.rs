@@ -98,13 +98,14 @@ fn explain_unfinished_earlier_restore(
     cluster: &Cluster<'_>,
     cancelled: &RestoreRecord,
 ) -> Option<Refusal> {
-    let mut facts_afterwards: Vec<HostFacts> = cluster.observed().map(|(_, facts)| facts.clone()).collect();
-    for facts in &mut facts_afterwards {
+    let mut facts_after_cancel: Vec<HostFacts> = cluster.observed().map(|(_, facts)| facts.clone()).collect();
+    for facts in &mut facts_after_cancel {
+        // Where the last record is that of the cancelled restore, or is missing, the previous restore counts again.
         if facts.restores.last.as_ref().is_none_or(|last| last.record == *cancelled) {
             facts.restores.last = facts.restores.previous.take();
         }
     }
-    let unfinished = LastRestore::on(facts_afterwards.iter())?.unfinished()?;
+    let unfinished = LastRestore::on(facts_after_cancel.iter())?.unfinished()?;
     let file = request.inventory.shell_path();
     let hint = format!("the cluster may be down; `etcd-ha explain -i {file}` says how to go on");
     Some(Refusal::of(Cause::Restoring(unfinished)).text(Joint::Also, hint).with_exit(ExitStatus::Unhealthy))
