@@ -68,16 +68,17 @@ rows:
       - id: B05b
         fault: two of three members lost their disks, and both are started
         scene: cluster
+        # `explain` would find a moved folder or a plain archive.
         set:
-          - node02: "systemctl stop etcd; mv /var/lib/etcd /var/lib/etcd.away; install -d -o etcd -g etcd -m 700 /var/lib/etcd; systemctl start --no-block etcd"
-          - node03: "systemctl stop etcd; mv /var/lib/etcd /var/lib/etcd.away; install -d -o etcd -g etcd -m 700 /var/lib/etcd; systemctl start --no-block etcd"
+          - node02: "systemctl stop etcd; tar -C /var/lib -c etcd | base64 >/root/lost; rm -r /var/lib/etcd; install -d -o etcd -g etcd -m 700 /var/lib/etcd; systemctl start --no-block etcd"
+          - node03: "systemctl stop etcd; tar -C /var/lib -c etcd | base64 >/root/lost; rm -r /var/lib/etcd; install -d -o etcd -g etcd -m 700 /var/lib/etcd; systemctl start --no-block etcd"
         command: explain
         exit: 3
         says: ["there is no quorum: 1 of 3 members can vote", "node02: the member has lost its data", "leave every data dir as it is"]
         never_says: ["member remove"]
         heal:
-          - node02: "systemctl stop etcd; rmdir /var/lib/etcd; mv /var/lib/etcd.away /var/lib/etcd"
-          - node03: "systemctl stop etcd; rmdir /var/lib/etcd; mv /var/lib/etcd.away /var/lib/etcd"
+          - node02: "systemctl stop etcd; rmdir /var/lib/etcd; base64 -d /root/lost | tar -C /var/lib -x; rm /root/lost"
+          - node03: "systemctl stop etcd; rmdir /var/lib/etcd; base64 -d /root/lost | tar -C /var/lib -x; rm /root/lost"
         then: { command: deploy, restarts: [node02, node03] }
     tested_by: ["disks::a_member_that_lost_its_disk_does_not_vote_and_can_rejoin"]
   - id: B06
