@@ -3,6 +3,7 @@
 use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::observation::Observation;
+use crate::remedy::Remedy;
 use model::cluster::former_members::{choose_command_to_revoke, list_working_keys};
 use model::cluster::safeguards::MissingSafeguards;
 use model::host::{ConnectionMarks, HostFacts};
@@ -13,7 +14,7 @@ pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
     let has_old_connections =
         |facts: &HostFacts| facts.has_wal() && facts.service.connection_marks != ConnectionMarks::default();
     if cluster.observed().any(|(_, facts)| has_old_connections(facts)) {
-        notices.push(Finding::notice(Cause::ConnectionsNotClosed).next([observation.line("deploy", "")]));
+        notices.push(Finding::notice(Cause::ConnectionsNotClosed).next([advise_deploy(observation, Vec::new())]));
     }
     let can_undo_restore = cluster.observed().any(|(_, facts)| facts.can_undo_restore());
     for (member, keys) in list_working_keys(cluster) {
@@ -40,8 +41,16 @@ fn report_missing_safeguards(observation: &Observation<'_>) -> Option<Finding> {
         return None;
     }
     let can_spare_member = cluster.inventory.hosts.len() >= 3;
-    let flags = if can_spare_member { "" } else { "--allow-outage" };
+    let flags = if can_spare_member { Vec::new() } else { vec!["--allow-outage"] };
     let notice =
         Finding::notice(Cause::SafeguardsMissing(missing)).outside("this ends that, with one restart of each member:");
-    Some(notice.next([observation.line("deploy", flags)]))
+    Some(notice.next([advise_deploy(observation, flags)]))
+}
+
+/// The command `deploy` with these flags. Beside adopted members, it also needs `--take-over`, or it would be refused.
+fn advise_deploy(observation: &Observation<'_>, mut flags: Vec<&str>) -> Remedy {
+    if observation.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
+        flags.push("--take-over");
+    }
+    observation.line("deploy", &flags.join(" "))
 }
