@@ -317,6 +317,14 @@ impl<'a> Logs<'a> {
         ends.dedup_by_key(|end| end.present.time);
         ends.into_iter().map(|end| Chain { log: end.log.extended(&parts), ..end }).collect()
     }
+
+    /// The gapless log that ends where the log of this member ends, even if another member's log is as new or newer.
+    pub fn build_chain_of(&self, member: &str) -> Option<Chain> {
+        let own_ends = self.ends.iter().filter(|end| end.member == member);
+        let end = own_ends.max_by_key(|end| end.log.last().index)?.clone();
+        let parts: Vec<&Log> = self.parts.iter().collect();
+        Some(Chain { log: end.log.extended(&parts), ..end })
+    }
 }
 
 /// Chooses the cluster whose logs are searched. The user's request comes first, then the cluster on the hosts, then that of

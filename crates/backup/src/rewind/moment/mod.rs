@@ -102,8 +102,7 @@ pub(crate) async fn replay_log_on_backup(
 ) -> Result<Option<Opened>, TaskError> {
     let search = Search { is_dry: true, ..Search::default() };
     let mut logs = Logs::download_and_save(fleet, workspace, &search).await?;
-    let own_chains = logs.build_gapless_chains().into_iter().filter(|chain| chain.member == member);
-    let Some(chain) = own_chains.max_by_key(|chain| chain.log.last().index) else { return Ok(None) };
+    let Some(chain) = logs.build_chain_of(member) else { return Ok(None) };
     let goal = Goal::Entry(chain.log.last().index, logs.present.time);
     let mut backups = find_and_keep_base_backups(&mut logs).await;
     let mut replayed = replay_on_newest_base(&chain, goal, &mut backups, &mut logs).await?;
