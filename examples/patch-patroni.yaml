@@ -9,11 +9,13 @@ plays:
   - name: Patch and reboot
     mode: rolling
     before:
+      # A replica that does not stream would become the primary without the last writes.
       - title: Switch the primary to another host
         command:
           argv: [sh, -ec, 'systemctl is-active --quiet patroni || exit 0;
                  curl -fsS -o /dev/null "$0/patroni";
                  curl -fs -o /dev/null "$0/primary" || exit 0;
+                 until curl -fsS "$0/patroni" | grep -q "state.: *.streaming"; do sleep 1; done;
                  patronictl -c /etc/patroni/config.yml switchover --force;
                  until curl -fs -o /dev/null "$0/replica"; do sleep 1; done',
                  "http://{{ host.address }}:8008"]
