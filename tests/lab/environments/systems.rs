@@ -106,12 +106,20 @@ pub fn a_cluster_on_an_old_systemd_moves_to_newer_hosts() {
     assert_eq!(site.lab.read("node01", "/root/ctl member list"), members);
 
     site.run("backup --to moved").exits(0);
+    site.lab.read("node01", "/root/ctl put key later");
     (1..=3).for_each(|host| _ = site.lab.read(&node(host), "systemctl stop etcd"));
+    // The way out also has to work if the cluster is down already.
+    for command in ["repair", "recover --take-over --yes-restore lab"] {
+        site.run(command).exits(4).says(&["has systemd 219", "`--other-cluster`"]);
+    }
+    site.run("backup --to rescued").exits(0);
     shell(&site.path(""), "rm -r lab.pki");
     site.write(&site.inventory(4..=4));
-    let backup = shell(&site.path(""), "ls moved/*.db");
-    site.run(&format!("restore {} --other-cluster --yes-restore lab", backup.trim())).exits(0);
-    assert_eq!(site.run_with("etcdctl -i lab.yaml get key --print-value-only").exits(0).stdout, "kept\n");
+    for (folder, value) in [("moved", "kept\n"), ("rescued", "later\n")] {
+        let backup = shell(&site.path(""), &format!("ls {folder}/*.db"));
+        site.run(&format!("restore {} --other-cluster --yes-restore lab", backup.trim())).exits(0);
+        assert_eq!(site.run_with("etcdctl -i lab.yaml get key --print-value-only").exits(0).stdout, value);
+    }
 }
 
 /// An inventory of three hosts, with the longer timeouts that an emulated one needs.
