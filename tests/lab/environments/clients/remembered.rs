@@ -328,7 +328,7 @@ pub fn v2_keys_are_not_lost_unasked() {
     assert_refused(RESTORE);
     let (question, result) = confirm_at_terminal(&site, "restore latest --discard-v2-keys");
     assert_kept(&question, "the restored data lacks", "first");
-    assert_kept(&result, "the restored data lacks", "first");
+    assert!(!result.contains("v2 key"), "the warning comes twice: {result}");
     assert!(!result.contains(RESTART_CLIENTS), "{result}");
     assert_gone("first");
 
@@ -336,7 +336,7 @@ pub fn v2_keys_are_not_lost_unasked() {
     assert_refused(UNDO);
     let (question, result) = confirm_at_terminal(&site, "restore --undo --discard-v2-keys");
     assert_kept(&question, "this undo cannot bring back", "first");
-    assert_kept(&result, "this undo cannot bring back", "first");
+    assert!(!result.contains("this undo cannot bring back"), "the warning comes twice: {result}");
     assert_has(&question, "the restored data lacks 1 v2 key (/second)");
     assert_kept(&result, "the restored data lacks", "second");
     assert_gone("first");
