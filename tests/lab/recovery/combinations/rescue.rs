@@ -254,6 +254,10 @@ fn play(text: &str) -> usize {
     } else if TOTAL_LOSSES.contains(&fault) {
         site.lab.read("node01", "/root/ctl snapshot save /root/own.db");
         std::fs::copy(site.lab.folder().join("node01/m/root/own.db"), site.path("given/own.db")).unwrap();
+        // With all logs gone, the user's own copy is the only source. Otherwise, that on the host is the base for a log.
+        if fault == "all-data-lost" {
+            site.lab.read("node01", "rm /root/own.db");
+        }
     }
     let version = running_version(&site, 1);
     site.lab.read("node01", "/root/ctl put late kept");
@@ -265,12 +269,12 @@ fn play(text: &str) -> usize {
         // A host that does not answer, or has no trace of the cluster, cannot show the way.
         let is_blank = ["power-off", "cable-pulled", "host-wiped", "restored-by-hand"].contains(&fault);
         adopt_from(&site, if is_blank { host % 3 + 1 } else { host }, flags);
-        if TOTAL_LOSSES.contains(&fault) {
+        if fault == "all-data-lost" {
             let advice = site.run(adviser).exits(3).report().split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(advice.contains("etcd-ha restore -i lab.yaml FILE --take-over"), "{advice}");
             let ran = site.run("restore given/own.db --take-over --yes-restore lab").exits(0);
             user.commands.push(format!("restore given/own.db\n{}", ran.report()));
-        } else {
+        } else if !TOTAL_LOSSES.contains(&fault) {
             site.run("backup").exits(0);
         }
     }
