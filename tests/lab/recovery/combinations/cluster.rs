@@ -17,6 +17,7 @@ const BY_HAND: &str =
     if [ -e /etc/etcd/active/ssl/ca.pem ]; then cp -L /etc/etcd/active/ssl/* /srv/ctl/ca-key.pem /srv/etcd/ssl; fi
     grep ^ETCD_ /etc/etcd/active/etcd.conf | sed s,/etc/etcd/active/,/srv/etcd/, >/srv/etcd/options
     if [ -e /srv/ctl/open ]; then sed -i '/_CRL_FILE=/d; /_ALLOWED_CN=/d' /srv/etcd/options; fi
+    if [ -e /srv/ctl/no-list ]; then sed -i /_CRL_FILE=/d /srv/etcd/options; fi
     printf '[Service]\\nType=notify\\nEnvironmentFile=/srv/etcd/options\\nExecStart=/srv/etcd/etcd\\nRestart=always\\n\
     [Install]\\nWantedBy=multi-user.target\\n' >/etc/systemd/system/etcd.service
     systemctl daemon-reload; systemctl restart etcd; rm -r /etc/etcd /opt/etcd /usr/local/bin/etcd*";
@@ -55,6 +56,10 @@ impl Combination<'_> {
         let members = self.members(&site);
         if self.half_done == "peer-names" {
             (1..=3).for_each(|host| _ = site.lab.read(&node(host), "touch /srv/ctl/open"));
+        }
+        // A revocation list that a takeover finds counts as the user's own, and `certs revoke` refuses to replace it.
+        if self.controller == "old-copy" || self.half_done == "revocation" {
+            (1..=3).for_each(|host| _ = site.lab.read(&node(host), "touch /srv/ctl/no-list"));
         }
         match self.origin {
             "layout-1" => layout1::install(&site),
