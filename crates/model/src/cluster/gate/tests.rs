@@ -149,10 +149,10 @@ fn answers() {
             "go: 5 voters, 3 healthy, 3 needed: 0 to spare".into(),
         ),
         (
-            "one of five that is down, while another has an alarm",
+            "one of five that does not answer, but may still run, while another has an alarm",
             &[Leads, Down, Alarm("CORRUPT"), Follows, Follows],
             2,
-            "go: 5 voters, 3 healthy, 3 needed: 0 to spare".into(),
+            "refuse: member `node03`: alarm CORRUPT (5 voters, 3 healthy, 3 needed: 0 to spare)".into(),
         ),
         (
             "one of five that serves, while another has an alarm",
@@ -275,6 +275,12 @@ fn without_a_quorum_a_member_that_is_down_may_be_changed() {
         ("it became ready late", &[Down, Down, Down], &serves, String::new()),
         ("the others have a quorum", &[Leads, Down, Follows], &ended, go(2)),
         ("another one has an alarm", &[Leads, Down, Alarm("CORRUPT")], &ended, go(1)),
+        (
+            "another one has an alarm, and the rest have a quorum",
+            &[Leads, Down, Alarm("CORRUPT"), Follows, Follows],
+            &ended,
+            "go: 5 voters, 3 healthy, 3 needed: 0 to spare".to_owned(),
+        ),
         ("another one belongs to another cluster", &[Elsewhere, Down, Leads], &ended, String::new()),
     ] {
         let health = cluster(states);
