@@ -118,6 +118,9 @@ pub fn a_colleague_restores_onto_new_hosts_and_the_clients_work() {
     let findings = second.run("explain").says(&["former1, former2, former3"]);
     let forgetting: Vec<&str> = findings.stdout.lines().filter(|line| line.ends_with("--forget")).collect();
     assert_eq!(forgetting.len(), 3, "{}", findings.report());
+    for line in &forgetting {
+        second.run(&format!("{} --dry-run", line.split_once("etcd-ha ").unwrap().1)).exits(0);
+    }
     second.run(&format!("{} --yes", forgetting[0].split_once("etcd-ha ").unwrap().1)).exits(0);
     second.run("remove former2 node04 --forget --yes").exits(2).says(&["one at a time"]);
     second.run("remove former2 former2 --forget --yes").exits(2).says(&["named twice"]);
