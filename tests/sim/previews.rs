@@ -188,6 +188,21 @@ fn beside_a_voter_that_never_started_a_member_can_move_only_to_that_voters_host(
     }
 }
 
+/// The passes after the old member has left see only a host that is still empty in reality.
+#[test]
+fn a_preview_follows_the_only_member_onto_another_host() {
+    let (violation, _) = Runner::new().on_cluster(1, 1, false, async |sequence| {
+        sequence.pause(5000).await;
+        let to_fresh_host = Command::Replace { host: 0, with: find_fresh_host(sequence) };
+        let preview = dry_run(sequence, &to_fresh_host).await.expect("the dry run begins");
+        assert_eq!(preview.run.exit(), ExitStatus::Done);
+        assert!(!preview.run.founded);
+        assert!(preview.passes.len() > 2, "no pass follows the join and the leave");
+        assert_eq!(sequence.run(&to_fresh_host, true).await, Some(ExitStatus::Done));
+    });
+    assert_eq!(violation.map(|violation| violation.what), None);
+}
+
 /// Without its files, a host that has lost its data looks like a new one, until the other members tell their list.
 #[test]
 fn a_preview_says_that_it_takes_an_empty_host_for_a_new_one_while_no_member_answers() {

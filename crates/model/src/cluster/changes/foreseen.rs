@@ -32,6 +32,8 @@ pub struct Foreseen {
     /// The member list, from the first change of a member or the first wait on.
     list: Option<Vec<Listed>>,
     leader: Option<MemberId>,
+    /// Whether a new member has started in a cluster that stood before.
+    has_joined_member: bool,
 }
 
 impl Foreseen {
@@ -142,6 +144,7 @@ impl Foreseen {
         }
         let entry = list.iter_mut().find(|listed| listed.id == member)?;
         (entry.name, entry.client_urls) = (own.name, own.client_urls);
+        self.has_joined_member |= matches!(membership, Membership::Standing(_));
         Some(WalHead { member, cluster: membership.cluster_id(), had_leader: true })
     }
 
@@ -303,8 +306,10 @@ impl Cluster<'_> {
         let Some(list) = &foreseen.list else { return self };
         Foreseen::foresee_crashes(&mut self);
         let new = foreseen.come_up(&mut self, list);
+        // Once the last old host has left the inventory, all its hosts are empty in reality, although they have joined in the model.
+        let is_founding = matches!(self.membership, Some(Ok(Membership::Founding(_)))) && !foreseen.has_joined_member;
         // During a restore, the hosts have data of two clusters.
-        if self.pass.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {
+        if self.pass.restore.is_none() && !is_founding {
             self.membership = self.decide_membership();
         }
         if !list.is_empty() {
