@@ -205,12 +205,7 @@ fn log_of<'a>(run: &Note, logs: &'a [Log]) -> Option<(&'a Log, local::Summary)> 
 fn as_json(entries: &[Entry], logs: &[Log]) -> String {
     let line = |entry: &Entry| {
         let log = log_of(&entry.first, logs);
-        let mut line = local::with_details(entry.to_json(), log.as_ref().map(|(log, summary)| (*log, summary)));
-        // Without a log on this machine, the hosts' records still have the exit code.
-        if line["exit"].is_null() {
-            line["exit"] = entry.exit.into();
-        }
-        json(&line)
+        json(&local::with_details(entry.to_json(), log.as_ref().map(|(log, summary)| (*log, summary))))
     };
     entries.iter().map(line).collect()
 }
@@ -226,17 +221,6 @@ mod tests {
             assert_eq!(parse_wanted_run(id), Ok(WantedRun::Id(id.to_owned())));
         }
         assert!(parse_wanted_run("last").is_err());
-    }
-
-    #[test]
-    fn a_run_without_a_local_log_has_the_exit_code_of_the_hosts() {
-        let name = model::host::RunName { id: "1a2b3c4d".into(), by: "ada@desk".into(), command: "backup".into() };
-        for exit in [None, Some(0), Some(3)] {
-            let note = Note { exit, ..Note::begins(&name, "3.6.14", time::OffsetDateTime::UNIX_EPOCH) };
-            let entries = entry::merge_records(vec![("node01".into(), vec![note])]);
-            let line: serde_json::Value = serde_json::from_str(&as_json(&entries, &[])).unwrap();
-            assert_eq!(line["exit"], serde_json::json!(exit));
-        }
     }
 
     #[test]
