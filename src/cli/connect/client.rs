@@ -174,7 +174,7 @@ impl<'a> Connecting<'a> {
             "login": if_present(&files.login_file()),
             "configuration": configuration,
         });
-        self.context.output.out(&format!("{answer}\n"))?;
+        self.context.output.out(&report::json(&answer))?;
         Ok(())
     }
 
