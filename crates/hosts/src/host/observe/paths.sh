@@ -104,10 +104,11 @@ report_closed_ancestors() {
 }
 
 # Reports the folders of the releases and the generations that ACCOUNT may not pass. An access control list may admit the account.
+# shellcheck disable=SC2016
 report_closed_own_folders() {
   for own_folder in "$INSTALL" "$INSTALL/releases" "$CONFIG" "$CONFIG/generations"; do
     if [ -d "$own_folder" ] && is_closed_folder "$own_folder" && has_single_group "$ACCOUNT" 2>/dev/null &&
-      ! as_user "$ACCOUNT" test -x "$own_folder" 2>/dev/null; then
+      ! as_user "$ACCOUNT" sh -c '[ -x "$1" ]' sh "$own_folder" 2>/dev/null; then
       v closed-own "$own_folder"
     fi
   done

@@ -39,7 +39,7 @@ lists_no_lock() { ! grep -q '^[A-Za-z-]*[ai][A-Za-z-]* '; }
 # is_changeable NAME: the kernel denies root to write if the file system is read-only, or the file is immutable.
 is_changeable() {
   if [ -L "$1" ]; then return 0; fi
-  if [ "$(id -u)" = 0 ] && ! env test -w "$1"; then return 1; fi
+  if [ "$(id -u)" = 0 ] && [ ! -w "$1" ]; then return 1; fi
   lsattr -d "$1" 2>/dev/null | lists_no_lock
 }
 
