@@ -63,12 +63,14 @@ async fn restore_and_compare(
     backup: &Opened,
 ) -> Result<u64, TaskError> {
     let arch = require_local_arch("run the drill on Linux")?;
-    // etcd cannot read data that a newer minor version has written.
-    check_version(&backup.name, backup.keys.version.as_ref(), &inventory.version)?;
     // The source may have no other release than the one that has written the backup.
     let archive = match backup.manifest.as_ref().and_then(Manifest::release) {
         Some(release) if inventory.is_version_implied() => controller.archive_for_data_of(&release, arch).await?,
-        _ => controller.archive(arch).await?,
+        _ => {
+            // etcd cannot read data that a newer minor version has written.
+            check_version(&backup.name, backup.keys.version.as_ref(), &inventory.version)?;
+            controller.archive(arch).await?
+        }
     };
     workspace.notifier.step(format!("restoring it into a private etcd {}", archive.version));
     let expected_hash = backup.hash_keys(workspace.notifier).await?;
