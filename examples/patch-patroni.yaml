@@ -9,14 +9,21 @@ plays:
   - name: Patch and reboot
     mode: rolling
     before:
-      # A replica that does not stream would become the primary without the last writes.
+      # Without a member that streams and may be promoted, another one would become the primary without the last writes.
       - title: Switch the primary to another host
         command:
           argv: [sh, -ec, 'systemctl is-active --quiet patroni || exit 0;
                  curl -fsS -o /dev/null "$0/patroni";
                  curl -fs -o /dev/null "$0/primary" || exit 0;
-                 until curl -fsS "$0/patroni" | grep -q "state.: *.streaming"; do sleep 1; done;
-                 patronictl -c /etc/patroni/config.yml switchover --force;
+                 export PATRONICTL_CONFIG_FILE=/etc/patroni/config.yml;
+                 has_successor() {
+                   for member in $(patronictl list -f tsv | grep -v nofailover | cut -f 2); do
+                     if curl -fsS "$0/patroni" | grep -q "application_name.: .$member.,[^}]*state.: .streaming"; then return 0; fi;
+                   done;
+                   return 1;
+                 };
+                 until has_successor; do sleep 1; done;
+                 patronictl switchover --force;
                  until curl -fs -o /dev/null "$0/replica"; do sleep 1; done',
                  "http://{{ host.address }}:8008"]
           timeout: 5m

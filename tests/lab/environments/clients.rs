@@ -109,6 +109,11 @@ pub fn the_example_reboots_no_primary_of_patroni() {
         site.lab.read(&node(host), "systemctl enable --quiet patroni; systemctl daemon-reload");
         start_patroni(&site, host, &section);
     }
+    // This standby streams all the time, but is no member of Patroni's cluster.
+    let archiver = format!("pg_receivewal -h {} -U replicator -D /var/tmp", site.lab.address(1));
+    site.lab.read("node01", &format!("systemd-run --quiet --unit=archiver /usr/lib/postgresql/15/bin/{archiver}"));
+    let archivers = "select count(*) from pg_stat_replication where application_name = 'pg_receivewal'";
+    eventually("the archiver streams", Duration::from_secs(30), || sql(&site, archivers) == "1");
     sql(&site, "create table kept as select 42");
     for host in 1..=3 {
         site.lab.read(&node(host), ": >/etc/apt/sources.list; touch /run/reboot-required");
