@@ -128,7 +128,8 @@ pub fn an_unknown_host_key_is_shown_and_asked_about() {
     assert!(code == Some(0) && !screen.contains("replaces it"), "{screen}");
     crate::adoption::edit(&site, "hosts:\n", &format!("release: {release}\nhosts:\n"));
     let plan = site.run_with("plan --take-over").exits(0).never_says(&["True → true", "initial-advertise", "-file:"]);
-    assert!(plan.stdout.lines().count() <= 16, "{}", plan.report());
+    let lines_of_takeover = plan.stdout.lines().filter(|line| !line.contains("install the backup timer"));
+    assert!(lines_of_takeover.count() <= 16, "{}", plan.report());
     site.run("deploy --take-over").exits(0);
 
     site.lab.start(4, "bookworm", &[]);

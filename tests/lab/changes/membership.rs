@@ -26,7 +26,7 @@ pub fn a_cluster_grows_from_one_host_to_five() {
     site.run("deploy").exits(0).is_unchanged(5);
     assert_eq!(
         site.lab.read("node05", "ls /etc/etcd"),
-        "active\netcd.conf\ngenerations\nlayout\npki-record\nssl",
+        "active\nbackup-job\netcd.conf\ngenerations\nlayout\npki-record\nssl",
         "the first start is allowed only once"
     );
 

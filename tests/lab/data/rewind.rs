@@ -244,7 +244,9 @@ pub fn a_time_is_reached_with_passwords_encryption_and_a_host_down() {
     site.run("backup").exits(0).says(&["deleted lab.backups/lab-"]).never_says(&["rewound", "the last backup before"]);
 
     site.run(&format!("restore {name} --yes-restore lab")).exits(0).is_healthy(3);
-    assert_eq!(members.etcdctl(1, "--user root:first user list"), "app\nlate\nroot");
+    let users = members.etcdctl(1, "--user root:first user list");
+    let (of_jobs, others): (Vec<_>, Vec<_>) = users.lines().partition(|user| user.starts_with("etcd-ha-backup/"));
+    assert_eq!((of_jobs.len(), others), (3, vec!["app", "late", "root"]), "{users}");
     let refused = site.run(&format!("backup rewind --before-revision {}", deletion["first_revision"])).exits(4);
     let flag = refused.stderr.split('`').find(|part| part.starts_with("--cluster-id")).unwrap();
     assert_eq!(value_in(&site, &rewind(&site, &format!("--at {time} {flag}")), "key"), "a-secret-value");

@@ -14,7 +14,7 @@ pub fn a_member_that_lost_its_disk_does_not_vote_and_can_rejoin() {
     for host in ["node01", "node02", "node03"] {
         assert_eq!(
             site.lab.read(host, "ls /etc/etcd"),
-            "active\netcd.conf\ngenerations\nlayout\npki-record\nssl",
+            "active\nbackup-job\netcd.conf\ngenerations\nlayout\npki-record\nssl",
             "the first start is allowed only once"
         );
     }
@@ -28,7 +28,10 @@ pub fn a_member_that_lost_its_disk_does_not_vote_and_can_rejoin() {
     assert_eq!(members.etcdctl(1, "get written --print-value-only"), "acknowledged");
     members.assert_healthy();
     site.run("deploy").exits(0).is_unchanged(3);
-    assert_eq!(site.lab.read("node01", "ls /etc/etcd"), "active\netcd.conf\ngenerations\nlayout\npki-record\nssl");
+    assert_eq!(
+        site.lab.read("node01", "ls /etc/etcd"),
+        "active\nbackup-job\netcd.conf\ngenerations\nlayout\npki-record\nssl"
+    );
 
     a_reinstalled_host_joins(&site);
     members.assert_healthy();
