@@ -511,6 +511,11 @@ pub fn a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha() {
     old.assert_is_refused();
     site.run("certs verify").exits(0).says(&["6 of 6"]);
     site.run("certs renew").exits(0).is_healthy(3);
+    // With etcd-ha's certificates, the members can require the peers' name and read a revocation list.
+    site.run("deploy").exits(0).is_healthy(3);
+    for variable in ["ETCD_PEER_CERT_ALLOWED_CN", "ETCD_CLIENT_CRL_FILE"] {
+        on_all(&site, &format!("grep -z ^{variable}= /proc/$(pidof etcd)/environ"));
+    }
     site.run("deploy").exits(0).is_unchanged(3);
     // The old inventory names the files of the dropped CA.
     site.write_file("lab.yaml", &written);

@@ -32,6 +32,9 @@ pub fn expired_certificates_are_renewed_before_any_member_restarts() {
         ["etcd\netcd 600"; 3]
     );
     site.run("certs renew").exits(0).is_healthy(3);
+    let pids = site.pids();
+    site.run("deploy").exits(0).says(&["install the backup timer"]).never_says(&["stage_config: changed"]);
+    assert_eq!(site.pids(), pids);
     site.run("deploy").exits(0).is_unchanged(3);
     try_adopt_from(&site, 1, "--take-ca-key").exits(0).says(&["copied the CA key"]);
     site.run("certs issue --name app").exits(0);
@@ -61,7 +64,10 @@ pub fn no_guessed_file_of_an_unread_host_is_renewed() {
     site.run("explain").exits(3).says(&["etcd3 cannot be reached"]);
     site.run("repair --take-over").exits(3).says(&["only the members' certificates are renewed"]);
     site.run(&format!("replace etcd3 --with etcd3={} --take-over", site.lab.address(4))).exits(0).is_healthy(3);
-    site.run("deploy").exits(0).is_healthy(3).says(&["peer-cert-allowed-cn"]);
+    site.run("deploy").exits(0).is_healthy(3);
+    for host in ["node01", "node02", "node04"] {
+        site.lab.read(host, "grep -z ^ETCD_PEER_CERT_ALLOWED_CN= /proc/$(pidof etcd)/environ");
+    }
     site.run("deploy").exits(0).is_unchanged(3);
 }
 
