@@ -270,7 +270,7 @@
       edit:
         backup:
           targets:
-            - { to: . }
+            - { to: lab.backups }
             - { to: "ssh://ops@$ADDRESS/home/ops/etcd", public_key: $HOST_KEY, member_credentials: { command: cat $IDENTITY } }
             - to: s3://backups/edits
               endpoint: $S3
