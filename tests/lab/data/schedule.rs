@@ -177,7 +177,7 @@ pub fn no_backup_is_reported_as_absent() {
     site.lab.read("node01", "mv /root/.ssh /root/.ssh-aside");
     site.run("status").says(&["last good backup: unknown"]).never_says(&["none scheduled"]);
     site.write(&site.inventory(1..=1));
-    site.run("backup list").exits(0).says(&["may be there"]).never_says(&["no backups"]);
+    site.run("backup list").exits(0).says(&["may have backups there"]).never_says(&["no backups"]);
     site.run("backup verify latest").exits(1).says(&["could not be searched"]);
     site.lab.read("node01", "mv /root/.ssh-aside /root/.ssh");
 
