@@ -64,6 +64,8 @@ fn locking(site: &Site) {
         let runs = runs.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         runs.filter(|run| run["command"] == command && run["hosts"][0]["exit"] == 0).count()
     };
+    // The first `connect` issues a certificate, which needs no lock and has an entry of its own.
+    site.run("connect kubeadm").exits(0);
     let commands = ["backup", "backup prune", "backup delete", "connect"];
     let before = commands.map(recorded);
     assert!(before[0] > 0 && before[2] > 0, "{before:?}");
