@@ -107,7 +107,10 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
         "node02",
         "systemctl stop etcd; rm /var/lib/etcd/member/snap/*; touch /etc/etcd/join; systemctl start --no-block etcd",
     );
-    is_replaced(&members, 2, "its data differs from the majority's");
+    // From 3.7 on, etcd itself refuses that after a restore.
+    let does_etcd_refuse = site.version.parse::<semver::Version>().unwrap().minor >= 7;
+    let cause = if does_etcd_refuse { "the database file is missing" } else { "its data differs from the majority's" };
+    is_replaced(&members, 2, cause);
     tamper(&site, 3, "rm -r ./*");
     is_replaced(&members, 3, "the member has lost its data: there is a write-ahead log, but no database");
     tamper(&site, 1, "dd if=/dev/zero of=$(ls member/wal/*.wal) bs=256K count=1 conv=notrunc; touch notes.txt");
