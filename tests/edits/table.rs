@@ -42,6 +42,9 @@ pub struct Edit {
     pub outcome: Outcome,
     /// The outcome with etcd's authentication and the key `auth`, if it is another one.
     pub with_auth: Option<Outcome>,
+    /// Whether the edit, with authentication, cuts off the lab's client of `certs issue`. The simulation records no client.
+    #[serde(default)]
+    pub ends_login_by_certificate: bool,
     /// Parts of the plan, or of the refusal.
     #[serde(default)]
     pub says: Vec<String>,

@@ -166,9 +166,17 @@
   treatment: applied
   does: The members restart. `ignore` admits clients without a certificate, and leaving `ignore` cuts them off. With authentication, leaving `identify` ends logins by certificate, and needs `auth`.
   edits:
-    - { name: require, edit: { tls: { client_certificates: require } }, with_auth: announced, says: [identify → require] }
+    - name: require
+      edit: { tls: { client_certificates: require } }
+      with_auth: announced
+      ends_login_by_certificate: true
+      says: [identify → require]
     - { name: require-without-password, edit: { tls: { client_certificates: require }, auth: null }, with_auth: refused }
-    - { name: ignore, edit: { tls: { client_certificates: ignore } }, outcome: announced, says: [identify → ignore] }
+    - name: ignore
+      edit: { tls: { client_certificates: ignore } }
+      outcome: announced
+      ends_login_by_certificate: true
+      says: [identify → ignore]
     - name: identify
       base: { tls: { client_certificates: ignore } }
       edit: { tls: { client_certificates: identify } }

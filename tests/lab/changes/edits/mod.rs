@@ -13,7 +13,7 @@ use rand::seq::IndexedRandom as _;
 use stage::{Stage, hosts};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Instant;
-use table::Edit;
+use table::{Edit, Outcome};
 
 /// Plays each group of edits, and reports all that fail. After a failure, the next group gets a new cluster.
 fn play_all(groups: &[Vec<&Edit>], has_auth: bool) {
@@ -26,7 +26,8 @@ fn play_all(groups: &[Vec<&Edit>], has_auth: bool) {
             let play = || {
                 let outcome = stage.play(edits);
                 if let [edit] = edits[..] {
-                    assert_eq!(outcome, edit.expected(has_auth));
+                    let cuts_off_login = has_auth && edit.ends_login_by_certificate;
+                    assert_eq!(outcome, if cuts_off_login { Outcome::CutOff } else { edit.expected(has_auth) });
                 }
                 eprintln!("edit {name}: {outcome:?} ({} s)", begun.elapsed().as_secs());
             };

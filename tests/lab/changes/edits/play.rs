@@ -64,7 +64,8 @@ impl Stage<'_> {
         let old = self.inventory(&bases);
         if fs::read_to_string(site.path("lab.yaml")).unwrap() != old {
             site.write_file("lab.yaml", &old);
-            site.run("deploy").exits(0);
+            // The base is only the set-up, and the test's client starts after it.
+            site.run("deploy --cut-off-clients").exits(0);
         }
         let uses_second = edits.iter().any(|edit| edit.client_uses_second);
         let addresses = [1, 2, 3].map(|host| if uses_second { second(site, host) } else { site.lab.address(host) });
@@ -140,7 +141,14 @@ impl Stage<'_> {
     /// Checks that the hosts run what they did before, and that the old inventory restarts nothing.
     fn roll_back(&self, edits: &[&Edit], before: &[String], old: &str) {
         let site = self.site;
-        site.run("rollback").exits(0).is_healthy(3).says(&["This undoes the deploy of"]);
+        let ignored_certificates = edits.iter().any(|edit| edit.base["tls"]["client_certificates"] == "ignore");
+        let mut rollback = "rollback";
+        if self.has_auth && ignored_certificates {
+            // The way back ends the login of the client that `certs issue` has recorded.
+            self.assert_refused(rollback, 4);
+            rollback = "rollback --cut-off-clients";
+        }
+        site.run(rollback).exits(0).is_healthy(3).says(&["This undoes the deploy of"]);
         let keeps_job = edits.iter().any(|edit| edit.rollback == Rollback::KeepsJob);
         let moves =
             edits.iter().any(|edit| ["address", "peer_address"].iter().any(|key| edit.edit["each"][key] == "$SECOND"));
