@@ -181,6 +181,7 @@ pub fn no_backup_is_reported_as_absent() {
     site.run("backup verify latest").exits(1).says(&["could not be searched"]);
     site.lab.read("node01", "mv /root/.ssh-aside /root/.ssh");
 
+    site.write(&Inventory { sections: "backup: { schedule: never }\n".to_owned(), ..site.inventory(1..=1) });
     site.run("status").says(&["the members have a timer"]);
     site.run("deploy").exits(0);
     site.run("destroy --data --no-snapshot --yes-destroy lab").exits(0);
