@@ -65,8 +65,11 @@ pub fn no_guessed_file_of_an_unread_host_is_renewed() {
     site.run("repair --take-over").exits(3).says(&["only the members' certificates are renewed"]);
     site.run(&format!("replace etcd3 --with etcd3={} --take-over", site.lab.address(4))).exits(0).is_healthy(3);
     site.run("deploy").exits(0).is_healthy(3);
+    // Only the new member has certificates of etcd-ha. So it gets a revocation list, and the peers have no common name to require.
+    let variables_on = |host: &str| site.lab.read(host, "xargs -0 -n 1 </proc/$(pidof etcd)/environ");
+    assert!(variables_on("node04").contains("ETCD_PEER_CRL_FILE="));
     for host in ["node01", "node02", "node04"] {
-        site.lab.read(host, "grep -z ^ETCD_PEER_CERT_ALLOWED_CN= /proc/$(pidof etcd)/environ");
+        assert!(!variables_on(host).contains("ETCD_PEER_CERT_ALLOWED_CN="), "{host}");
     }
     site.run("deploy").exits(0).is_unchanged(3);
 }
