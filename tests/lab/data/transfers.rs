@@ -145,11 +145,13 @@ pub fn a_stored_gzip_file_travels_as_it_is() {
     ran.never_says(&["its own copy cannot be used"]);
     assert!(traffic.iter().all(|host| host.received < SIZE / 16), "{traffic:?}");
     cluster.assert_data_is_back();
+    // Most of that is scripts, and the members' own traffic.
+    let usual = traffic.iter().map(|host| host.received).max().unwrap();
 
     // A file of another tool has no manifest.
     let backups = site.lab.folder().join("node01/m/var/backups/etcd");
     crate::site::shell(&site.path(""), &format!("cp {}/*.db.gz other.gz", backups.display()));
     let (_, traffic) = measure(site, &RESTORE.replace("latest", "other.gz"));
-    assert!(traffic.iter().all(|host| host.received < SIZE / 16), "{traffic:?}");
+    assert!(traffic.iter().all(|host| host.received < usual + SIZE / 32), "{usual}, {traffic:?}");
     cluster.assert_data_is_back();
 }
