@@ -109,8 +109,15 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
     );
     // From 3.7 on, etcd itself refuses that after a restore.
     let does_etcd_refuse = site.version.parse::<semver::Version>().unwrap().minor >= 7;
-    let cause = if does_etcd_refuse { "the database file is missing" } else { "its data differs from the majority's" };
-    is_replaced(&members, 2, cause);
+    if does_etcd_refuse {
+        let names_cause = || site.run("explain").contains("node02: the database file is missing");
+        eventually("explain names the cause", LIMIT, names_cause);
+        site.run("explain").exits(3).says(&[REPAIR]);
+        site.run("repair").exits(0).is_healthy(3);
+        assert_eq!(members.etcdctl(2, "get key --print-value-only"), "the-truth");
+    } else {
+        is_replaced(&members, 2, "its data differs from the majority's");
+    }
     tamper(&site, 3, "rm -r ./*");
     is_replaced(&members, 3, "the member has lost its data: there is a write-ahead log, but no database");
     tamper(&site, 1, "dd if=/dev/zero of=$(ls member/wal/*.wal) bs=256K count=1 conv=notrunc; touch notes.txt");
