@@ -144,7 +144,7 @@ impl Stage<'_> {
         let ignored_certificates = edits.iter().any(|edit| edit.base["tls"]["client_certificates"] == "ignore");
         let mut rollback = "rollback";
         if self.has_auth && ignored_certificates {
-            // The way back ends the login of the client that `certs issue` has recorded.
+            // The rollback ends the login of the client that `certs issue` has recorded.
             self.assert_refused(rollback, 4);
             rollback = "rollback --cut-off-clients";
         }
