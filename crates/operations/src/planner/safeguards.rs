@@ -46,7 +46,7 @@ pub(super) fn plan_safeguards(planning: &mut Planning<'_>, passes: &mut Vec<Pass
         refuse_open_peer_port(planning)?;
         add_missing_safeguards(planning, passes)?;
     }
-    refuse_peers_without_name(cluster, passes)
+    refuse_peers_without_name(planning, passes)
 }
 
 /// Puts a pass before the others, and the deploy's checks before that pass: a deploy that is refused must not have changed anything.

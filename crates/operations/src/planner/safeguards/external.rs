@@ -3,10 +3,12 @@
 use super::{find_fixed_peer_name, put_before_deploy};
 use crate::planner::certificates::build_inventory_as_deployed;
 use crate::planner::evidence::{Evidence, Halt, Need, or_ask, refused};
+use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::planner::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::TakeOver;
+use crate::tasks::same_trust;
 use diagnosis::refusal::{AuthEdit, CertificateObstacle, ConnectionObstacle};
 use model::cluster::Cluster;
 use model::cluster::safeguards::{choose_safeguards, find_required_peer_name, read_external_peer_name};
@@ -89,7 +91,8 @@ fn admits_clients_as_peers(host: &Host, facts: &HostFacts) -> bool {
 }
 
 /// Refuses a pass that gives a member a certificate, from elsewhere or from its host, that the others would refuse for its name.
-pub(super) fn refuse_peers_without_name(cluster: &Cluster<'_>, passes: &[Pass]) -> Result<(), Halt> {
+pub(super) fn refuse_peers_without_name(planning: &Planning<'_>, passes: &[Pass]) -> Result<(), Halt> {
+    let Planning { cluster, evidence, .. } = *planning;
     let Some(required) = find_required_peer_name(cluster) else { return Ok(()) };
     for pass in passes.iter().filter(|pass| pass.playbook.stages_config() && pass.scope.restore.is_none()) {
         for (host, facts) in cluster.observed() {
@@ -97,7 +100,12 @@ pub(super) fn refuse_peers_without_name(cluster: &Cluster<'_>, passes: &[Pass]) 
             let has_peers = pass.scope.inventory.hosts.len() > 1;
             if has_peers && find_fixed_peer_name(entry, facts).is_some_and(|name| name != required) {
                 let path = match &entry.tls.files {
-                    Some(files) => files.peer_cert.clone(),
+                    Some(files) => {
+                        // Files of a CA that the members do not trust would not work with the right name either.
+                        let pki_folder = ask_for_pki_folder(cluster, evidence)?;
+                        same_trust(entry, facts, &pki_folder.ca, pki_folder)?;
+                        files.peer_cert.clone()
+                    }
                     None => HostLayout::of(entry).certificate("peer.pem"),
                 };
                 return Err(refused(CertificateObstacle::PeerLacksName {
