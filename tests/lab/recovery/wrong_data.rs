@@ -112,6 +112,7 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
     if does_etcd_refuse {
         let names_cause = || site.run("explain").contains("node02: the database file is missing");
         eventually("explain names the cause", LIMIT, names_cause);
+        site.run("deploy").exits(1).says(&["`etcd-ha explain` names the command", "nothing was changed"]);
         site.run("explain").exits(3).says(&[REPAIR]);
         site.run("repair").exits(0).is_healthy(3);
         assert_eq!(members.etcdctl(2, "get key --print-value-only"), "the-truth");

@@ -97,7 +97,10 @@ impl Explain for TurnError {
             Self::RollbackFailed { after, cause } => return after.hint().or_else(|| cause.hint()),
             Self::Crashed { last_message, unit, .. } => {
                 let known = last_message.as_deref().and_then(known);
-                let cure = known.map_or_else(String::new, |known| format!("{}; ", known.next));
+                let mut cure = known.map_or_else(String::new, |known| format!("{}; ", known.next));
+                if known.is_some_and(|known| known.needs_new_member) {
+                    cure += "`etcd-ha explain` names the command for that, and ";
+                }
                 format!("{cure}`journalctl -u {unit} -n 50` on that host shows all messages")
             }
             Self::Handshakes(_) => {
