@@ -42,6 +42,10 @@ pub fn reset_hosts(site: &Site) {
     }
     let _ = std::fs::remove_dir_all(site.path("lab.pki"));
     let _ = std::fs::remove_dir_all(site.path("cache"));
+    // A deploy refuses to create an empty cluster beside the snapshots of an earlier one.
+    for folder in ["snapshots", "recovered"] {
+        let _ = std::fs::remove_dir_all(site.path(&format!("state/etcd-ha/lab/{folder}")));
+    }
 }
 
 /// The run stops after it started one or two of three members.
