@@ -73,12 +73,13 @@ impl HostTask for ActivatePrevious {
                 ("its files from before the last change are gone", "take the change back in the inventory, and deploy");
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
-        keeps_trust(node, previous)?;
+        // The move to TLS also changes what peers need. This refusal comes first, since no deploy takes that move back.
         let peer_urls =
             facts.config.previous_environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
         if peer_urls.is_some_and(|urls| urls.starts_with("http:")) && has_tls_for_peers(node) {
             return Err(TaskError::refused(ConnectionObstacle::PeersUseTlsNow));
         }
+        keeps_trust(node, previous)?;
         let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
         let release = facts.config.generations.get(previous).and_then(|generation| generation.release());
         if !release.and_then(|name| facts.releases.get(name)).is_some_and(|release| release.whole) {
