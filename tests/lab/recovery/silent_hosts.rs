@@ -1,7 +1,7 @@
 //! Hosts for which nothing answers, and the recovery of a survivor that stays alone.
 
 use crate::members::{Members, node};
-use crate::restore::{RECOVER, UNDO, kill_after, revision, value};
+use crate::restore::{RECOVER, RESTORE, UNDO, kill_after, revision, value};
 use crate::site::{Inventory, Ran, Site, shell};
 use crate::waiting::eventually;
 use std::time::Duration;
@@ -190,6 +190,10 @@ pub fn replace_and_recover_beside_hosts_that_answer_late() {
     assert_eq!(value(&members), "saved");
 
     // The record of an earlier restore stays, since `--continue` and `--undo` work on it.
+    site.run("backup").exits(0);
+    site.run(RESTORE).exits(0);
+    let cluster = try_write(&members, 1, "probe");
+    assert!(cluster.is_some());
     let read_record = || site.lab.read("node01", "cat /etc/etcd/restore/record");
     let record = read_record();
     run_with_hosts_that_answer_late(&site, &recover, &["node02", "node04"]).exits(4);
