@@ -191,4 +191,14 @@ pub fn no_backup_is_reported_as_absent() {
     assert_eq!(members.etcdctl(1, "get key --print-value-only"), "saved");
     site.run(&format!("backup delete {file}")).exits(0);
     assert_eq!(site.lab.read("node01", "ls /srv/first"), "");
+
+    // The host gets a new system and keeps its disk with backups. The PKI folder is lost, too.
+    site.write(&site.inventory(1..=1));
+    site.run("deploy").exits(0);
+    site.lab.read("node01", "systemctl start etcd-ha-backup; mv /var/backups/etcd /srv/disk");
+    crate::broken::reset_hosts(&site);
+    site.lab.read("node01", "rm -r /etc/etcd-ha.d /var/log/etcd-ha; mv /srv/disk /var/backups/etcd");
+    for words in ["plan", "deploy"] {
+        site.run(words).exits(4).says(&["backups exist, such as node01:/var/backups/etcd/", "nothing was changed"]);
+    }
 }

@@ -36,7 +36,7 @@ pub fn reset_hosts(site: &Site) {
         site.lab.read(
             &node(host),
             "systemctl stop etcd 'etcd-rollback*' 2>/dev/null; systemctl disable --quiet etcd 2>/dev/null; \
-             rm -rf /etc/systemd/system/etcd.service* /etc/etcd /opt/etcd /var/lib/etcd /usr/local/bin/etcd* \
+             rm -rf /etc/systemd/system/etcd.service* /etc/etcd /opt/etcd /var/lib/etcd /var/backups/etcd /usr/local/bin/etcd* \
              /usr/local/bin/.etcd* /etc/etcd-ha.d/*.spec; systemctl daemon-reload; systemctl reset-failed; userdel etcd 2>/dev/null || true",
         );
     }

@@ -19,17 +19,6 @@ use std::time::Duration;
 /// How long the hosts may take to name their folders with backups.
 const FOLDERS_LIMIT: Duration = Duration::from_secs(4);
 
-/// Whether a host may have noted a folder with backups. Those of a first deploy are spared the question.
-async fn may_have_backup_folders(fleet: &Fleet) -> bool {
-    for host in &fleet.inventory.hosts {
-        let is_untouched = fleet.last_facts(host).await.is_some_and(|facts| !facts.system.has_etcd_user);
-        if !is_untouched || host.adopted.is_some() {
-            return true;
-        }
-    }
-    false
-}
-
 /// Searches all places for copies of the data.
 async fn search(fleet: &Fleet) -> BackupSearch {
     let Some(workspace) = Workspace::from_environment(&fleet.inventory.cluster, &drop) else {
@@ -38,13 +27,10 @@ async fn search(fleet: &Fleet) -> BackupSearch {
     let catalog = Catalog::new(fleet, &workspace);
     let mut places = catalog.places.searched_with_snapshots();
     let mut problem_with_hosts = None;
-    if may_have_backup_folders(fleet).await {
-        match tokio::time::timeout(FOLDERS_LIMIT, catalog.add_member_folders(places.clone(), Unreachable::Skip)).await {
-            Ok(all_places) => places = all_places,
-            Err(_) => {
-                problem_with_hosts = Some("the hosts could not be searched for backups of this cluster".to_owned())
-            }
-        }
+    // Even a host with a new system may have kept its disk with backups.
+    match tokio::time::timeout(FOLDERS_LIMIT, catalog.add_member_folders(places.clone(), Unreachable::Skip)).await {
+        Ok(all_places) => places = all_places,
+        Err(_) => problem_with_hosts = Some("the hosts could not be searched for backups of this cluster".to_owned()),
     }
     let found = find_copies_with_data(&catalog, &fleet.inventory, &places).await;
     BackupSearch { problem: found.problem.or(problem_with_hosts), ..found }
