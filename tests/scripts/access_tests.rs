@@ -9,7 +9,7 @@ fn no_script_leaves_a_test_of_access_to_the_program() {
     for script in assemble_all_scripts() {
         for line in script.parts.concat().lines() {
             let without_negation = line.replace("test ! ", "test ");
-            if ["test -r ", "test -w ", "test -x "].iter().any(|call| without_negation.contains(call)) {
+            if ["test -r ", "test -w ", "test -x ", "test \"-$"].iter().any(|call| without_negation.contains(call)) {
                 findings.push(format!("{}: {line}", script.name));
             }
         }

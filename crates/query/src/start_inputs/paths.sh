@@ -42,7 +42,7 @@ report_denied_access() {
   # `as_user` drops supplementary groups, and would deny too much.
   if [ -z "$ACCOUNT" ] || ! id -u "$ACCOUNT" >/dev/null || [ "$(id -G "$ACCOUNT")" != "$(id -g "$ACCOUNT")" ]; then return 0; fi
   # shellcheck disable=SC2016
-  as_user "$ACCOUNT" /bin/sh -c 'for path; do for right in r w x; do test "-$right" "$path" || printf "denied %s %s\n" "$right" "$path"; done; done' sh "$@"
+  as_user "$ACCOUNT" /bin/sh -c 'for path; do for right in r w x; do [ "-$right" "$path" ] || printf "denied %s %s\n" "$right" "$path"; done; done' sh "$@"
 }
 
 # Reports the mounts among the entries. systemd also knows the time of a mount that was made by hand.

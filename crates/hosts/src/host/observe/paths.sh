@@ -4,6 +4,7 @@
 
 # report_unusable_files ENTRY...: reports the files that are missing, or closed to `etcd_user`. An entry is the needed access, `r` or
 # `w`, followed by an absolute path.
+# shellcheck disable=SC2016
 report_unusable_files() {
   for setting_entry; do
     access=${setting_entry%%/*}
@@ -13,7 +14,8 @@ report_unusable_files() {
     if [ "$access" = w ] && [ ! -e "$setting_file" ]; then tested_path=${setting_file%/*}/; fi
     if [ ! -e "$tested_path" ]; then
       v missing-file "$setting_file"
-    elif has_single_group "$etcd_user" && ! as_user "$etcd_user" test "-$access" "$tested_path" 2>/dev/null; then
+    elif has_single_group "$etcd_user" &&
+      ! as_user "$etcd_user" sh -c '[ "-$1" "$2" ]' sh "$access" "$tested_path" 2>/dev/null; then
       v closed-file "$setting_file"
     fi
   done
