@@ -135,7 +135,7 @@ fn as_json(answers: &Answers, now: OffsetDateTime) -> String {
                 })
             }
         };
-        format!("{line}\n")
+        report::json(&line)
     };
     answers.iter().map(line).collect()
 }

@@ -116,7 +116,7 @@ impl Export {
         match context.global.output {
             OutputFormat::Json => {
                 let line = json!({ "v": 1, "name": self.name.to_string(), "format": format, "file": to });
-                context.output.out(&format!("{line}\n"))?;
+                context.output.out(&report::json(&line))?;
             }
             _ => context.output.err(&format!(
                 "wrote {}: certificate, key and CA of `{}`{}\n",

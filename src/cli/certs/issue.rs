@@ -196,7 +196,7 @@ fn as_json(name: &str, issued: &IssuedClient) -> String {
         "not_after": issued.not_after.format(&Rfc3339).ok(),
         "pki_changed": true,
     });
-    format!("{line}\n")
+    report::json(&line)
 }
 
 #[cfg(test)]

@@ -78,9 +78,8 @@ impl Shell {
             OutputFormat::Json => {
                 let values: Map<_, _> =
                     values.into_iter().map(|(name, value)| (name.to_owned(), Value::from(value))).collect();
-                format!(
-                    "{}\n",
-                    json!({ "v": 1, "cluster": inventory.cluster, "name": self.name.to_string(), "env": values })
+                report::json(
+                    &json!({ "v": 1, "cluster": inventory.cluster, "name": self.name.to_string(), "env": values }),
                 )
             }
             _ => values.iter().map(|(name, value)| self.shell.set(name, value)).collect(),

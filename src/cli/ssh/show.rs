@@ -67,7 +67,7 @@ fn as_json(host: &str, route: &Route) -> String {
                 })
             })
             .collect();
-        format!("{}\n", json!({ "v": 1, "host": host, "name": name, "jump": index < jumps, "settings": settings }))
+        report::json(&json!({ "v": 1, "host": host, "name": name, "jump": index < jumps, "settings": settings }))
     };
     route.settings.iter().enumerate().map(line).collect()
 }
