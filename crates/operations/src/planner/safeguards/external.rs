@@ -99,13 +99,13 @@ pub(super) fn refuse_peers_without_name(planning: &Planning<'_>, passes: &[Pass]
             let Some(entry) = pass.find_planned_host(host) else { continue };
             let has_peers = pass.scope.inventory.hosts.len() > 1;
             if has_peers && find_fixed_peer_name(entry, facts).is_some_and(|name| name != required) {
+                if entry.tls.files.is_some() {
+                    // The right name would not help if the CA or the revocations do not fit, so those refusals come first.
+                    let pki_folder = ask_for_pki_folder(cluster, evidence)?;
+                    same_trust(entry, facts, &pki_folder.ca, pki_folder)?;
+                }
                 let path = match &entry.tls.files {
-                    Some(files) => {
-                        // Files of a CA that the members do not trust would not work with the right name either.
-                        let pki_folder = ask_for_pki_folder(cluster, evidence)?;
-                        same_trust(entry, facts, &pki_folder.ca, pki_folder)?;
-                        files.peer_cert.clone()
-                    }
+                    Some(files) => files.peer_cert.clone(),
                     None => HostLayout::of(entry).certificate("peer.pem"),
                 };
                 return Err(refused(CertificateObstacle::PeerLacksName {
