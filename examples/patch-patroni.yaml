@@ -10,6 +10,7 @@ plays:
     mode: rolling
     before:
       # Without a member that streams and may be promoted, another one would become the primary without the last writes.
+      # The primary's API lists its standbys as JSON; each `.` in the pattern stands for a quote. With Citus, use `cut -f 3`.
       - title: Switch the primary to another host
         command:
           argv: [sh, -ec, 'systemctl is-active --quiet patroni || exit 0;
@@ -17,7 +18,7 @@ plays:
                  curl -fs -o /dev/null "$0/primary" || exit 0;
                  export PATRONICTL_CONFIG_FILE=/etc/patroni/config.yml;
                  has_successor() {
-                   for member in $(patronictl list -f tsv | grep -v nofailover | cut -f 2); do
+                   for member in $(patronictl list -f tsv | grep -v -e nofailover -e "failover_priority.*: 0" | cut -f 2); do
                      if curl -fsS "$0/patroni" | grep -q "application_name.: .$member.,[^}]*state.: .streaming"; then return 0; fi;
                    done;
                    return 1;
