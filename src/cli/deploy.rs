@@ -46,7 +46,7 @@ pub(super) struct Deploy {
     /// Go on although the inventory takes back values that a later copy of it has deployed.
     #[arg(long, hide_short_help = true)]
     revert: bool,
-    /// Create a new, empty cluster although it has had other members, or has backups.
+    /// Create a new, empty cluster although it has had other members, or may have backups.
     #[arg(long, hide_short_help = true)]
     new_cluster: bool,
     /// Replace the units of an adopted cluster with ours, with one restart per member. Also installs etcd around data disks that new systems have kept.
@@ -85,7 +85,7 @@ pub(super) struct Plan {
     /// Go on although the inventory takes back values that a later copy of it has deployed.
     #[arg(long, hide_short_help = true)]
     revert: bool,
-    /// Create a new, empty cluster although it has had other members, or has backups.
+    /// Create a new, empty cluster although it has had other members, or may have backups.
     #[arg(long, hide_short_help = true)]
     new_cluster: bool,
     /// Plan the takeover of an adopted cluster.

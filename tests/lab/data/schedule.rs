@@ -201,4 +201,16 @@ pub fn no_backup_is_reported_as_absent() {
     for words in ["plan", "deploy"] {
         site.run(words).exits(4).says(&["backups exist, such as node01:/var/backups/etcd/", "nothing was changed"]);
     }
+
+    // A bucket that does not answer may have backups, too.
+    site.lab.read("node01", "rm -rf /var/backups/etcd /srv/first /srv/second /srv/third");
+    site.write_file("s3.env", "AWS_ACCESS_KEY_ID=lab\nAWS_SECRET_ACCESS_KEY=unused\n");
+    let target = "{ to: 's3://backups/lab', endpoint: 'https://127.0.0.1:1', credentials: { file: s3.env } }";
+    let sections = format!("backup: {{ schedule: never, targets: [{target}] }}\n");
+    site.write(&Inventory { sections, ..site.inventory(1..=1) });
+    let refused =
+        site.run("deploy").exits(4).says(&["`s3://backups/lab` could not be searched", "nothing was changed"]);
+    let list = refused.stderr.split('`').find(|part| part.starts_with("etcd-ha backup list")).unwrap();
+    site.run_printed_line(list).says(&["cannot list", "s3://backups/lab"]);
+    site.run("deploy --new-cluster").exits(0).is_healthy(1);
 }

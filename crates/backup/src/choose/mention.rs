@@ -12,8 +12,7 @@ use report::one_line;
 use std::time::Duration;
 use time::OffsetDateTime;
 
-/// The time limits for listing a place: for advice, and for a line of `status`.
-const ADVICE_LIMIT: Duration = Duration::from_secs(4);
+/// The time limit for listing a place for a line of `status`.
 const STATUS_LIMIT: Duration = Duration::from_secs(1);
 
 /// Finds out when `etcd-ha backup` last stored a usable backup. Only the targets that answer at once count.
@@ -27,12 +26,17 @@ pub async fn find_time_of_last_manual_backup(catalog: &Catalog<'_>) -> Option<Of
 }
 
 /// Finds the backups and snapshots to suggest for a restore: those at `places` that have data, and are not dated in the future. A
-/// place gets a few seconds to answer.
+/// place gets `limit` to answer.
 #[boxed(?Send)]
-pub async fn find_copies_with_data(catalog: &Catalog<'_>, inventory: &Inventory, places: &[Place]) -> BackupSearch {
+pub async fn find_copies_with_data(
+    catalog: &Catalog<'_>,
+    inventory: &Inventory,
+    places: &[Place],
+    limit: Duration,
+) -> BackupSearch {
     let mut backups = Vec::new();
     let mut problem = None;
-    for (place, answer) in places.iter().zip(catalog.sample_backups_with_timeout(places, ADVICE_LIMIT).await) {
+    for (place, answer) in places.iter().zip(catalog.sample_backups_with_timeout(places, limit).await) {
         match answer {
             Some(backups_at_place) => backups.extend(backups_at_place),
             // No restore could read a backup there, and the caller reports the host itself.

@@ -44,6 +44,8 @@ pub enum ChangeObstacle {
     StopsSeveral { hosts: String },
     #[error("this run would create a new, empty cluster, but {signs}")]
     EmptyTwin { signs: String, restore_line: Option<String> },
+    #[error("this run would create a new, empty cluster, but {problem}")]
+    BackupsUnknown { problem: String, list_line: String },
     #[error("`{newest}` has the newest log, and has not come up; the others could outvote it")]
     NewestLogNotUp { newest: String, others: Vec<String> },
     #[error("`{host}` has kubeadm, whose `reset` empties the member's data folder `{folder}`")]
@@ -132,6 +134,13 @@ impl From<ChangeObstacle> for Refusal {
                 );
                 refusal.text(Also, advice)
             }
+            ChangeObstacle::BackupsUnknown { list_line, .. } => refusal.text(
+                Also,
+                format!(
+                    "`{list_line}` says why. If the cluster has never had data, `etcd-ha deploy --new-cluster` goes on \
+                     without the search"
+                ),
+            ),
             ChangeObstacle::NewestLogNotUp { newest, others } => {
                 refusal.text(Also, "wait for it, or have `etcd-ha explain` say why it hangs").command(
                     Command::Start(others),

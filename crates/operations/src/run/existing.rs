@@ -16,11 +16,13 @@ use model::inventory::Host;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long the hosts may take to name their folders with backups.
-const FOLDERS_LIMIT: Duration = Duration::from_secs(4);
+/// How long the hosts may take to name their folders with backups, and each place to list them.
+const USUAL_LIMIT: Duration = Duration::from_secs(4);
+/// The same if all hosts are empty. A search that fails then stops the deploy of a new cluster.
+const LIMIT_FOR_EMPTY_HOSTS: Duration = Duration::from_secs(30);
 
 /// Searches all places for copies of the data.
-async fn search(fleet: &Fleet) -> BackupSearch {
+async fn search(fleet: &Fleet, limit: Duration, unreachable: Unreachable) -> BackupSearch {
     let Some(workspace) = Workspace::from_environment(&fleet.inventory.cluster, &drop) else {
         return BackupSearch::default();
     };
@@ -28,17 +30,32 @@ async fn search(fleet: &Fleet) -> BackupSearch {
     let mut places = catalog.places.searched_with_snapshots();
     let mut problem_with_hosts = None;
     // Even a host with a new system may have kept its disk with backups.
-    match tokio::time::timeout(FOLDERS_LIMIT, catalog.add_member_folders(places.clone(), Unreachable::Skip)).await {
+    match tokio::time::timeout(limit, catalog.add_member_folders(places.clone(), unreachable)).await {
         Ok(all_places) => places = all_places,
         Err(_) => problem_with_hosts = Some("the hosts could not be searched for backups of this cluster".to_owned()),
     }
-    let found = find_copies_with_data(&catalog, &fleet.inventory, &places).await;
+    let found = find_copies_with_data(&catalog, &fleet.inventory, &places, limit).await;
     BackupSearch { problem: found.problem.or(problem_with_hosts), ..found }
+}
+
+/// Whether each host has answered, and has no member's data.
+async fn are_all_hosts_empty(fleet: &Fleet) -> bool {
+    for host in &fleet.inventory.hosts {
+        let is_empty = fleet.last_facts(host).await.is_some_and(|facts| !facts.has_wal());
+        if !is_empty {
+            return false;
+        }
+    }
+    true
 }
 
 /// Whether there is a backup, or may be one in a place that could not be searched. Later observations have what was found.
 pub(crate) async fn may_have_backup(fleet: &Fleet) -> bool {
-    let found = search(fleet).await;
+    let found = if are_all_hosts_empty(fleet).await {
+        search(fleet, LIMIT_FOR_EMPTY_HOSTS, Unreachable::Report).await
+    } else {
+        search(fleet, USUAL_LIMIT, Unreachable::Skip).await
+    };
     let may_have_backup = !found.best.is_empty() || found.problem.is_some();
     *fleet.backup_search.lock().await = Some(found);
     may_have_backup
@@ -92,7 +109,7 @@ pub async fn finding(fleet: &Fleet, observation: &Observation<'_>, unused_revisi
         return None;
     }
     let list = Remedy::Shell(list_command(&fleet.inventory));
-    let found = search(fleet).await;
+    let found = search(fleet, USUAL_LIMIT, Unreachable::Skip).await;
     let Some(best) = found.best.first() else {
         if serves {
             return None;

@@ -116,3 +116,16 @@ fn a_deploy_to_empty_hosts_is_refused_beside_other_members() {
         assert_eq!(after_destroy.is_empty(), answering.is_empty(), "{what}: {after_destroy}");
     }
 }
+
+#[test]
+fn a_deploy_to_empty_hosts_is_refused_if_backups_may_have_been_missed() {
+    let mut scene = Scene::fresh();
+    scene.backup_search.problem = Some("`s3://bucket` could not be searched".to_owned());
+    let said = refusal_of_first_deploy(&scene, &[], "", false);
+    assert!(said.contains("BackupsUnknown") && said.contains("s3://bucket") && said.contains("backup list"), "{said}");
+    let warning_after_destroy = refusal_of_first_deploy(&scene, &[], "", true);
+    assert!(
+        warning_after_destroy.starts_with("a new cluster starts empty, and `s3://bucket`"),
+        "{warning_after_destroy}"
+    );
+}

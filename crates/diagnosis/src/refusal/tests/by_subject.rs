@@ -272,6 +272,7 @@ fn changes() {
         ChangeObstacle::DefaultEnvironment { variable: "VARIABLE".into() },
         ChangeObstacle::StopsSeveral { hosts: "HOSTS".into() },
         ChangeObstacle::EmptyTwin { signs: "SIGNS".into(), restore_line: None },
+        ChangeObstacle::BackupsUnknown { problem: "PROBLEM".into(), list_line: "LIST".into() },
         ChangeObstacle::NewestLogNotUp { newest: "NEWEST".into(), others: vec!["OTHER".into()] },
         ChangeObstacle::DataFolderOfKubeadm { host: "HOST".into(), folder: "FOLDER".into() },
         ChangeObstacle::WrongClock { difference: "DIFFERENCE".into(), direction: "ahead of" },

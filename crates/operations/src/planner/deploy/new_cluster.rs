@@ -1,6 +1,6 @@
 //! Checks and announces a deploy to empty hosts. Empty hosts do not prove that the cluster does not exist: it may run on others.
 
-use crate::planner::copies::{ask_for_backup_search, describe_backups_beside_new_cluster, restore};
+use crate::planner::copies::{ask_for_backup_search, describe_backups_beside_new_cluster, list_command, restore};
 use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
@@ -24,6 +24,7 @@ pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Pa
     let Some(founding_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) else { return Ok(()) };
     if !request.new_cluster {
         refuse_empty_twin(cluster, planning.evidence)?;
+        refuse_incomplete_search(cluster, planning.evidence)?;
         let search = ask_for_backup_search(cluster)?;
         founding_pass.warnings.extend(describe_backups_beside_new_cluster(search, cluster.inventory));
     }
@@ -53,6 +54,16 @@ fn refuse_empty_twin(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), H
         return Ok(());
     }
     Err(refused(ChangeObstacle::EmptyTwin { signs: signs.join("; "), restore_line }))
+}
+
+/// Refuses to create the cluster if a place for its backups could not be searched, unless the user has destroyed its data.
+fn refuse_incomplete_search(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    let Some(problem) = &ask_for_backup_search(cluster)?.problem else { return Ok(()) };
+    if evidence.ask_when_cluster_was_destroyed()?.is_some() {
+        return Ok(());
+    }
+    let list_line = list_command(cluster.inventory);
+    Err(refused(ChangeObstacle::BackupsUnknown { problem: problem.clone(), list_line }))
 }
 
 /// Finds the best backup or snapshot, apart from those of data that the user has destroyed.
