@@ -4,6 +4,7 @@ use super::{
     SETTLING_TIME, deploy_cluster, find_advised_step, play_on_copies, read_command, require, run_expecting,
     start_lasting_faults,
 };
+use crate::breakage::index_of_fault;
 use crate::command::Command;
 use crate::fault::{Fault, LoginFault};
 use crate::previews::find_fresh_host;
@@ -85,6 +86,25 @@ fn a_member_is_rebuilt_beside_a_host_without_ssh() {
             play_in_all_styles(size, STRICT_ETCD, async |sequence| {
                 lose_data_beside(sequence, Fault::Login(0, LoginFault::SshIsDown)).await;
                 run_expecting(sequence, &command, exit).await;
+                require_serving_voters(sequence, size);
+            });
+        }
+    }
+}
+
+#[test]
+fn a_member_is_rebuilt_once_ssh_reaches_a_host_with_data() {
+    for size in [3, 5] {
+        for loss in ["host-wiped", "data-gone"] {
+            play_in_all_styles(size, LENIENT_ETCD, async |sequence| {
+                let mut faults = vec![(index_of_fault(loss), REBUILT_HOST)];
+                faults.extend(
+                    (0..size).filter(|host| *host != REBUILT_HOST).map(|host| (index_of_fault("ssh-cut"), host)),
+                );
+                let cuts = sequence.break_cluster(&faults).await;
+                let exit = sequence.run(&REBUILD, true).await;
+                require(sequence, matches!(exit, Some(Failed | Refused)), &format!("`replace` ends with {exit:?}"));
+                sequence.follow_advice(cuts).await;
                 require_serving_voters(sequence, size);
             });
         }

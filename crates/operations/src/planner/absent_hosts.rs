@@ -119,7 +119,7 @@ pub(super) fn adapt_passes_to_absent_hosts(planning: &Planning<'_>, passes: &mut
         if matches!(request.intent, Intent::Maintain) || matches!(pass.step, Step::Repair(Fix::FreeSpace, _)) {
             free_space_without_dead_hosts(cluster, evidence, pass)?;
         } else if matches!(pass.step, Step::Repair(Fix::Remove | Fix::Rebuild, _)) {
-            drop_hosts_from_pass(pass, &list_serving_hosts_without_ssh(cluster, evidence)?);
+            drop_hosts_from_pass(cluster, pass, &list_serving_hosts_without_ssh(cluster, evidence)?);
         } else if is_for_single_members && !pass.limit.is_empty() {
             excuse_faults_outside_limit(cluster, pass);
         }
@@ -248,8 +248,11 @@ pub(super) fn list_serving_hosts_without_ssh(cluster: &Cluster<'_>, evidence: &E
 
 /// Takes hosts without SSH out of the pass's inventory. A run asks the members outside of its inventory through the other hosts,
 /// so their votes then count for the quorum.
-pub(super) fn drop_hosts_from_pass(pass: &mut Pass, host_names: &[String]) {
-    if !host_names.is_empty() {
+///
+/// If none of the other hosts has data, all hosts stay: the pass would take the empty ones for a new cluster.
+pub(super) fn drop_hosts_from_pass(cluster: &Cluster<'_>, pass: &mut Pass, host_names: &[String]) {
+    let has_reachable_data = cluster.observed().any(|(_, facts)| facts.has_wal());
+    if has_reachable_data && !host_names.is_empty() {
         Arc::make_mut(&mut pass.scope.inventory).hosts.retain(|host| !host_names.contains(&host.name));
     }
 }

@@ -123,7 +123,7 @@ pub(super) fn count_voters_without_ssh(
     let mut final_check = Pass::new(Step::Play, Playbook::built_in("health")?, &last_pass.scope.inventory);
     Arc::make_mut(&mut final_check.scope.inventory).hosts = last_pass.scope.staying();
     for pass in passes.iter_mut() {
-        drop_hosts_from_pass(pass, &hosts_without_ssh);
+        drop_hosts_from_pass(cluster, pass, &hosts_without_ssh);
     }
     passes.push(final_check.limit_to_host(hosts.new));
     Ok(())
