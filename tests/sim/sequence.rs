@@ -368,7 +368,14 @@ impl<'a> Sequence<'a> {
             // A continued restore may leave a change for `deploy`, and two members cannot spare one for it.
             let spares_none = hosts.len() == 2 && matches!(command, Command::Deploy { .. });
             let fails = |exit| exit != ExitStatus::Done && !(spares_none && exit == ExitStatus::Refused);
-            if self.run(&command, true).await.is_some_and(fails) {
+            let mut exit = self.run(&command, true).await;
+            // A restore does not continue a killed recovery if the old members have found a quorum again.
+            if self.site.borrow().controller.advice.contains("the cluster has a quorum again") {
+                let undo = Command::Restore { data: Data::Before { allow_outage: false }, without: Vec::new() };
+                self.run(&undo, true).await;
+                exit = self.run(&command, true).await;
+            }
+            if exit.is_some_and(fails) {
                 self.site.borrow_mut().invariants.report(5, format!("without any fault, {command:?} fails"));
             }
         }
