@@ -168,6 +168,7 @@ impl Operation {
         host_options.invocation = context.describe_invocation(&inventory);
         host_options.invocation.playbook.clone_from(&options.own_playbook);
         host_options.may_revert = options.may_revert;
+        host_options.may_create_cluster = matches!(options.intent, Intent::Deploy { .. });
         host_options.bandwidth = provisioning.and_then(|provisioning| provisioning.bandwidth.clone());
         host_options.passphrase_provider = ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone()));
         let (intent, dry_run) = (options.intent.clone(), options.rolling.dry_run);

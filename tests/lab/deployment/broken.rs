@@ -43,7 +43,7 @@ pub fn reset_hosts(site: &Site) {
     let _ = std::fs::remove_dir_all(site.path("lab.pki"));
     let _ = std::fs::remove_dir_all(site.path("cache"));
     // A deploy refuses to create an empty cluster beside the snapshots of an earlier one.
-    for folder in ["snapshots", "recovered"] {
+    for folder in ["snapshots", "recovered", "bases"] {
         let _ = std::fs::remove_dir_all(site.path(&format!("state/etcd-ha/lab/{folder}")));
     }
 }

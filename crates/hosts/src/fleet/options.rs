@@ -50,6 +50,8 @@ pub struct FleetOptions {
     pub invocation: Invocation,
     /// Whether a deploy may take back the values of a later inventory.
     pub may_revert: bool,
+    /// Whether the run creates a cluster if the hosts have none.
+    pub may_create_cluster: bool,
     /// The bandwidth limit for all uploads together.
     pub bandwidth: Option<Bandwidth>,
     /// Provides the CA key's passphrase.
@@ -85,6 +87,7 @@ impl FleetOptions {
             run: None,
             invocation: Invocation::default(),
             may_revert: false,
+            may_create_cluster: false,
             bandwidth: None,
             passphrase_provider: None,
         }

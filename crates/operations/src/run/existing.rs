@@ -11,6 +11,7 @@ use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
 use etcd::snapshot::StoredCluster;
 use hosts::fleet::{Fleet, SearchFor, TaskError, read_cluster_from_database};
+use model::cluster::bootstrap::has_member;
 use model::cluster::{BackupSearch, UnusedData};
 use model::inventory::Host;
 use std::collections::BTreeMap;
@@ -18,8 +19,8 @@ use std::time::Duration;
 
 /// How long the hosts may take to name their folders with backups, and each place to list them.
 const USUAL_LIMIT: Duration = Duration::from_secs(4);
-/// The same if all hosts are empty. A search that fails then stops the deploy of a new cluster.
-const LIMIT_FOR_EMPTY_HOSTS: Duration = Duration::from_secs(30);
+/// The same before the deploy of a new cluster, which is refused if the search fails.
+const LIMIT_BEFORE_NEW_CLUSTER: Duration = Duration::from_secs(30);
 
 /// Searches all places for copies of the data.
 async fn search(fleet: &Fleet, limit: Duration, unreachable: Unreachable) -> BackupSearch {
@@ -38,21 +39,22 @@ async fn search(fleet: &Fleet, limit: Duration, unreachable: Unreachable) -> Bac
     BackupSearch { problem: found.problem.or(problem_with_hosts), ..found }
 }
 
-/// Whether each host has answered, and has no member's data.
-async fn are_all_hosts_empty(fleet: &Fleet) -> bool {
+/// Whether the run is a deploy to hosts that all answer, and of which none has a member.
+async fn would_create_cluster(fleet: &Fleet) -> bool {
     for host in &fleet.inventory.hosts {
-        let is_empty = fleet.last_facts(host).await.is_some_and(|facts| !facts.has_wal());
+        let is_empty = fleet.last_facts(host).await.is_some_and(|facts| !has_member(&facts));
         if !is_empty {
             return false;
         }
     }
-    true
+    fleet.options.may_create_cluster
 }
 
-/// Whether there is a backup, or may be one in a place that could not be searched. Later observations have what was found.
-pub(crate) async fn may_have_backup(fleet: &Fleet) -> bool {
-    let found = if are_all_hosts_empty(fleet).await {
-        search(fleet, LIMIT_FOR_EMPTY_HOSTS, Unreachable::Report).await
+/// Searches for backups, and stores the result for later observations. Returns whether there is a backup, or may be one in a place
+/// that could not be searched.
+pub(crate) async fn search_and_store_backups(fleet: &Fleet) -> bool {
+    let found = if would_create_cluster(fleet).await {
+        search(fleet, LIMIT_BEFORE_NEW_CLUSTER, Unreachable::Report).await
     } else {
         search(fleet, USUAL_LIMIT, Unreachable::Skip).await
     };

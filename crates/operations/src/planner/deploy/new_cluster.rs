@@ -5,6 +5,7 @@ use crate::planner::evidence::{Evidence, Halt, refused};
 use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
+use crate::request::Intent;
 use common::text::some_of;
 use diagnosis::refusal::ChangeObstacle;
 use model::cluster::offer::Offer;
@@ -24,7 +25,10 @@ pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Pa
     let Some(founding_pass) = passes.iter_mut().find(|pass| pass.applies_inventory()) else { return Ok(()) };
     if !request.new_cluster {
         refuse_empty_twin(cluster, planning.evidence)?;
-        refuse_incomplete_search(cluster, planning.evidence)?;
+        // A repair only completes the cluster that a deploy has begun.
+        if matches!(request.intent, Intent::Deploy { .. }) {
+            refuse_incomplete_search(cluster, planning.evidence)?;
+        }
         let search = ask_for_backup_search(cluster)?;
         founding_pass.warnings.extend(describe_backups_beside_new_cluster(search, cluster.inventory));
     }

@@ -211,7 +211,10 @@ impl Remote<'_> {
                 let unused = existing::search_hosts(fleet, hosts::fleet::SearchFor::Everything).await;
                 *fleet.unused_data.lock().await = Some(unused);
             }
-            Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
+            Need::Backup => {
+                let search = async { Ok(existing::search_and_store_backups(fleet).await) };
+                evidence.has_backup = Some(self.unless_stopped(search).await?);
+            }
             // Only a run has a user to ask.
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::NewerBackup(host, revision) => {
