@@ -112,6 +112,19 @@ fn a_member_is_rebuilt_once_ssh_reaches_a_host_with_data() {
 }
 
 #[test]
+fn a_broken_member_moves_only_if_ssh_reaches_another_host_with_data() {
+    play_in_all_styles(3, LENIENT_ETCD, async |sequence| {
+        let ssh_cut = index_of_fault("ssh-cut");
+        let faults = [(index_of_fault("database-damaged"), REBUILT_HOST), (ssh_cut, 0), (ssh_cut, 1)];
+        let cuts = sequence.break_cluster(&faults).await;
+        let exit = sequence.run(&Command::Replace { host: REBUILT_HOST, with: find_fresh_host(sequence) }, true).await;
+        require(sequence, matches!(exit, Some(Failed | Refused)), &format!("`replace` ends with {exit:?}"));
+        sequence.follow_advice(cuts).await;
+        require_serving_voters(sequence, 3);
+    });
+}
+
+#[test]
 fn a_healthy_member_does_not_leave_first_during_an_election() {
     for (size, leader_breaks, exit) in [(3, false, Done), (5, false, Done), (3, true, Refused), (5, true, Refused)] {
         play_in_all_styles(size, LENIENT_ETCD, async |sequence| {

@@ -249,9 +249,11 @@ pub(super) fn list_serving_hosts_without_ssh(cluster: &Cluster<'_>, evidence: &E
 /// Takes hosts without SSH out of the pass's inventory. A run asks the members outside of its inventory through the other hosts,
 /// so their votes then count for the quorum.
 ///
-/// If none of the other hosts has data, all hosts stay: the pass would take the empty ones for a new cluster.
+/// If the pass has no reachable host with data, it keeps all hosts, and fails for their SSH. It would otherwise take the empty
+/// ones for a new cluster.
 pub(super) fn drop_hosts_from_pass(cluster: &Cluster<'_>, pass: &mut Pass, host_names: &[String]) {
-    let has_reachable_data = cluster.observed().any(|(_, facts)| facts.has_wal());
+    let is_in_pass = |host: &Host| pass.scope.inventory.hosts.iter().any(|entry| entry.is_at_place_of(host));
+    let has_reachable_data = cluster.observed().any(|(host, facts)| facts.has_wal() && is_in_pass(host));
     if has_reachable_data && !host_names.is_empty() {
         Arc::make_mut(&mut pass.scope.inventory).hosts.retain(|host| !host_names.contains(&host.name));
     }

@@ -306,7 +306,7 @@ impl Cluster<'_> {
         let Some(list) = &foreseen.list else { return self };
         Foreseen::foresee_crashes(&mut self);
         let new = foreseen.come_up(&mut self, list);
-        // `self.membership` is still the observed one. It takes hosts for a new cluster if they have joined only in the model.
+        // `self.membership` is still the observed one, which mistakes hosts that have joined only in the model for a new cluster.
         let is_founding = matches!(self.membership, Some(Ok(Membership::Founding(_)))) && !foreseen.has_joined_member;
         // During a restore, the hosts have data of two clusters.
         if self.pass.restore.is_none() && !is_founding {
