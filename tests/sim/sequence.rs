@@ -370,10 +370,14 @@ impl<'a> Sequence<'a> {
             let fails = |exit| exit != ExitStatus::Done && !(spares_none && exit == ExitStatus::Refused);
             let mut exit = self.run(&command, true).await;
             // A restore does not continue a killed recovery if the old members have found a quorum again.
-            if self.site.borrow().controller.advice.contains("the cluster has a quorum again") {
+            let has_quorum_again = self.site.borrow().controller.advice.contains("the cluster has a quorum again");
+            if has_quorum_again && exit == Some(ExitStatus::Refused) {
                 let undo = Command::Restore { data: Data::Before { allow_outage: false }, without: Vec::new() };
-                self.run(&undo, true).await;
-                exit = self.run(&command, true).await;
+                exit = self.run(&undo, true).await;
+                // The undo leaves the cluster as it was, which may be unhealthy.
+                if matches!(exit, Some(ExitStatus::Done | ExitStatus::Unhealthy)) {
+                    exit = self.run(&command, true).await;
+                }
             }
             if exit.is_some_and(fails) {
                 self.site.borrow_mut().invariants.report(5, format!("without any fault, {command:?} fails"));
