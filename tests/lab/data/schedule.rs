@@ -210,7 +210,7 @@ pub fn no_backup_is_reported_as_absent() {
     site.write(&Inventory { sections, ..site.inventory(1..=1) });
     let refused =
         site.run("deploy").exits(4).says(&["`s3://backups/lab` could not be searched", "nothing was changed"]);
-    let list = refused.stderr.split('`').find(|part| part.starts_with("etcd-ha backup list")).unwrap();
+    let list = refused.stderr.split('`').find_map(|part| part.strip_prefix("etcd-ha ")).unwrap();
     site.run_printed_line(list).says(&["cannot list", "s3://backups/lab"]);
     site.run("deploy --new-cluster").exits(0).is_healthy(1);
 }
