@@ -106,7 +106,7 @@ pub fn the_default_job_leaves_room_and_holds_no_secret_of_the_user() {
     site.lab.read("node01", "mkdir -p /var/lib/etcd /var/backups/etcd /disk; mount -t tmpfs -o size=1400m,mode=755 disk /disk
         mkdir /disk/data /disk/backups; mount --bind /disk/data /var/lib/etcd; mount --bind /disk/backups /var/backups/etcd");
     write("backup: { targets: [{ to: s3://unreachable, endpoint: 'http://127.0.0.1:9' }] }");
-    site.run("deploy").exits(0);
+    site.run("deploy --new-cluster").exits(0);
     assert_eq!(site.lab.read("node01", "grep -rl 'a-secret-of-the-user\\|unreachable' /etc/etcd || :"), "");
     for _ in 0..3 {
         run_round(&site, 1);
