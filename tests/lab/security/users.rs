@@ -122,6 +122,9 @@ pub fn backups_go_on_after_connect_and_auth_enable() {
     write_sections(&site, 3, SCHEDULE);
     site.run("deploy").exits(0);
     site.run("connect client --name backup --prefix /mine/ --all-keys").exits(0);
+    // This host gets a new job while authentication is still off.
+    site.lab.read("node02", "systemctl stop etcd; rm -r /var/lib/etcd/member /etc/etcd/backup-job");
+    site.run("replace node02").exits(0);
     site.run_with("etcdctl -i lab.yaml auth enable").exits(0);
     assert_backups_work(&site, &[1, 2, 3]);
     assert!(may_write(&site, "backup", None, "/mine/x") && !may_write(&site, "backup", None, "/other"));

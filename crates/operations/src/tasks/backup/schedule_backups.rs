@@ -16,7 +16,7 @@ use model::desired::next_record::{Occasion, next_record};
 use model::desired::{BackupJob, JobFiles};
 use model::host::{BackupTimer, FailureKind, JobFailure, SpecRecord, SpecState, Undo, run_own};
 use model::inventory::MemberSpec;
-use model::users::gives_job_its_password;
+use model::users::{JobLogins, gives_job_its_password};
 use serde::Deserialize;
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -96,7 +96,7 @@ impl ScheduleBackups {
         self.occasion != Occasion::Rollback && !gives_job_its_password(node.cluster.inventory)
     }
 
-    /// Tries the job, and returns why it fails. A job that etcd's authentication keeps out first gets a user.
+    /// Tries the job, and returns why it fails. A job that etcd's authentication keeps out, now or once it is on, first gets a user.
     async fn try_with_user(
         &self,
         node: &HostNode<'_>,
@@ -104,7 +104,8 @@ impl ScheduleBackups {
     ) -> Result<Option<JobFailure>, TaskError> {
         let failure = trial(node, context).await?;
         let is_kept_out = failure.as_ref().is_some_and(|failure| failure.kind() == FailureKind::Denied);
-        if !is_kept_out || !self.may_create_user(node) {
+        let needs_user = is_kept_out || lacks_user_that_other_jobs_have(node);
+        if !needs_user || !self.may_create_user(node) {
             return Ok(failure);
         }
         require_passwords_to_reach_all(context.fleet).await?;
@@ -198,6 +199,12 @@ fn is_default_job_undeployed(node: &HostNode<'_>, occasion: &Occasion) -> bool {
     // A rebuilt host may have no spec, which says nothing about the cluster's job.
     let has_adopted_member = members.iter().any(|facts| facts.installation().is_foreign());
     has_adopted_member || !specs.into_iter().all(has_default_job)
+}
+
+/// Whether the host's job has no user, although other members' jobs have their own. `connect` adds those before authentication is on.
+fn lacks_user_that_other_jobs_have(node: &HostNode<'_>) -> bool {
+    let has_user = node.facts.backups.timer.as_ref().is_some_and(|timer| timer.user.is_some());
+    !has_user && JobLogins::as_installed(node.cluster).users_by_host.values().any(Option::is_some)
 }
 
 /// Whether the probe found that etcd's authentication keeps the job out.
