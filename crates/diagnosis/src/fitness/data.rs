@@ -27,7 +27,9 @@ pub fn data_problems(node: &HostNode<'_>) -> Vec<BootstrapError> {
 /// Returns the problem if the host has another member's data, or else if another host has the data of this host's member.
 pub(crate) fn find_misplaced_data(node: &HostNode<'_>) -> Option<BootstrapError> {
     let name = &node.host.name;
-    let problems = list_misplaced_data(&node.cluster.found(), node.cluster.members.as_deref());
+    let hosts_with_log = node.cluster.observed().filter(|(_, facts)| facts.has_wal());
+    let found: Vec<Found> = hosts_with_log.map(|(host, facts)| Found::on(host, facts)).collect();
+    let problems = list_misplaced_data(&found, node.cluster.members.as_deref());
     let own_problem = problems.iter().find(|problem| problem.host == *name);
     own_problem.or_else(|| problems.iter().find(|problem| problem.concerns(name))).cloned()
 }

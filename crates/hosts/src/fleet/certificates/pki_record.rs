@@ -47,7 +47,7 @@ pub(super) async fn find_managed_hosts<'a>(
 ) -> Vec<(&'a Host, Arc<HostFacts>)> {
     let mut hosts = facts_cache.observed_hosts().await;
     hosts.retain(|(host, facts)| {
-        has_current_layout(facts) && is_configured_for_cluster(host, facts, &inventory.cluster)
+        is_configured_for_cluster(host, facts, &inventory.cluster) && has_current_layout(facts)
     });
     hosts
 }
@@ -61,6 +61,9 @@ fn has_current_layout(facts: &HostFacts) -> bool {
 
 /// Whether etcd's environment file on the host names the cluster `cluster_name`.
 pub(super) fn is_configured_for_cluster(host: &Host, facts: &HostFacts, cluster_name: &str) -> bool {
+    if facts.config.environment.is_none() {
+        return false;
+    }
     let member_files = Found::on(host, facts);
     member_files.cluster_name() == Some(cluster_name)
 }

@@ -300,15 +300,15 @@ impl FactsCache {
 
     /// Returns the current facts by host name, without waiting. Leaves out hosts that have none, or are being observed.
     pub fn current_facts_by_host(&self) -> BTreeMap<&str, Arc<HostFacts>> {
-        let mut facts_by_host = BTreeMap::new();
-        for (host_name, entry) in &self.entries {
-            if let Ok(current) = entry.current.try_lock()
-                && let Some(facts) = &*current
-            {
-                facts_by_host.insert(host_name.as_str(), facts.clone());
-            }
-        }
-        facts_by_host
+        self.current_facts().collect()
+    }
+
+    /// The same without a map, for callers that only go through the hosts.
+    pub(crate) fn current_facts(&self) -> impl Iterator<Item = (&str, Arc<HostFacts>)> {
+        self.entries.iter().filter_map(|(host_name, entry)| {
+            let facts = entry.current.try_lock().ok()?.clone()?;
+            Some((host_name.as_str(), facts))
+        })
     }
 
     /// Returns `host` with the addresses, ports and TLS mode that its member was last seen with. They differ from the

@@ -34,7 +34,7 @@ impl Fleet {
 
     /// Once a host has data, the hosts tell who the members are, and the folder is not read.
     fn read_member_certificates_for_empty_hosts(&self) -> Vec<pki::Profile> {
-        if self.facts_cache.current_facts_by_host().values().any(|facts| facts.has_wal()) {
+        if self.facts_cache.current_facts().any(|(_, facts)| facts.has_wal()) {
             return Vec::new();
         }
         // A folder that cannot be read is reported where its certificates are needed.
@@ -140,7 +140,7 @@ async fn read_wals_to_compare(
     facts_cache: &FactsCache,
     snapshots: &[Manifest],
 ) -> BTreeMap<String, Wal> {
-    if snapshots.is_empty() || facts_cache.current_facts_by_host().values().any(|facts| facts.unit.runs()) {
+    if snapshots.is_empty() || facts_cache.current_facts().any(|(_, facts)| facts.unit.runs()) {
         return BTreeMap::new();
     }
     // Without a member's log, no snapshot counts as up to date.

@@ -86,7 +86,7 @@ impl Fleet {
         Ok(Cluster {
             inventory: &self.inventory,
             pass: self.scope.goal(),
-            facts: self.facts_cache.current_facts_by_host().into_iter().collect(),
+            facts: self.facts_cache.current_facts().collect(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
             membership: None,
@@ -149,8 +149,8 @@ impl Fleet {
         if needs.members {
             return self.health_cache.get_health_not_older_than(since).await.map(Some);
         }
-        let facts_by_host = self.facts_cache.current_facts_by_host();
-        let is_deployed = facts_by_host.values().any(|facts| facts.service.unit_text.is_some() || facts.unit.runs());
+        let is_deployed =
+            self.facts_cache.current_facts().any(|(_, facts)| facts.service.unit_text.is_some() || facts.unit.runs());
         if !is_deployed {
             return Ok(None);
         }

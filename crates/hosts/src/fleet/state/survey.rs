@@ -38,7 +38,7 @@ impl Fleet {
             inventory: &self.inventory,
             pass: self.scope.goal(),
             membership: self.membership.find_membership_or_conflicts().await,
-            facts: self.facts_cache.current_facts_by_host().into_iter().collect(),
+            facts: self.facts_cache.current_facts().collect(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
             members: health.as_ref().ok().cloned(),
