@@ -28,7 +28,7 @@ const FRESH: &str = include_str!("../../crates/model/src/host/facts/recorded/fre
 /// Only observes the hosts. A whole plan would also check the connections between all of them.
 const OBSERVE: &str = "name: observe\nplays:\n  - name: Check the hosts\n    tasks: [preflight]\n";
 
-/// The limits for a thousand hosts and a debug build. It takes 20 s of CPU time on an idle machine, and twice as much on a busy one.
+/// The limits for a thousand hosts and a debug build. It takes up to 60 s of CPU time on a slow machine, if it runs alone.
 const PROCESSOR: Duration = Duration::from_secs(80);
 const MEMORY: u64 = 320 << 20;
 

@@ -36,6 +36,9 @@ use tier::{Group, Tier};
 /// The lab test that shows whether this machine can run hosts.
 const LAB_CHECK: &str = "fixture::a_host_starts";
 
+/// The hermetic test that runs alone. It limits the program's CPU time, which other tests on the same cores raise by half.
+const MEASURES_CPU_TIME: &str = "many_hosts::a_thousand_hosts_can_be_observed";
+
 struct Run {
     surroundings: Surroundings,
     journal: Journal,
@@ -140,7 +143,9 @@ fn run_selected() -> Result<bool, String> {
 
     let (plain, mut lab, mut quiet) = (of(Group::Plain), of(Group::Lab), of(Group::Quiet));
     println!("{} unit and hermetic tests", plain.len());
-    run.all(&plain, 2 * cores + 1);
+    let (alone, together): (Vec<&Case>, Vec<&Case>) = plain.iter().partition(|case| case.name == MEASURES_CPU_TIME);
+    run.all(&together, 2 * cores + 1);
+    run.all(&alone, 1);
     let mut left_out = None;
     if let count @ 1.. = lab.len() + quiet.len() {
         let outcome = check_lab(&built.cases, &run.surroundings);
