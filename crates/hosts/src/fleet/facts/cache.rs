@@ -303,11 +303,13 @@ impl FactsCache {
         self.current_facts().collect()
     }
 
-    /// The same without a map, for callers that only go through the hosts.
+    /// Lists each host's name with its current facts, without waiting. Leaves out hosts that have none, or are being observed.
     pub(crate) fn current_facts(&self) -> impl Iterator<Item = (&str, Arc<HostFacts>)> {
         self.entries.iter().filter_map(|(host_name, entry)| {
-            let facts = entry.current.try_lock().ok()?.clone()?;
-            Some((host_name.as_str(), facts))
+            // An observation holds this lock until it has ended.
+            let Ok(current) = entry.current.try_lock() else { return None };
+            let facts = current.as_ref()?;
+            Some((host_name.as_str(), facts.clone()))
         })
     }
 
