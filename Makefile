@@ -148,7 +148,7 @@ lint: ## formatting, clippy, shellcheck
 	cargo clippy --profile test --workspace --all-targets --test runner --locked -- -D warnings
 	@# Only an assembled script shows whether its variables are set and read, so tests/scripts checks that.
 	find crates -name '*.sh' -exec shellcheck -s sh -e SC2034,SC2153,SC2154 {} +
-	shellcheck -x .ci/run benches/openssh .fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,bench-*.sh,break,build-released,data/failed_restore/fail_step.sh,debian.sh,demo,existing,install-needs,kubeadm,kubernetes,lab,machine,official-releases,profiles/*.sh,programs,record,recording,releases,rootfs,slow}
+	shellcheck -x .ci/run benches/openssh .fuzz/run packaging/{check-releases,packages,release} tests/lab/{baseline,bench,bench-*.sh,break,build-released,data/failed_restore/fail_step.sh,debian.sh,demo,existing,install-needs,kubeadm,kubernetes,lab,machine,official-releases,profiles/*.sh,programs,record,recording,releases,rootfs,slow}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean

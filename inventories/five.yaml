@@ -3,7 +3,7 @@
 cluster: core
 
 etcd:
-  version: 3.6.17
+  version: 3.6.18
   settings:
     quota-backend-bytes: 8GiB
     auto-compaction-retention: 1h

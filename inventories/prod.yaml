@@ -6,7 +6,7 @@
 cluster: prod
 
 etcd:
-  version: 3.6.17
+  version: 3.6.18
   # Any option of etcd by its flag name; a typo or an option of another version is refused.
   settings:
     # Milliseconds. Heartbeat: about the round trip between members. Election: ten round trips at

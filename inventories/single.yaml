@@ -3,7 +3,7 @@
 cluster: dev
 
 etcd:
-  version: 3.6.17
+  version: 3.6.18
 
 hosts:
   - { name: dev01, address: 192.0.2.10 }

@@ -4,7 +4,7 @@
 cluster: staging
 
 etcd:
-  version: 3.6.17
+  version: 3.6.18
   # Scripts on the hosts themselves may go on using http://127.0.0.1:2379.
   local_plaintext: true
 

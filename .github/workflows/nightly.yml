@@ -7,6 +7,16 @@ on:
 permissions:
   contents: read
 jobs:
+  etcd-releases:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/checkout@v6
+        with:
+          repository: etcd-io/etcd
+          path: etcd-upstream
+          sparse-checkout: CHANGELOG
+      - run: packaging/check-releases etcd-upstream
   nightly:
     strategy:
       fail-fast: false

@@ -8,8 +8,19 @@ permissions:
 env:
   GH_REPO: ${{ github.repository }}
 jobs:
+  etcd-releases:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/checkout@v6
+        with:
+          repository: etcd-io/etcd
+          path: etcd-upstream
+          sparse-checkout: CHANGELOG
+      - run: packaging/check-releases etcd-upstream
   # A published release may be immutable, so it stays a draft until it has all files.
   draft:
+    needs: etcd-releases
     runs-on: ubuntu-24.04
     steps:
       - run: gh release view "$GITHUB_REF_NAME" || gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes

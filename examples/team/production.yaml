@@ -1,6 +1,6 @@
 cluster: production
 etcd:
-  version: 3.6.17
+  version: 3.6.18
   settings:
     quota-backend-bytes: 2GiB
 pki:

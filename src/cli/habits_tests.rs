@@ -68,7 +68,7 @@ fn every_command_has_the_same_habits() {
         if command.is_subcommand_required_set() {
             continue;
         }
-        let arguments = if words == "upgrade" { "3.6.17" } else { arguments };
+        let arguments = if words == "upgrade" { "3.6.18" } else { arguments };
         let with = |flags: &str| accepted(&format!("etcd-ha {words} {flags} {arguments}"));
         with("-o json");
         if !READING.split(", ").any(|reading| reading == words) {

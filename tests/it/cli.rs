@@ -258,7 +258,7 @@ fn invalid_command_lines() {
    ·                    ╰── here
  3 │ hosts:
    ╰────
-  help: supported are 3.4, 3.5, 3.6, 3.7; newest known: 3.4.45, 3.5.36, 3.6.17, 3.7.4
+  help: supported are 3.4, 3.5, 3.6, 3.7; newest known: 3.4.45, 3.5.37, 3.6.18, 3.7.5
 ",
         ),
         (

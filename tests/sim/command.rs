@@ -267,7 +267,7 @@ impl Command {
             }
             (Self::Deploy { .. }, 0 | 1) => other.and_then(|other| with_host(text, &name(other), &address(other))),
             (Self::Deploy { .. }, 2) => {
-                Some(text.replace("3.5.36", "3.6.14").replace("3.5.30", random.pick(&["3.5.36", "3.6.14"])))
+                Some(text.replace("3.5.37", "3.6.14").replace("3.5.30", random.pick(&["3.5.37", "3.6.14"])))
             }
             (Self::Deploy { .. } | Self::Restore { .. }, 3) if !text.contains("settings") => {
                 Some(text.replace("hosts:", "  settings: { heartbeat-interval: 150 }\nhosts:"))

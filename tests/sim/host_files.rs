@@ -264,7 +264,7 @@ pub fn place(address: &str) -> usize {
 
 pub fn inventory_text(hosts: usize, variant: Variant) -> String {
     let version = match variant {
-        Variant::Patch => "3.5.36",
+        Variant::Patch => "3.5.37",
         Variant::Minor => "3.6.14",
         _ => "3.5.30",
     };

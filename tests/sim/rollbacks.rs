@@ -28,7 +28,7 @@ pub fn run_rollback(runner: &Runner, seed: u64, with_trace: bool) -> (Option<Vio
 fn edits() -> Vec<(String, String)> {
     let new_host = format!("hosts:\n  - {{ name: {}, address: {} }}\n", name(HOSTS), address(HOSTS));
     vec![
-        ("3.5.30".to_owned(), "3.5.36".to_owned()),
+        ("3.5.30".to_owned(), "3.5.37".to_owned()),
         ("etcd:\n".to_owned(), format!("etcd:\n{}", SETTING.0)),
         (address(0), address(0) + ", etcd: { settings: { snapshot-count: 5000 } }"),
         ("hosts:\n".to_owned(), new_host),

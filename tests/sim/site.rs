@@ -330,7 +330,7 @@ impl Site {
             Variant::Setting => environment.text.contains("ETCD_HEARTBEAT_INTERVAL=150"),
             Variant::Own(_) => environment.text.contains("ETCD_SNAPSHOT_COUNT="),
             Variant::Unit => environment.text.contains("ETCD_LOG_OUTPUTS="),
-            Variant::Patch => release.version == "3.5.36",
+            Variant::Patch => release.version == "3.5.37",
             Variant::Minor => release.minor == 6,
             // New leaf certificates need no restart.
             Variant::Leaves => false,

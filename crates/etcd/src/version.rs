@@ -40,6 +40,8 @@ pub struct Series {
     safe_defrag: Option<Version>,
     #[serde(default)]
     defects: BTreeMap<Version, String>,
+    #[serde(default)]
+    never_fixed: Vec<String>,
 }
 
 /// The releases that members need before the next minor version.
@@ -193,22 +195,38 @@ pub fn supported(version: &Version) -> Result<(), ValueProblem> {
     Ok(())
 }
 
-/// A defect that a release fixed.
+/// A known defect of a release.
 pub struct Defect {
-    fixed: &'static Version,
+    /// The first release of the same minor version without the defect. `None` if there will be no such release.
+    fixed: Option<&'static Version>,
     pub effect: &'static str,
 }
 
 impl fmt::Display for Defect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (fixed in {})", self.effect, self.fixed)
+        match self.fixed {
+            Some(fixed) => write!(f, "{} (fixed in {fixed})", self.effect),
+            None => write!(f, "{} (fixed only in later minor versions)", self.effect),
+        }
     }
 }
 
 /// The known defects of a supported version.
 pub fn defects(version: &Version) -> impl Iterator<Item = Defect> {
-    let all = series(version).into_iter().flat_map(|series| &series.defects);
-    all.filter(move |(fixed, _)| version < *fixed).map(|(fixed, effect)| Defect { fixed, effect })
+    let mut defects = Vec::new();
+    if let Some(series) = series(version) {
+        for (fixed, effect) in series.defects.iter().filter(|(fixed, _)| version < *fixed) {
+            defects.push(Defect { fixed: Some(fixed), effect });
+        }
+        defects.extend(series.never_fixed.iter().map(|effect| Defect { fixed: None, effect }));
+    }
+    defects.into_iter()
+}
+
+/// Finds the nearest release without known defects: the newest one of the same minor version, or else of a later one.
+fn find_release_without_defects(version: &Version) -> Option<&'static Version> {
+    let is_fit = |series: &&Series| series.newest.minor >= version.minor && series.never_fixed.is_empty();
+    Some(&all_series().iter().find(is_fit)?.newest)
 }
 
 /// Whether a crash during a defragmentation can corrupt the data. The versions before 3.4 never got the fix.
@@ -221,7 +239,7 @@ pub fn defragments_unsafely(version: &Version) -> bool {
 /// The known defects of a supported version: a heading, and a line for each.
 #[must_use]
 pub fn warning(version: &Version) -> Option<String> {
-    let newest = &series(version)?.newest;
+    let newest = find_release_without_defects(version)?;
     let lines: String = defects(version).map(|defect| format!("\n{defect}")).collect();
     (!lines.is_empty()).then(|| format!("etcd {version} has known defects; use {newest}{lines}"))
 }
@@ -229,7 +247,7 @@ pub fn warning(version: &Version) -> Option<String> {
 /// One line that says that a supported version has known defects.
 #[must_use]
 pub fn short_warning(version: &Version) -> Option<String> {
-    let newest = &series(version)?.newest;
+    let newest = find_release_without_defects(version)?;
     defects(version).next()?;
     Some(format!("etcd {version} has known defects; use {newest} (`etcd-ha check` lists them)"))
 }
@@ -240,8 +258,8 @@ mod tests {
 
     #[test]
     fn supported_versions() {
-        let unknown = "supported are 3.4, 3.5, 3.6, 3.7; newest known: 3.4.45, 3.5.36, 3.6.17, 3.7.4";
-        let corrupting = "3.5.0 to 3.5.2 can corrupt data when a member is killed under load; use 3.5.36";
+        let unknown = "supported are 3.4, 3.5, 3.6, 3.7; newest known: 3.4.45, 3.5.37, 3.6.18, 3.7.5";
+        let corrupting = "3.5.0 to 3.5.2 can corrupt data when a member is killed under load; use 3.5.37";
         for version in ["3.4.0", "3.4.23", "3.5.3", "3.5.16", "3.5.99", "3.6.0", "3.7.1"] {
             assert_eq!(supported(&version.parse().unwrap()), Ok(()), "{version}");
         }
@@ -284,24 +302,33 @@ mod tests {
     fn known_defects() {
         assert_eq!(
             warning(&Version::new(3, 6, 15)).unwrap(),
-            "etcd 3.6.15 has known defects; use 3.6.17\n\
+            "etcd 3.6.15 has known defects; use 3.6.18\n\
              hashing can race with a received snapshot (fixed in 3.6.16)\n\
-             the option `--force-new-cluster` can ruin a member (fixed in 3.6.17)"
+             the option `--force-new-cluster` can ruin a member (fixed in 3.6.17)\n\
+             a permission for one key also opens all later keys, and a power cut after a defragmentation can lose writes \
+             (fixed in 3.6.18)"
         );
         assert_eq!(short_warning(&Version::new(3, 6, 14)).unwrap().lines().count(), 1);
-        assert_eq!(short_warning(&Version::new(3, 6, 17)), None);
+        assert_eq!(short_warning(&Version::new(3, 6, 18)), None);
         for (version, count) in
-            [("3.4.21", 1), ("3.4.23", 0), ("3.5.3", 10), ("3.5.16", 8), ("3.5.32", 3), ("3.6.4", 6), ("3.7.0", 3)]
+            [("3.4.21", 7), ("3.4.23", 6), ("3.5.3", 12), ("3.5.16", 10), ("3.5.32", 4), ("3.6.4", 8), ("3.7.0", 4)]
         {
             assert_eq!(defects(&version.parse().unwrap()).count(), count, "{version}");
         }
     }
 
     #[test]
-    fn newest_releases_are_supported_and_have_no_known_defect() {
-        for Series { newest, .. } in all_series() {
-            assert_eq!((warning(newest), supported(newest)), (None, Ok(())), "{newest}");
+    fn newest_releases_are_supported_and_have_no_known_defect_before_their_end_of_life() {
+        for Series { newest, end_of_life, .. } in all_series() {
+            assert_eq!((warning(newest).is_some(), supported(newest)), (end_of_life.is_some(), Ok(())), "{newest}");
         }
+    }
+
+    #[test]
+    fn the_last_release_of_3_4_points_to_the_next_minor_version() {
+        let warning = warning(&Version::new(3, 4, 45)).unwrap();
+        assert!(warning.starts_with("etcd 3.4.45 has known defects; use 3.5.37\n"), "{warning}");
+        assert!(warning.ends_with("can lose writes (fixed only in later minor versions)"), "{warning}");
     }
 
     #[test]

@@ -45,7 +45,13 @@ pub(super) fn run(
             Vec::new()
         }
         Some(Ok(new)) => new,
-        None => Vec::new(),
+        None => {
+            context.output.warn(&format!(
+                "releases after {} are not listed, since no list of releases was read; `--release-list URL` reads one",
+                version::known_until()
+            ));
+            Vec::new()
+        }
     };
     let targets = targets(&members, &new, &Choice { one_pass, ..Choice::default() });
     if context.is_json() {

@@ -311,7 +311,7 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
     // The mirror does not have the default stopover version.
     site.write(&Inventory { release: mirror_of(&site, &[&old, &wanted]), ..inventory.clone() });
     site.run("deploy").exits(2).ends(
-        "in pass 1 of 2 (etcd 3.5.36); nothing was changed; `--via VERSION` selects another intermediate release",
+        "in pass 1 of 2 (etcd 3.5.37); nothing was changed; `--via VERSION` selects another intermediate release",
     );
     site.write(&inventory);
     assert_same_state(&before, &site);

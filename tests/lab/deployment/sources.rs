@@ -94,8 +94,8 @@ pub fn a_release_is_downloaded_over_http_and_a_wrong_one_is_refused() {
     inventory.release = format!("{{ url: \"{url}\" }}");
     site.write(&inventory);
     let ran = site.run(&format!("upgrade --release-list http://{address}/list")).exits(0);
-    let way = "\n3.7.9    3.5.36, 3.6.17  ";
-    for words in ["lab runs etcd 3.5.16, which has known defects:", "\n3.5.36   -  ", way] {
+    let way = "\n3.7.9    3.5.37, 3.6.18  ";
+    for words in ["lab runs etcd 3.5.16, which has known defects:", "\n3.5.37   -  ", way] {
         assert!(ran.stdout.contains(words), "{}", ran.stdout);
     }
 
@@ -121,14 +121,14 @@ pub fn a_mirror_without_the_newest_release_is_refused_until_another_is_named() {
     let run = |words: &str| site.run(&format!("{words} --release {mirror}"));
 
     edit(&site, "  version: 3.4.23\n", "");
-    run("deploy").exits(2).says(&["3.6.17", "`etcd.version`"]).never_says(&["3.6.14"]);
+    run("deploy").exits(2).says(&["3.6.18", "`etcd.version`"]).never_says(&["3.6.14"]);
     site.write(&Inventory { version: "3.6.14".to_owned(), ..site.inventory(1..=1) });
     run("plan").exits(0).says(&["unpack etcd 3.6.14"]);
 
     site.write(&site.inventory(1..=1));
     site.run("deploy").exits(0);
     let pid = site.pid(1);
-    run("upgrade 3.7.1").exits(2).says(&["3.5.36", "`--via"]);
+    run("upgrade 3.7.1").exits(2).says(&["3.5.37", "`--via"]);
     run("upgrade 3.7.1 --dry-run --via 3.5.33 --via 3.6.14").exits(0);
     assert_eq!(site.pid(1), pid);
 }

@@ -89,7 +89,7 @@ mod tests {
 
     fn inventory(settings: &str) -> Arc<Inventory> {
         let text = format!(
-            "cluster: prod\netcd: {{ version: 3.7.4, settings: {{ {settings} }} }}\nhosts:\n  \
+            "cluster: prod\netcd: {{ version: 3.7.5, settings: {{ {settings} }} }}\nhosts:\n  \
              - {{ name: node01, address: 10.19.0.55 }}\n  \
              - {{ name: node02, address: 10.19.0.56, etcd: {{ settings: {{ max-learners: 3 }} }} }}\n"
         );
@@ -105,9 +105,9 @@ mod tests {
     #[test]
     fn stops_over_with_the_settings_of_that_version() {
         let desired = inventory("corrupt-check-time: 1h, max-learners: 2");
-        let passes = from(&desired, &[], &["3.5.36", "3.5.36"]).unwrap();
+        let passes = from(&desired, &[], &["3.5.37", "3.5.37"]).unwrap();
         let versions: Vec<String> = passes.iter().map(|(inventory, _)| inventory.version.to_string()).collect();
-        assert_eq!((versions.len(), versions[1].as_str()), (2, "3.7.4"));
+        assert_eq!((versions.len(), versions[1].as_str()), (2, "3.7.5"));
         assert!(versions[0].starts_with("3.6."), "{versions:?}");
 
         let (first, warnings) = from(&desired, &[], &["3.4.23", "3.4.23"]).unwrap().remove(0);
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn the_last_pass_deploys_the_inventory_as_it_is() {
         let desired = inventory("max-learners: 2");
-        for members in [&[][..], &["3.6.17", "3.7.4"]] {
+        for members in [&[][..], &["3.6.18", "3.7.5"]] {
             let [(inventory, warnings)] = &from(&desired, &["node01"], members).unwrap()[..] else { panic!() };
             assert!(Arc::ptr_eq(inventory, &desired) && warnings.is_empty());
         }
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn refuses_a_stopover_on_some_hosts() {
-        let (desired, members) = (inventory("max-learners: 2"), ["3.5.36", "3.5.36"]);
+        let (desired, members) = (inventory("max-learners: 2"), ["3.5.37", "3.5.37"]);
         assert!(from(&desired, &["node02", "node01"], &members).is_ok());
         let Err(NoStopovers::Limited { stopover, hosts, .. }) = from(&desired, &["node01"], &members) else { panic!() };
         assert_eq!((stopover.minor, hosts), (6, vec!["node02".to_owned()]));

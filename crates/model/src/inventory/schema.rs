@@ -86,7 +86,7 @@ pub(super) struct Inventory {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Etcd {
-    /// Version of etcd, for example 3.6.17. Default: the version that the cluster runs; for a new cluster, the newest known release of 3.6, which `etcd-ha init` writes, too.
+    /// Version of etcd, for example 3.6.18. Default: the version that the cluster runs; for a new cluster, the newest known release of 3.6, which `etcd-ha init` writes, too.
     #[schemars(regex(pattern = r"^[vV]?[0-9]+\.[0-9]+\.[0-9]+$"))]
     pub(super) version: Field<String>,
     /// etcd's options by flag name without dashes, checked against the options of the version. Sizes can have a unit, as in 8GiB.

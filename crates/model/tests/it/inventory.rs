@@ -75,7 +75,7 @@ fn the_production_example() {
     let inventory =
         Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), Some(Path::new("/home/user"))).unwrap();
     assert_eq!(inventory.cluster, "prod");
-    assert_eq!(inventory.version.to_string(), "3.6.17");
+    assert_eq!(inventory.version.to_string(), "3.6.18");
     assert_eq!(inventory.path, path);
     assert_eq!(inventory.pki.dir, path.with_extension("pki"));
     assert_eq!(inventory.pki.key, pki::KeyAlgorithm::Rsa2048);

@@ -76,32 +76,32 @@ mod tests {
         let free = Choice::default();
         let last = "the newest minor version";
         for (from, published, want) in [
-            (&["3.7.4"][..], &[][..], vec![]),
+            (&["3.7.5"][..], &[][..], vec![]),
             (&[], &[], vec![]),
-            (&["3.7.4"], &["3.7.7", "3.7.6", "3.6.17", "3.8.0"], vec![format!("3.7.7: {last}")]),
+            (&["3.7.5"], &["3.7.7", "3.7.6", "3.6.18", "3.8.0"], vec![format!("3.7.7: {last}")]),
             (
                 &["3.4.45"],
                 &[],
                 vec![
-                    "3.5.36: 3.4 gets no fixes after June 2026".to_owned(),
-                    "3.5.36 3.6.17: 3.4 gets no fixes after June 2026".to_owned(),
-                    format!("3.5.36 3.6.17 3.7.4: 3.4 gets no fixes after June 2026, {last}"),
+                    "3.5.37: 3.4 gets no fixes after June 2026".to_owned(),
+                    "3.5.37 3.6.18: 3.4 gets no fixes after June 2026".to_owned(),
+                    format!("3.5.37 3.6.18 3.7.5: 3.4 gets no fixes after June 2026, {last}"),
                 ],
             ),
             (
-                &["3.5.36", "3.5.35"],
+                &["3.5.37", "3.5.35"],
                 &["3.6.20"],
                 vec![
-                    "3.5.36: fixes a known defect".to_owned(),
+                    "3.5.37: fixes a known defect".to_owned(),
                     "3.6.20: fixes a known defect".to_owned(),
-                    format!("3.6.17 3.7.4: fixes a known defect, {last}"),
+                    format!("3.6.18 3.7.5: fixes a known defect, {last}"),
                 ],
             ),
         ] {
             assert_eq!(lines(from, published, &free), want, "{from:?} {published:?}");
         }
         let fixed = Choice { one_pass: Some(OnePass::FixedRelease("release.archive")), ..free };
-        let why = "the upgrade from etcd 3.5.36 to 3.7.4 takes more than one pass, with 3.6.17 in between";
-        assert_eq!(lines(&["3.5.36"], &[], &fixed), ["3.6.17: ".to_owned(), format!("3.7.4: {why}")]);
+        let why = "the upgrade from etcd 3.5.37 to 3.7.5 takes more than one pass, with 3.6.18 in between";
+        assert_eq!(lines(&["3.5.37"], &[], &fixed), ["3.6.18: ".to_owned(), format!("3.7.5: {why}")]);
     }
 }

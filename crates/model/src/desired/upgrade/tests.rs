@@ -36,36 +36,36 @@ fn routes() {
         )
     };
     for (what, from, to, want) in [
-        ("nothing runs", "", "3.6.17", "3.6.17".to_owned()),
+        ("nothing runs", "", "3.6.18", "3.6.18".to_owned()),
         ("nothing to do", "3.5.16 3.5.16 3.5.16", "3.5.16", "3.5.16".into()),
-        ("a patch up", "3.5.16 3.5.16", "3.5.36", "3.5.36".into()),
+        ("a patch up", "3.5.16 3.5.16", "3.5.37", "3.5.37".into()),
         (
             "a patch down",
-            "3.5.36 3.5.36",
+            "3.5.37 3.5.37",
             "3.5.16",
-            "refused: the members run etcd 3.5.36, and the inventory has the earlier 3.5.16; if this is an older copy of the \
-             inventory, get the current one; else set `etcd.version` to 3.5.36, or go down with `--allow-downgrade`"
+            "refused: the members run etcd 3.5.37, and the inventory has the earlier 3.5.16; if this is an older copy of the \
+             inventory, get the current one; else set `etcd.version` to 3.5.37, or go down with `--allow-downgrade`"
                 .into(),
         ),
-        ("an interrupted patch upgrade is undone", "3.5.36 3.5.16 3.5.16", "3.5.16", undone("3.5.36", "3.5.16")),
+        ("an interrupted patch upgrade is undone", "3.5.37 3.5.16 3.5.16", "3.5.16", undone("3.5.37", "3.5.16")),
         ("one minor up", "3.4.23 3.4.23", "3.5.16", "3.5.16".into()),
-        ("two minors up", "3.4.23 3.4.23", "3.6.17", "3.5.36 3.6.17".into()),
-        ("three minors up", "3.4.23", "3.7.4", "3.5.36 3.6.17 3.7.4".into()),
-        ("below the least patch", "3.5.16", "3.6.17", "3.5.36 3.6.17".into()),
-        ("below the advised patch", "3.5.28", "3.6.17", "3.5.36 3.6.17".into()),
-        ("with the advised patch", "3.5.32", "3.6.17", "3.6.17".into()),
-        ("with a patch that is newer than the table", "3.5.40", "3.6.17", "3.6.17".into()),
-        ("3.6 below the least patch", "3.6.10", "3.7.4", "3.6.17 3.7.4".into()),
-        ("3.6 with the least patch", "3.6.11", "3.7.4", "3.7.4".into()),
-        ("both", "3.5.16", "3.7.4", "3.5.36 3.6.17 3.7.4".into()),
+        ("two minors up", "3.4.23 3.4.23", "3.6.18", "3.5.37 3.6.18".into()),
+        ("three minors up", "3.4.23", "3.7.5", "3.5.37 3.6.18 3.7.5".into()),
+        ("below the least patch", "3.5.16", "3.6.18", "3.5.37 3.6.18".into()),
+        ("below the advised patch", "3.5.28", "3.6.18", "3.5.37 3.6.18".into()),
+        ("with the advised patch", "3.5.32", "3.6.18", "3.6.18".into()),
+        ("with a patch that is newer than the table", "3.5.40", "3.6.18", "3.6.18".into()),
+        ("3.6 below the least patch", "3.6.10", "3.7.5", "3.6.18 3.7.5".into()),
+        ("3.6 with the least patch", "3.6.11", "3.7.5", "3.7.5".into()),
+        ("both", "3.5.16", "3.7.5", "3.5.37 3.6.18 3.7.5".into()),
         ("an upgrade that was interrupted", "3.5.16 3.4.23 3.4.23", "3.5.16", "3.5.16".into()),
-        ("a first pass that was interrupted", "3.5.36 3.4.23 3.4.23", "3.6.17", "3.5.36 3.6.17".into()),
-        ("a first pass with an unknown patch, interrupted", "3.5.40 3.4.23", "3.6.17", "3.5.40 3.6.17".into()),
-        ("the first pass within a minor, interrupted", "3.5.36 3.5.16 3.5.16", "3.6.17", "3.5.36 3.6.17".into()),
-        ("a second pass that was interrupted", "3.6.17 3.5.36 3.5.36", "3.6.17", "3.6.17".into()),
-        ("a second pass from an older patch, interrupted", "3.6.17 3.5.28", "3.6.17", format!("3.6.17{}", advised("3.5.28"))),
-        ("one is down and ran another", "3.5.36 3.5.36 3.5.16?", "3.6.17", "3.5.36 3.6.17".into()),
-        ("all are down", "3.4.23? 3.4.23?", "3.6.17", "3.5.36 3.6.17".into()),
+        ("a first pass that was interrupted", "3.5.37 3.4.23 3.4.23", "3.6.18", "3.5.37 3.6.18".into()),
+        ("a first pass with an unknown patch, interrupted", "3.5.40 3.4.23", "3.6.18", "3.5.40 3.6.18".into()),
+        ("the first pass within a minor, interrupted", "3.5.37 3.5.16 3.5.16", "3.6.18", "3.5.37 3.6.18".into()),
+        ("a second pass that was interrupted", "3.6.18 3.5.37 3.5.37", "3.6.18", "3.6.18".into()),
+        ("a second pass from an older patch, interrupted", "3.6.18 3.5.28", "3.6.18", format!("3.6.18{}", advised("3.5.28"))),
+        ("one is down and ran another", "3.5.37 3.5.37 3.5.16?", "3.6.18", "3.5.37 3.6.18".into()),
+        ("all are down", "3.4.23? 3.4.23?", "3.6.18", "3.5.37 3.6.18".into()),
         ("an interrupted upgrade is undone", "3.5.16 3.4.23 3.4.23", "3.4.23", undone("3.5.16", "3.4.23")),
         (
             "the same, but only a member that does not answer runs the lower version",
@@ -78,26 +78,26 @@ fn routes() {
         ),
         (
             "down",
-            "3.6.17 3.6.17",
-            "3.5.36",
-            "refused: the members run etcd 3.6.17; going down to 3.5.36 requires a downgrade of the whole cluster; set \
-             `etcd.version` to 3.6.17 or a later patch of it; or add `--allow-downgrade`: the data stays, and \
+            "3.6.18 3.6.18",
+            "3.5.37",
+            "refused: the members run etcd 3.6.18; going down to 3.5.37 requires a downgrade of the whole cluster; set \
+             `etcd.version` to 3.6.18 or a later patch of it; or add `--allow-downgrade`: the data stays, and \
              features of the later version are lost"
                 .into(),
         ),
         (
             "from a patch that must not run beside 3.6",
-            "3.6.17 3.5.16",
-            "3.6.17",
-            "refused: members run etcd 3.5.16 beside 3.6.17, and 3.6 requires that all of them run 3.5.26 first; deploy 3.5.36 \
+            "3.6.18 3.5.16",
+            "3.6.18",
+            "refused: members run etcd 3.5.16 beside 3.6.18, and 3.6 requires that all of them run 3.5.26 first; deploy 3.5.37 \
              first: while one member runs 3.5, all can go back to it"
                 .into(),
         ),
         (
             "versions that cannot form a cluster",
-            "3.4.23 3.6.17?",
-            "3.6.17",
-            "refused: the members run etcd 3.4.23 and 3.6.17, which do not form one cluster; bring them to one version by \
+            "3.4.23 3.6.18?",
+            "3.6.18",
+            "refused: the members run etcd 3.4.23 and 3.6.18, which do not form one cluster; bring them to one version by \
              hand first"
                 .into(),
         ),
@@ -110,24 +110,24 @@ fn routes() {
 fn downgrades_with_consent() {
     let choice = Choice { downgrade: true, ..Choice::default() };
     for (what, from, to, want) in [
-        ("a patch down", "3.5.36 3.5.36", "3.5.16", "3.5.16"),
-        ("down", "3.6.17 3.6.17", "3.5.36", "3.5.36"),
-        ("down from 3.7", "3.7.4 3.7.4", "3.6.17", "3.6.17"),
-        ("under way", "3.6.17 3.5.36", "3.5.36", "3.5.36"),
-        ("nothing goes down", "3.5.36 3.5.36", "3.6.17", "3.6.17"),
+        ("a patch down", "3.5.37 3.5.37", "3.5.16", "3.5.16"),
+        ("down", "3.6.18 3.6.18", "3.5.37", "3.5.37"),
+        ("down from 3.7", "3.7.5 3.7.5", "3.6.18", "3.6.18"),
+        ("under way", "3.6.18 3.5.37", "3.5.37", "3.5.37"),
+        ("nothing goes down", "3.5.37 3.5.37", "3.6.18", "3.6.18"),
         (
             "two minors down",
-            "3.7.4 3.7.4",
-            "3.5.36",
-            "refused: the members run etcd 3.7.4; 3.5.36 is more than one minor version down; set `etcd.version` to 3.7.4 \
-             or a later patch of it; deploy 3.6.17 first, with `--allow-downgrade`: etcd goes down one minor version at a time",
+            "3.7.5 3.7.5",
+            "3.5.37",
+            "refused: the members run etcd 3.7.5; 3.5.37 is more than one minor version down; set `etcd.version` to 3.7.5 \
+             or a later patch of it; deploy 3.6.18 first, with `--allow-downgrade`: etcd goes down one minor version at a time",
         ),
         (
             "3.5 has no downgrade procedure",
-            "3.5.36 3.5.36",
+            "3.5.37 3.5.37",
             "3.4.45",
-            "refused: the members run etcd 3.5.36; going down to 3.4.45 is not possible by exchanging the binary; set \
-             `etcd.version` to 3.5.36 or a later patch of it; etcd does not start below its cluster's version, so the only \
+            "refused: the members run etcd 3.5.37; going down to 3.4.45 is not possible by exchanging the binary; set \
+             `etcd.version` to 3.5.37 or a later patch of it; etcd does not start below its cluster's version, so the only \
              way back is a new cluster from a snapshot",
         ),
     ] {
@@ -144,25 +144,25 @@ fn stopovers_that_the_user_chooses() {
         )
     };
     for (from, to, via, want) in [
-        ("3.4.23", "3.6.17", "3.5.32", "3.5.32 3.6.17".to_owned()),
-        ("3.4.23", "3.7.4", "3.6.12 3.5.32", "3.5.32 3.6.12 3.7.4".into()),
-        ("3.4.23", "3.6.17", "3.5.30", format!("3.5.30 3.6.17{}", advised("3.5.30"))),
-        ("3.5.16", "3.6.17", "3.5.30", format!("3.5.30 3.6.17{}", advised("3.5.30"))),
-        ("3.4.23", "3.6.17", "3.5.16", no("3.5.16")),
-        ("3.5.16", "3.6.17", "3.5.25", no("3.5.25")),
+        ("3.4.23", "3.6.18", "3.5.32", "3.5.32 3.6.18".to_owned()),
+        ("3.4.23", "3.7.5", "3.6.12 3.5.32", "3.5.32 3.6.12 3.7.5".into()),
+        ("3.4.23", "3.6.18", "3.5.30", format!("3.5.30 3.6.18{}", advised("3.5.30"))),
+        ("3.5.16", "3.6.18", "3.5.30", format!("3.5.30 3.6.18{}", advised("3.5.30"))),
+        ("3.4.23", "3.6.18", "3.5.16", no("3.5.16")),
+        ("3.5.16", "3.6.18", "3.5.25", no("3.5.25")),
         // Stopovers that the members have passed already are ignored, since the same command may be run again.
-        ("3.5.36", "3.6.17", "3.5.32", "3.6.17".into()),
-        ("3.5.30", "3.6.17", "3.5.30", format!("3.6.17{}", advised("3.5.30"))),
-        ("3.6.17", "3.6.17", "3.5.32", "3.6.17".into()),
+        ("3.5.37", "3.6.18", "3.5.32", "3.6.18".into()),
+        ("3.5.30", "3.6.18", "3.5.30", format!("3.6.18{}", advised("3.5.30"))),
+        ("3.6.18", "3.6.18", "3.5.32", "3.6.18".into()),
     ] {
         assert_eq!(said(from, to, via, None), want, "{from} to {to} via {via}");
     }
     for (via, to, want) in [
-        ("3.5.36", "3.6.17", None),
-        ("3.6.17 3.5.36", "3.7.4", None),
-        ("3.6.11", "3.6.17", Some("etcd 3.6.11 is no intermediate version on the way to 3.6.17")),
-        ("3.7.0", "3.6.17", Some("etcd 3.7.0 is no intermediate version on the way to 3.6.17")),
-        ("3.5.30 3.5.36", "3.6.17", Some("etcd 3.5.30 and 3.5.36 are intermediate releases of the same minor version")),
+        ("3.5.37", "3.6.18", None),
+        ("3.6.18 3.5.37", "3.7.5", None),
+        ("3.6.11", "3.6.18", Some("etcd 3.6.11 is no intermediate version on the way to 3.6.18")),
+        ("3.7.0", "3.6.18", Some("etcd 3.7.0 is no intermediate version on the way to 3.6.18")),
+        ("3.5.30 3.5.37", "3.6.18", Some("etcd 3.5.30 and 3.5.37 are intermediate releases of the same minor version")),
     ] {
         let via: Vec<Version> = via.split_whitespace().map(version).collect();
         let found = check_stopovers(&via, &version(to)).err().map(|finding| finding.message);
@@ -173,28 +173,28 @@ fn stopovers_that_the_user_chooses() {
 #[test]
 fn one_pass_only() {
     for (from, to, why, want) in [
-        ("3.5.16", "3.5.36", OnePass::Asked, "3.5.36".to_owned()),
+        ("3.5.16", "3.5.37", OnePass::Asked, "3.5.37".to_owned()),
         (
             "3.4.23",
-            "3.6.17",
+            "3.6.18",
             OnePass::Asked,
-            "refused: the upgrade from etcd 3.4.23 to 3.6.17 takes more than one pass, with 3.5.36 in between; deploy 3.5.36 first, or \
+            "refused: the upgrade from etcd 3.4.23 to 3.6.18 takes more than one pass, with 3.5.37 in between; deploy 3.5.37 first, or \
              leave `--one-pass` out"
                 .into(),
         ),
         (
             "3.5.16",
-            "3.6.17",
+            "3.6.18",
             OnePass::FixedRelease("release.archive"),
-            "refused: the upgrade from etcd 3.5.16 to 3.6.17 takes more than one pass, with 3.5.36 in between; deploy 3.5.36 first: \
+            "refused: the upgrade from etcd 3.5.16 to 3.6.18 takes more than one pass, with 3.5.37 in between; deploy 3.5.37 first: \
              `release.archive` has the binaries of one version, and a mirror (`release.url`) has all"
                 .into(),
         ),
         (
             "3.5.28",
-            "3.6.17",
+            "3.6.18",
             OnePass::Asked,
-            "3.6.17; etcd advises 3.5.32 or later before 3.6; the members go there from 3.5.28".into(),
+            "3.6.18; etcd advises 3.5.32 or later before 3.6; the members go there from 3.5.28".into(),
         ),
     ] {
         assert_eq!(said(from, to, "", Some(why)), want, "{from} to {to}");
@@ -207,19 +207,19 @@ fn the_last_check_before_a_restart() {
         ("3.5.16", "3.5.30", "3.5.16", None),
         ("3.5.30", "3.5.16", "3.5.30", None),
         ("3.4.23", "3.5.16", "3.4.23", None),
-        ("3.5.26", "3.6.17", "3.5.26", None),
+        ("3.5.26", "3.6.18", "3.5.26", None),
         (
             "3.5.25",
-            "3.6.17",
+            "3.6.18",
             "3.5.25",
-            Some("its member runs etcd 3.5.25; before 3.6.17 it has to run 3.5.26 or later; deploy 3.5.36 first"),
+            Some("its member runs etcd 3.5.25; before 3.6.18 it has to run 3.5.26 or later; deploy 3.5.37 first"),
         ),
         (
             "3.4.23",
-            "3.6.17",
+            "3.6.18",
             "3.4.23",
             Some(
-                "its member runs etcd 3.4.23; 3.6.17 is more than one minor version away; deploy 3.5.36 first: etcd upgrades one minor version at a time",
+                "its member runs etcd 3.4.23; 3.6.18 is more than one minor version away; deploy 3.5.37 first: etcd upgrades one minor version at a time",
             ),
         ),
         ("3.5.16", "3.4.23", "3.5.16 3.4.23", None),

@@ -48,7 +48,7 @@ impl Checker<'_> {
                     versions.insert(version, digests);
                 }
                 (ReleaseDigest::Archive(_), Ok(_)) | (ReleaseDigest::Version(_), Err(_)) => {
-                    let help = "write `amd64: …`, or by version `3.6.17: { amd64: … }`";
+                    let help = "write `amd64: …`, or by version `3.6.18: { amd64: … }`";
                     self.refuse(&key.span, format!("{} has the wrong type of value", quoted(&key.value)), help);
                 }
             }

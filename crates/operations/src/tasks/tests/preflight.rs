@@ -408,9 +408,9 @@ fn how_a_run_ends_and_what_to_do_next() {
             }
             "a member of ours with another paths.config" => (ExitStatus::Refused, Some(stop_and_move)),
             "two minor versions at once" => {
-                (ExitStatus::Refused, Some("deploy 3.6.17 first: etcd upgrades one minor version at a time"))
+                (ExitStatus::Refused, Some("deploy 3.6.18 first: etcd upgrades one minor version at a time"))
             }
-            "one minor version on from a patch that must not" => (ExitStatus::Refused, Some("deploy 3.5.36 first")),
+            "one minor version on from a patch that must not" => (ExitStatus::Refused, Some("deploy 3.5.37 first")),
             "a version back" => (
                 ExitStatus::Refused,
                 Some(
