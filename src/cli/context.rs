@@ -150,7 +150,8 @@ pub(super) fn print_clap(error: &clap::Error, around: &Surroundings, output: &Ou
     let text = error.render();
     let styled = |style: Style| if style.is_colored() { text.ansi().to_string() } else { text.to_string() };
     if error.use_stderr() {
-        output.err(&styled(around.stderr_style()));
+        // The error repeats the value that was refused.
+        output.err(&common::url_login::mask_passwords(&styled(around.stderr_style())));
         return ExitStatus::Usage;
     }
     output.out(&styled(around.stdout_style())).map_or(ExitStatus::Failed, |()| ExitStatus::Done)

@@ -12,6 +12,7 @@ pub mod storage;
 pub mod testing;
 pub mod text;
 pub mod units;
+pub mod url_login;
 pub mod words;
 
 /// Makes an `async fn` return a boxed future of an erased type; `#[boxed(?Send)]` if that future stays on its thread.

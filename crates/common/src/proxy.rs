@@ -1,9 +1,21 @@
 //! Which variable names the proxy for a URL.
 
+use crate::url_login::{UnclearLogin, require_clear_login};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the proxy's URL in the environment cannot be used: {0}")]
+pub struct UnusableProxy(UnclearLogin);
+
 /// The proxies for URLs with this scheme. The first valid one counts.
-#[must_use]
-pub fn from_env(scheme: &str) -> Vec<String> {
-    candidates(scheme, |name| std::env::var(name).ok())
+///
+/// # Errors
+/// A part of a proxy's password could be taken for its host.
+pub fn from_env(scheme: &str) -> Result<Vec<String>, UnusableProxy> {
+    let proxies = candidates(scheme, |name| std::env::var(name).ok());
+    for url in &proxies {
+        require_clear_login(url).map_err(UnusableProxy)?;
+    }
+    Ok(proxies)
 }
 
 fn candidates(scheme: &str, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {

@@ -1,5 +1,6 @@
 //! Where backups and secrets are. The crate `storage` reads and writes them.
 
+use crate::url_login::require_clear_login;
 use std::fmt;
 use std::io;
 use std::ops::RangeInclusive;
@@ -110,6 +111,7 @@ impl BucketSettings {
     pub fn bucket_url(&self, region: &str) -> Result<String, InvalidEndpoint> {
         let country = if region.starts_with("cn-") { ".cn" } else { "" };
         let endpoint = self.endpoint.clone().unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com{country}"));
+        require_clear_login(&endpoint).map_err(|_| InvalidEndpoint)?;
         let mut url = Url::parse(&endpoint).map_err(|_| InvalidEndpoint)?;
         if !["http", "https"].contains(&url.scheme()) || !url.username().is_empty() || url.password().is_some() {
             return Err(InvalidEndpoint);

@@ -40,6 +40,9 @@ pub enum ReleaseError {
     #[error("the release URL cannot be used: {0}")]
     BadUrl(String),
 
+    #[error(transparent)]
+    Proxy(common::proxy::UnusableProxy),
+
     #[error("`{value}` is not a SHA-256 digest for {arch}")]
     BadDigest { arch: Arch, value: String },
 
@@ -176,6 +179,7 @@ impl Explain for ReleaseError {
                     "check `release` in the inventory or `--release`, where `{{version}}` and `{{arch}}` are filled in; {CHOOSE_OTHER_VERSION}"
                 ));
             }
+            Self::Proxy(_) => "check ALL_PROXY, HTTPS_PROXY and HTTP_PROXY",
             Self::BadDigest { .. } => "a SHA-256 digest consists of 64 hexadecimal digits",
             Self::Rejected { fault, .. } => return fault.hint(),
             Self::Changed(_) | Self::Io { .. } => return None,

@@ -1,5 +1,8 @@
 //! HTTP requests. Only this module uses ureq.
 
+use std::collections::BTreeMap;
+use common::url_login::require_clear_login;
+use common::proxy::UnusableProxy;
 use crate::ReleaseError;
 use crate::error::Fault;
 use crate::job::Job;
@@ -24,6 +27,8 @@ pub struct Network {
     pub no_proxy: String,
     /// The proxy for https, if that has another one.
     pub https_proxy: Option<Proxy>,
+    /// The schemes whose proxy was refused, with the reason. A request that needs such a proxy fails.
+    pub unusable_proxies: BTreeMap<&'static str, UnusableProxy>,
     /// The time limit for resolving a name, and again for connecting, with the TLS handshake.
     pub connect_timeout: Duration,
     /// The time limit for each read and write. The whole download has none, since links may be slow.
@@ -37,6 +42,7 @@ impl Default for Network {
         Self {
             proxy: None,
             https_proxy: None,
+            unusable_proxies: BTreeMap::new(),
             no_proxy: String::new(),
             connect_timeout: Duration::from_secs(15),
             io_timeout: Duration::from_secs(30),
@@ -49,8 +55,23 @@ impl Network {
     /// The defaults, with the proxy that the environment names.
     #[must_use]
     pub fn from_env() -> Self {
-        let proxy = |scheme| common::proxy::from_env(scheme).iter().find_map(|url| Proxy::new(url).ok());
-        Self { proxy: proxy("http"), https_proxy: proxy("https"), no_proxy: no_proxy::from_env(), ..Self::default() }
+        let mut network = Self { no_proxy: no_proxy::from_env(), ..Self::default() };
+        for (scheme, proxy) in [("http", &mut network.proxy), ("https", &mut network.https_proxy)] {
+            match common::proxy::from_env(scheme) {
+                Ok(urls) => *proxy = urls.iter().find_map(|url| Proxy::new(url).ok()),
+                Err(error) => _ = network.unusable_proxies.insert(scheme, error),
+            }
+        }
+        network
+    }
+
+    /// Fails if `url` would be requested through a proxy that was refused.
+    fn require_usable_proxy(&self, url: &Url) -> Result<(), ReleaseError> {
+        let is_direct = no_proxy::covers(&self.no_proxy, url.host_str().unwrap_or_default());
+        match self.unusable_proxies.get(url.scheme()) {
+            Some(error) if !is_direct => Err(ReleaseError::Proxy(*error)),
+            _ => Ok(()),
+        }
     }
 
     /// The proxy through which `uri` is requested.
@@ -158,6 +179,12 @@ impl Response {
     }
 }
 
+/// Parses a URL of the user. The error does not repeat the URL, which may have a password.
+pub(crate) fn parse_url(text: &str) -> Result<Url, ReleaseError> {
+    require_clear_login(text).map_err(|error| ReleaseError::BadUrl(error.to_string()))?;
+    Url::parse(text).map_err(|error| ReleaseError::BadUrl(error.to_string()))
+}
+
 /// Requests a URL, starting at byte `from`. A request that begins with https is never redirected to http.
 ///
 /// This function follows the redirects itself, because ureq's errors do not tell which server has failed.
@@ -165,6 +192,7 @@ pub(crate) fn get(network: &Network, first_url: &Url, from: u64) -> Result<Respo
     let mut url = first_url.clone();
     let mut redirect_count = 0;
     loop {
+        network.require_usable_proxy(&url)?;
         let uri: Uri = url.as_str().parse().map_err(|error| ReleaseError::BadUrl(format!("{error}")))?;
         let route = Route::new(network, first_url, &url, &uri);
         let mut request = network.agent_for(&uri).get(&uri).header("accept-encoding", "identity");

@@ -4,7 +4,6 @@ use crate::http::{self, Network, text};
 use crate::{Fault, ReleaseError};
 use semver::Version;
 use serde::Deserialize;
-use url::Url;
 
 /// GitHub's list of etcd's releases, the newest first. It has those of several months.
 pub const OFFICIAL_LIST: &str = "https://api.github.com/repos/etcd-io/etcd/releases?per_page=30";
@@ -26,7 +25,7 @@ struct Published {
 /// # Errors
 /// The list cannot be fetched, or has another format.
 pub fn published(network: &Network, url: &str) -> Result<Vec<Version>, ReleaseError> {
-    let url = Url::parse(url).map_err(|error| ReleaseError::BadUrl(error.to_string()))?;
+    let url = http::parse_url(url)?;
     let text = text(network, &url, LIMIT).map_err(|failure| failure.error)?;
     versions(&text).ok_or_else(|| Fault::NoList.of(http::redacted(&url)))
 }

@@ -1,5 +1,6 @@
 //! Sources of the binaries.
 
+use crate::http::parse_url;
 use crate::{Arch, ReleaseError};
 use common::release::Source;
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ pub(crate) enum Location {
 impl Location {
     pub(crate) fn parse(url: &str) -> Result<Self, ReleaseError> {
         let bad = |reason: &str| ReleaseError::BadUrl(reason.to_owned());
-        let url = Url::parse(url).map_err(|error| bad(&error.to_string()))?;
+        let url = parse_url(url)?;
         match url.scheme() {
             "http" | "https" if url.path().ends_with('/') => Err(bad("it names no file")),
             "http" | "https" => Ok(Self::Web(url)),

@@ -100,7 +100,8 @@ impl Transport {
         let proxies = if is_direct {
             Vec::new()
         } else {
-            common::proxy::from_env(request.uri().scheme_str().unwrap_or_default())
+            let scheme = request.uri().scheme_str().unwrap_or_default();
+            common::proxy::from_env(scheme).map_err(|error| StorageError::Settings(error.to_string()))?
         };
         let kind = match (request.method() == Method::GET, request.uri().query()) {
             (true, None) => Kind::Download,

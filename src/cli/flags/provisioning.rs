@@ -25,7 +25,7 @@ pub(crate) struct Provisioning {
 pub(crate) struct ReleaseSource {
     /// The source of the etcd binaries: a URL with {version} and {arch}, an archive, or a folder. Overrides the
     /// inventory's `release`.
-    #[arg(long, value_name = "URL-OR-PATH", env = "ETCD_HA_RELEASE", hide_short_help = true)]
+    #[arg(long, value_name = "URL-OR-PATH", env = "ETCD_HA_RELEASE", hide_env_values = true, hide_short_help = true)]
     release: Option<String>,
 }
 

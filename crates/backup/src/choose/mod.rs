@@ -144,6 +144,7 @@ async fn resolve_name(
         let Some(rewound) = find_last_rewound(catalog).await? else { return Ok(Vec::new()) };
         return Ok(vec![rewound]);
     }
+    Place::refuse_password(name)?;
     // Any other name with a slash says where the backup is, such as `s3://BUCKET/FILE` or `HOST:FOLDER/FILE`.
     if let Some((folder, file)) = name.rsplit_once('/') {
         let place = catalog.places.parse_folder(folder)?;

@@ -1,5 +1,6 @@
 //! Keeps secrets out of the history, which all hosts and all backups have.
 
+use common::url_login::require_clear_login;
 use crate::inventory::Inventory;
 use etcd::options::list_option_names;
 
@@ -65,9 +66,8 @@ pub fn hide_logins_in_urls(text: &str) -> String {
 
 fn remove_login(url_without_scheme: &str) -> &str {
     let authority_end = url_without_scheme.find(['/', '?', '#']).unwrap_or(url_without_scheme.len());
-    let (authority, rest) = url_without_scheme.split_at(authority_end);
-    // What seems to be a host and its port may be a user, and a password with a slash that nobody has escaped.
-    if authority.contains(':') && rest.contains('@') {
+    let authority = &url_without_scheme[..authority_end];
+    if require_clear_login(url_without_scheme).is_err() {
         return HIDDEN;
     }
     let host_start = authority.rfind('@').map_or(0, |at_sign| at_sign + 1);

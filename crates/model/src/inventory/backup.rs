@@ -120,6 +120,21 @@ impl Place {
         Some(Self::Member { host: host.to_owned(), folder: folder.to_owned() })
     }
 
+    /// Refuses the URL of a place or of a backup that has a password, and does not repeat that URL.
+    ///
+    /// # Errors
+    /// The URL has a login with a colon.
+    pub fn refuse_password(text: &str) -> Result<(), ValueProblem> {
+        let Some((_scheme, rest)) = text.split_once("://") else { return Ok(()) };
+        let Some((login, _)) = rest.split_once('@') else { return Ok(()) };
+        let before_first_slash = login.split('/').next().unwrap_or_default();
+        if !before_first_slash.contains(':') {
+            return Ok(());
+        }
+        Err(ValueProblem::new("the URL of a backup target cannot have a password")
+            .help("an SSH target takes a key in `ssh.identity`, and a bucket takes its keys in `credentials`"))
+    }
+
     /// Parses `s3://bucket/prefix`, `ssh://user@host:port/folder`, or the path of a folder.
     ///
     /// # Errors
@@ -129,6 +144,7 @@ impl Place {
         if !text.split('/').next().is_some_and(|first| first.contains(':')) {
             return Ok(Self::Folder(text.into()));
         }
+        Self::refuse_password(text)?;
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let rest = rest.trim_end_matches('/');
         let (first, folder) = rest.split_at(rest.find('/').unwrap_or(rest.len()));

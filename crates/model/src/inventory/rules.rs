@@ -2,6 +2,7 @@
 //!
 //! The rules are strict because file names, URLs, unit files and remote scripts contain these values.
 
+use common::url_login::require_clear_login;
 use common::words::{ValueProblem, quoted};
 use std::net::IpAddr;
 
@@ -245,6 +246,7 @@ pub(super) fn digest(value: &str) -> Verdict {
 
 /// The URL of a release archive, with placeholders.
 pub(super) fn release_url(url: &str) -> Verdict {
+    require_clear_login(url).map_err(|error| ValueProblem::new(format!("the release URL cannot be used: {error}")))?;
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let malformed = rest.is_empty()
         || url.chars().any(|c| c.is_control() || c.is_whitespace())

@@ -1,5 +1,6 @@
 //! Files: how they are loaded, and how their problems are shown.
 
+use common::url_login::mask_passwords;
 use super::problem::{MAX_SHOWN, Problem};
 use super::tree::{At, Node};
 use super::{invisible, reader, tree};
@@ -108,7 +109,11 @@ impl Format {
         let mut known = HashSet::new();
         problems.retain(|problem| known.insert(problem.clone()));
         problems.sort_by_key(Problem::start);
-        Err(DocumentError::Invalid { file: self.file(path), text: text.to_owned(), problems })
+        // The error also shows the lines around each problem.
+        for problem in &mut problems {
+            problem.message = mask_passwords(&problem.message);
+        }
+        Err(DocumentError::Invalid { file: self.file(path), text: mask_passwords(text), problems })
     }
 }
 
