@@ -136,7 +136,7 @@ impl operations::Site for Sim<'_> {
                 };
                 let newer =
                     site.backups.iter().rfind(is_newer).map(|backup| format!("the backup `{}` is newer", backup.name));
-                evidence.newer_backups.insert(revision, newer);
+                evidence.newer_backups.entry(revision).or_default().newer_backup = newer;
             }
         }
         Ok(())

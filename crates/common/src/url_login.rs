@@ -4,7 +4,9 @@ use std::ops::Range;
 
 /// A URL in which the end of the login is unclear. A parser would take a part of the password for the host, the port or the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("it has an `@` after the host name; in a password or a path, write `@` as `%40`, `/` as `%2F`, `?` as `%3F` and `#` as `%23`")]
+#[error(
+    "it has an `@` after the host name; in a password or a path, write `@` as `%40`, `/` as `%2F`, `?` as `%3F` and `#` as `%23`"
+)]
 pub struct UnclearLogin;
 
 /// Checks that a parser will find the whole password of `url`, which may lack its scheme.
@@ -49,10 +51,14 @@ mod tests {
 
     #[test]
     fn a_login_is_unclear_if_an_at_sign_follows_the_authority() {
-        for url in ["https://me:p@ss/word@host/a", "https://me:12/3@host", "me:p@ss#x@proxy:3128", "http://me:a://b@host"] {
+        for url in
+            ["https://me:p@ss/word@host/a", "https://me:12/3@host", "me:p@ss#x@proxy:3128", "http://me:a://b@host"]
+        {
             assert_eq!(require_clear_login(url), Err(UnclearLogin), "{url}");
         }
-        for url in ["https://me:p%40ss%2Fword@host/a", "https://me:p@ss@host/a", "https://host/etcd@1/a", "file:///a:b@c"] {
+        for url in
+            ["https://me:p%40ss%2Fword@host/a", "https://me:p@ss@host/a", "https://host/etcd@1/a", "file:///a:b@c"]
+        {
             assert_eq!(require_clear_login(url), Ok(()), "{url}");
         }
     }

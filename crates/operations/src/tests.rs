@@ -106,7 +106,7 @@ fn decide_with(
             Need::UnusedData => unreachable!("each observation has that"),
             Need::BasesForLogs(_) => evidence.cluster.hosts_with_base_for_log = Some([].into()),
             Need::Backup => evidence.has_backup = Some(true),
-            Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
+            Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, Default::default()),
         }
     }
 }

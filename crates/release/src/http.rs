@@ -1,12 +1,12 @@
 //! HTTP requests. Only this module uses ureq.
 
-use std::collections::BTreeMap;
-use common::url_login::require_clear_login;
-use common::proxy::UnusableProxy;
 use crate::ReleaseError;
 use crate::error::Fault;
 use crate::job::Job;
 use common::no_proxy;
+use common::proxy::UnusableProxy;
+use common::url_login::require_clear_login;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{ErrorKind, Read as _};
 use std::time::Duration;

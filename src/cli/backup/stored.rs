@@ -9,7 +9,7 @@ use crate::cli::terminal::confirm::{agrees_to, declined};
 use backup::member_folders::Unreachable;
 use backup::retention::{PlaceUsage, summarize_places};
 use backup::verify::{ManifestUpdates, Verification};
-use backup::{Listing, Proof, Stored};
+use backup::{Proof, Stored};
 use clap::Args;
 use common::error::{Error, ExitStatus, line};
 use etcd::snapshot::history::Break;
@@ -154,7 +154,8 @@ impl List {
                 catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Report).await;
             Ok((catalog.list_all(&places).await, catalog.places.searched()))
         })?;
-        let (breaks, Listing { backups, failures }) = (listing.breaks(), listing);
+        let breaks = listing.breaks();
+        let (backups, failures) = listing.split();
         let usages = summarize_places(&inventory, &backups, OffsetDateTime::now_utc());
         let row = |(backup, found): (&Stored, Option<Break>)| {
             let age = backup.taken().map(|taken| (OffsetDateTime::now_utc() - taken).as_seconds_f64());
@@ -293,9 +294,9 @@ impl Delete {
         change_backups("backup delete", self.query, context, inventory, async |backups| {
             let (mut exit, mut copies) = (ExitStatus::Done, Vec::new());
             for name in &self.names {
-                let found = backups.find_copies_to_delete(name).await?;
-                copies.extend(found.backups);
-                exit = found.failures.into_iter().map(|(_, error)| report(context, error)).fold(exit, Ord::max);
+                let (found, failures) = backups.find_copies_to_delete(name).await?.split();
+                copies.extend(found);
+                exit = failures.into_iter().map(|(_, error)| report(context, error)).fold(exit, Ord::max);
             }
             if asks && !may_delete(context, &copies).await {
                 return Ok(declined(&context.output));

@@ -1,6 +1,5 @@
 //! `etcd-ha connect prometheus`
 
-use common::url_login::require_clear_login;
 use crate::cli::connect::all_keys::AllKeys;
 use crate::cli::connect::client::Connecting;
 use crate::cli::context::Context;
@@ -10,6 +9,7 @@ use crate::cli::flags::target::Target;
 use crate::cli::pki_folder::query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use common::url_login::require_clear_login;
 use etcd_ha::clients::dashboard;
 use etcd_ha::clients::prometheus::{RULES, rules_with_links, scrape_config};
 use pki::ClientName;
@@ -46,7 +46,9 @@ pub(super) struct Prometheus {
 
 fn web_address(text: &str) -> Result<Url, &'static str> {
     match Url::parse(text) {
-        Ok(url) if url.password().is_some() || require_clear_login(text).is_err() => Err("each alert would show the password in this URL"),
+        Ok(url) if url.password().is_some() || require_clear_login(text).is_err() => {
+            Err("each alert would show the password in this URL")
+        }
         Ok(url) if url.fragment().is_some() => {
             Err("each alert adds `#` and its own section, so the URL cannot have one")
         }

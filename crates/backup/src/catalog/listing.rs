@@ -35,17 +35,18 @@ impl Catalog<'_> {
     #[boxed(?Send)]
     pub(crate) async fn list<'f>(&self, places: &'f [Place], filter: BackupFilter<'f>) -> Listing {
         let results = join_all(places.iter().map(async |place| self.store_at(place).list_backups(filter).await)).await;
-        let mut listing = Listing { backups: Vec::new(), failures: Vec::new() };
+        let mut backups = Vec::new();
+        let mut failures = Vec::new();
         for (place, result) in places.iter().zip(results) {
             match result {
-                Ok(backups) => listing.backups.extend(backups),
-                Err(error) => listing.failures.push((place.clone(), error)),
+                Ok(backups_at_place) => backups.extend(backups_at_place),
+                Err(error) => failures.push((place.clone(), error)),
             }
         }
         // If a verification found that one copy differs from the members' data, its unconfirmed duplicates count as damaged, too.
-        share_contradictions(&mut listing.backups);
-        sort_newest_first(&mut listing.backups);
-        listing
+        share_contradictions(&mut backups);
+        sort_newest_first(&mut backups);
+        Listing::new(backups, failures)
     }
 
     /// Lists all backups of the cluster at `places`, also the rewound ones.
@@ -80,7 +81,7 @@ impl Catalog<'_> {
     /// Lists the copies of the cluster's backup with this file name.
     pub(crate) async fn list_copies(&self, places: &[Place], file: &str) -> Listing {
         let mut listing = self.list(places, BackupFilter::NamedLike(file)).await;
-        listing.backups.retain(|backup| backup.file == file);
+        listing.retain(|backup| backup.file == file);
         listing
     }
 }

@@ -13,7 +13,7 @@ mod stored;
 pub(crate) mod write;
 
 pub use places::BackupPlaces;
-pub use stored::{Listing, Stored};
+pub use stored::{Listing, ListingFailure, Stored};
 
 use crate::workspace::Workspace;
 use hosts::fleet::{Connections, FactsCache, Fleet};

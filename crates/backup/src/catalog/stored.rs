@@ -1,7 +1,9 @@
 //! What is known of backups without reading them.
 
 use super::name::{BackupKind, BackupName, is_of_rewound_backup};
+use crate::workspace::Notifier;
 use common::error::NewerFormat;
+use common::error::line;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
 use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
 use hosts::fleet::TaskError;
@@ -128,15 +130,46 @@ impl Stored {
     }
 }
 
-/// The backups of several places.
+/// A place that could not be listed, and why.
+pub type ListingFailure = (Place, TaskError);
+
+/// The backups of several places. An unreadable place may have further ones, so only methods that deal with the failures hand the
+/// backups out.
+#[must_use]
 pub struct Listing {
     /// The newest first.
-    pub backups: Vec<Stored>,
-    /// The places that could not be read.
-    pub failures: Vec<(Place, TaskError)>,
+    backups: Vec<Stored>,
+    failures: Vec<ListingFailure>,
 }
 
 impl Listing {
+    pub(crate) fn new(newest_first: Vec<Stored>, failures: Vec<ListingFailure>) -> Self {
+        Self { backups: newest_first, failures }
+    }
+
+    /// Returns the backups, the newest first, and the places that could not be listed.
+    #[must_use]
+    pub fn split(self) -> (Vec<Stored>, Vec<ListingFailure>) {
+        (self.backups, self.failures)
+    }
+
+    /// Returns the backups, the newest first. Each place that could not be listed is a warning that ends with `consequence`.
+    pub(crate) fn warn_of_failures(self, notifier: Notifier<'_>, consequence: &str) -> Vec<Stored> {
+        for (_place, error) in &self.failures {
+            notifier.warn(format!("{}; {consequence}", line(error)));
+        }
+        self.backups
+    }
+
+    /// Whether any of the readable places has a backup.
+    pub(crate) fn has_found_backup(&self) -> bool {
+        !self.backups.is_empty()
+    }
+
+    pub(crate) fn retain(&mut self, is_wanted: impl FnMut(&Stored) -> bool) {
+        self.backups.retain(is_wanted);
+    }
+
     /// For each backup, the break before which it is the last one at its place.
     #[must_use]
     pub fn breaks(&self) -> Vec<Option<Break>> {

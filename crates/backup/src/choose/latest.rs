@@ -5,7 +5,7 @@ use super::{LAST_REWOUND, LATEST, Purpose, fail_if_search_is_inconclusive};
 use crate::catalog::listing::BackupFilter;
 use crate::catalog::member_folders::Unreachable;
 use crate::catalog::order::sort_newest_first;
-use crate::catalog::{Catalog, Listing, Stored};
+use crate::catalog::{Catalog, ListingFailure, Stored};
 use crate::live::identity::{Live, identify_live_cluster};
 use crate::workspace::{Notifier, Workspace};
 use common::error::{ExitStatus, line};
@@ -33,24 +33,24 @@ pub(super) async fn find_latest(
     purpose: Purpose,
 ) -> Result<Vec<Stored>, TaskError> {
     let places = catalog.add_member_folders(catalog.places.searched(), Unreachable::Report).await;
-    let listing = catalog.list(&places, BackupFilter::NewestAndSomeOlder).await;
-    check_listing_failures(catalog.workspace.notifier, &fleet.inventory, &listing)?;
+    let (copies, failures) = catalog.list(&places, BackupFilter::NewestAndSomeOlder).await.split();
+    check_listing_failures(catalog.workspace.notifier, &fleet.inventory, &copies, &failures)?;
     let newest = match purpose {
-        Purpose::Restore => choose_newest_to_restore(fleet, catalog, &listing).await?,
-        Purpose::Read => choose_newest_to_read(fleet, catalog, &listing).await?,
+        Purpose::Restore => choose_newest_to_restore(fleet, catalog, &copies).await?,
+        Purpose::Read => choose_newest_to_read(fleet, catalog, &copies).await?,
     };
     let Some(newest) = newest else { return Ok(Vec::new()) };
-    Ok(listing.backups.into_iter().filter(|copy| copy.file == newest.file).collect())
+    Ok(copies.into_iter().filter(|copy| copy.file == newest.file).collect())
 }
 
-/// Returns the newest backup in `listing`, or `None` if there is none. Refuses it if a comparison with the older backups and the
+/// Returns the newest backup of `copies`, or `None` if there is none. Refuses it if a comparison with the older backups and the
 /// running cluster suggests that restoring it is a mistake.
 async fn choose_newest_to_restore(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
-    listing: &Listing,
+    copies: &[Stored],
 ) -> Result<Option<Stored>, TaskError> {
-    let mut newest_first = pick_one_copy_of_each(&listing.backups);
+    let mut newest_first = pick_one_copy_of_each(copies);
     warn_of_newer_rewound_backup(catalog, newest_first.first()).await;
     mention_newer_snapshot(catalog, newest_first.first()).await;
     let Some(newest) = newest_first.first().cloned() else { return Ok(None) };
@@ -60,15 +60,15 @@ async fn choose_newest_to_restore(
     Ok(Some(newest))
 }
 
-/// Returns the newest backup in `listing` for a command that only reads it, or `None` if there is none.
+/// Returns the newest backup of `copies` for a command that only reads it, or `None` if there is none.
 /// Tells the user of doubts about that backup, and refuses one from a stray member or a replaced cluster.
 async fn choose_newest_to_read(
     fleet: &Fleet,
     catalog: &Catalog<'_>,
-    listing: &Listing,
+    copies: &[Stored],
 ) -> Result<Option<Stored>, TaskError> {
     let notifier = catalog.workspace.notifier;
-    let newest_first = pick_one_copy_of_each(&listing.backups);
+    let newest_first = pick_one_copy_of_each(copies);
     let Some(newest) = newest_first.first().cloned() else {
         // The listing leaves out the results of `backup rewind`, which may be what the user is looking for.
         warn_of_newer_rewound_backup(catalog, None).await;
@@ -76,7 +76,7 @@ async fn choose_newest_to_read(
     };
     newest.require_known_format()?;
     // Asking the hosts takes time, so it is skipped unless the backups may be from different clusters.
-    let may_mix_clusters = do_members_take_backups(&fleet.inventory, listing) || has_several_clusters(&newest_first);
+    let may_mix_clusters = do_members_take_backups(&fleet.inventory, copies) || has_several_clusters(&newest_first);
     if may_mix_clusters {
         check_newest_against_hosts(fleet, notifier, &newest, &newest_first, Purpose::Read).await?;
     } else {
@@ -108,8 +108,8 @@ async fn check_newest_against_hosts(
 }
 
 /// Whether the members have a schedule for backups, or backups from an earlier one.
-fn do_members_take_backups(inventory: &Inventory, listing: &Listing) -> bool {
-    inventory.backup.schedule.is_some() || listing.backups.iter().any(|copy| matches!(copy.place, Place::Member { .. }))
+fn do_members_take_backups(inventory: &Inventory, copies: &[Stored]) -> bool {
+    inventory.backup.schedule.is_some() || copies.iter().any(|copy| matches!(copy.place, Place::Member { .. }))
 }
 
 /// Decides whether `latest` can be chosen although some places could not be listed. The newest backup may be there.
@@ -117,20 +117,25 @@ fn do_members_take_backups(inventory: &Inventory, listing: &Listing) -> bool {
 /// - A failure on a member's host is tolerated, since hosts are often down when a backup is needed.
 /// - A failure at any other place is an error.
 /// - If no backup was found at all, every failure is an error.
-fn check_listing_failures(notifier: Notifier<'_>, inventory: &Inventory, listing: &Listing) -> Result<(), TaskError> {
-    for (place, error) in &listing.failures {
+fn check_listing_failures(
+    notifier: Notifier<'_>,
+    inventory: &Inventory,
+    copies: &[Stored],
+    failures: &[ListingFailure],
+) -> Result<(), TaskError> {
+    for (place, error) in failures {
         if !matches!(place, Place::Member { .. }) {
             let problem = format!("it is not known which backup is the latest: {}", line(error));
             let no_alternative = None;
-            let problem = append_candidate_list(&problem, &pick_one_copy_of_each(&listing.backups), no_alternative);
+            let problem = append_candidate_list(&problem, &pick_one_copy_of_each(copies), no_alternative);
             return Err(TaskError::problem(ExitStatus::Failed, problem, NAME_THE_BACKUP));
         }
-        let may_hide_backup = do_members_take_backups(inventory, listing) || listing.backups.is_empty();
+        let may_hide_backup = do_members_take_backups(inventory, copies) || copies.is_empty();
         if may_hide_backup {
             notifier.warn(format!("{}; a newer backup may be there", line(error)));
         }
     }
-    fail_if_search_is_inconclusive(LATEST, listing.backups.len(), &listing.failures)
+    fail_if_search_is_inconclusive(LATEST, copies.len(), failures)
 }
 
 /// Looks for a reason to distrust the newest backup, which is the first of `backups`. If there is one, refuses the backup or
@@ -190,7 +195,8 @@ pub(super) fn describe_doubt(doubt: Doubt) -> String {
 
 /// Warns if `backup rewind` has made a backup after the `newest` ordinary one. The user may expect `latest` to mean that result.
 async fn warn_of_newer_rewound_backup(catalog: &Catalog<'_>, newest: Option<&Stored>) {
-    let rewound_backups = catalog.list_rewound().await.backups;
+    let listing = catalog.list_rewound().await;
+    let rewound_backups = listing.warn_of_failures(catalog.workspace.notifier, "a newer, rewound backup may be there");
     let Some(rewound) = rewound_backups.into_iter().max_by_key(Stored::taken) else { return };
     if rewound.taken() > newest.and_then(Stored::taken) {
         catalog.workspace.notifier.warn(format!(
@@ -204,7 +210,8 @@ async fn warn_of_newer_rewound_backup(catalog: &Catalog<'_>, newest: Option<&Sto
 /// it.
 async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: Option<&Stored>) {
     let Workspace { folder, notifier } = catalog.workspace;
-    let mut snapshots = catalog.list(&folder.snapshot_places(), BackupFilter::Ordinary).await.backups;
+    let listing = catalog.list(&folder.snapshot_places(), BackupFilter::Ordinary).await;
+    let mut snapshots = listing.warn_of_failures(notifier, "a newer snapshot may be there");
     // Bases are internal snapshots, kept only as starting points for replays of the write-ahead log.
     snapshots.retain(|snapshot| snapshot.place != folder.base_place());
     if let Some(newest_snapshot) = snapshots.first()
@@ -247,7 +254,9 @@ fn has_unknown_content(backup: &Stored) -> bool {
 /// Finds the backup to try if the latest one turns out to be unusable.
 pub(super) async fn find_backup_before_latest(catalog: &Catalog<'_>) -> Option<Stored> {
     let places = catalog.discover_places().await;
-    let newest_first = pick_one_copy_of_each(&catalog.list(&places, BackupFilter::NewestAndSomeOlder).await.backups);
+    let listing = catalog.list(&places, BackupFilter::NewestAndSomeOlder).await;
+    let copies = listing.warn_of_failures(catalog.workspace.notifier, "a usable backup may be there");
+    let newest_first = pick_one_copy_of_each(&copies);
     newest_first.into_iter().skip(1).find(|backup| backup.entry().is_usable())
 }
 

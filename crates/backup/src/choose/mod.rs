@@ -10,7 +10,7 @@ pub use unused::find_unused_data;
 
 use crate::catalog::member_folders::Unreachable;
 use crate::catalog::places::quote_places;
-use crate::catalog::{Catalog, Listing, Stored};
+use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use common::boxed;
 use common::error::{ExitStatus, line};
@@ -162,7 +162,7 @@ async fn find_in_local_folder(catalog: &Catalog<'_>, folder: &Path, file: &str) 
 /// Finds the newest result of `backup rewind`, or `None`. A place that cannot be listed is a warning. It is an error if nothing
 /// was found elsewhere, since the backup may be there.
 async fn find_last_rewound(catalog: &Catalog<'_>) -> Result<Option<Stored>, TaskError> {
-    let Listing { backups, failures } = catalog.list_rewound().await;
+    let (backups, failures) = catalog.list_rewound().await.split();
     for (_place, error) in &failures {
         catalog.workspace.notifier.warn(format!("{}; a newer backup may be there", line(error)));
     }
@@ -176,15 +176,16 @@ async fn find_by_file_name(catalog: &Catalog<'_>, file: &str) -> Result<Vec<Stor
     let usual_places = catalog.places.searched_with_snapshots();
     let mut listing = catalog.list_copies(&usual_places, file).await;
     // Search again, with any further folders that the hosts name. They are asked only now, since they may be down.
-    if listing.backups.is_empty() {
+    if !listing.has_found_backup() {
         let all_places = catalog.add_member_folders(usual_places, Unreachable::Report).await;
         listing = catalog.list_copies(&all_places, file).await;
     }
-    for (_place, error) in &listing.failures {
+    let (copies, failures) = listing.split();
+    for (_place, error) in &failures {
         catalog.workspace.notifier.warn(line(error));
     }
-    fail_if_search_is_inconclusive(file, listing.backups.len(), &listing.failures)?;
-    Ok(listing.backups)
+    fail_if_search_is_inconclusive(file, copies.len(), &failures)?;
+    Ok(copies)
 }
 
 /// The error for a name that matches no backup. For `latest`, it says which places were searched.

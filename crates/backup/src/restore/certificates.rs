@@ -90,10 +90,8 @@ async fn list_later_manifests(catalog: &Catalog<'_>, restored: &Manifest) -> Vec
     let mut places = catalog.discover_places().await;
     places.extend(catalog.workspace.folder.snapshot_places());
     let listing = catalog.list(&places, BackupFilter::NewestAndSomeOlder).await;
-    for (_place, error) in &listing.failures {
-        catalog.workspace.notifier.warn(format!("{}; a backup with later revocations may be there", line(error)));
-    }
-    let mut manifests: Vec<Manifest> = listing.backups.into_iter().filter_map(|backup| backup.manifest).collect();
+    let backups = listing.warn_of_failures(catalog.workspace.notifier, "a backup with later revocations may be there");
+    let mut manifests: Vec<Manifest> = backups.into_iter().filter_map(|backup| backup.manifest).collect();
     manifests.retain(|manifest| is_same_cluster(manifest, restored) && manifest.taken > restored.taken);
     manifests
 }

@@ -1,6 +1,7 @@
 //! Checks that a backup fits the inventory and the cluster.
 
 use crate::catalog::listing::BackupFilter;
+use crate::catalog::member_folders::Unreachable;
 use crate::catalog::{Catalog, Stored};
 use crate::snapshot::Opened;
 use crate::take::download_snapshot;
@@ -97,22 +98,41 @@ pub async fn refuse_damaged_backup<'a>(
     Ok(())
 }
 
-/// Returns a warning if a backup has a higher revision than the member on `host`: a recovery from that member would lose writes.
-/// `None` if no backup has, or that cannot be told.
+/// How the backups compare with the member from which a cluster is to be recovered.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NewerBackupSearch {
+    /// A sentence on the backup that has a higher revision than the member, if one was found.
+    pub newer_backup: Option<String>,
+    /// A sentence for each place that could not be listed, and may have such a backup.
+    pub unreadable_places: Vec<String>,
+}
+
+/// Looks for a backup with a higher revision than the member on `host`: a recovery from that member would lose writes.
 /// `revision_with_log` is the revision that the member reaches with its write-ahead log applied, if that is known.
-pub async fn describe_newer_backup(
-    connections: &Connections,
-    facts_cache: &FactsCache,
-    clients: &MemberClients,
+///
+/// # Errors
+/// The host cannot be observed.
+pub async fn search_for_newer_backup(
+    fleet: &Fleet,
     catalog: &Catalog<'_>,
     host: &Host,
     revision_with_log: Option<i64>,
-) -> Option<String> {
-    let backups = list_undamaged_backups_of_cluster(facts_cache, catalog, host).await?;
-    match revision_with_log {
-        Some(member_revision) => find_highest_revision(backups)?.describe_if_ahead_of(host, member_revision),
+) -> Result<NewerBackupSearch, TaskError> {
+    let Fleet { connections, facts_cache, clients, .. } = fleet;
+    let facts = facts_cache.get_or_observe(host).await?;
+    // The revisions of different clusters cannot be compared.
+    let Some(cluster_id) = Found::on(host, &facts).cluster() else { return Ok(NewerBackupSearch::default()) };
+    let places = catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Report).await;
+    let (mut backups, failures) = catalog.list(&places, BackupFilter::Ordinary).await.split();
+    backups.retain(|backup| is_undamaged_backup_of(backup, &cluster_id.to_string()));
+    let newer_backup = match revision_with_log {
+        Some(member_revision) => {
+            find_highest_revision(backups).and_then(|newest| newest.describe_if_ahead_of(host, member_revision))
+        }
         None => describe_backup_newer_than_database(connections, facts_cache, clients, host, backups).await,
-    }
+    };
+    let unreadable_places = failures.iter().map(|(_place, error)| line(error)).collect();
+    Ok(NewerBackupSearch { newer_backup, unreadable_places })
 }
 
 /// Returns a warning if one of `backups` has a higher revision than the database file on `host`, without its write-ahead log.
@@ -131,24 +151,10 @@ async fn describe_backup_newer_than_database(
     newest.describe_if_ahead_of(host, database_revision)
 }
 
-/// Lists the backups of the cluster whose data is on `host`, except those that are marked as damaged or lack a manifest.
-/// `None` if the host does not tell which cluster that is.
-async fn list_undamaged_backups_of_cluster(
-    facts_cache: &FactsCache,
-    catalog: &Catalog<'_>,
-    host: &Host,
-) -> Option<Vec<Stored>> {
-    let facts = facts_cache.get_or_observe(host).await.ok()?;
-    let data_dir = Found::on(host, &facts);
-    let cluster_id = data_dir.cluster()?.to_string();
-    let mut places = catalog.discover_places().await;
-    places.extend(catalog.workspace.folder.snapshot_places());
-    let mut backups = catalog.list(&places, BackupFilter::Ordinary).await.backups;
-    backups.retain(|backup| {
-        let Some(manifest) = &backup.manifest else { return false };
-        manifest.cluster_id == cluster_id && !matches!(manifest.proof, Proof::Damaged { .. })
-    });
-    Some(backups)
+/// Whether the backup has a manifest with this cluster ID, and is not marked as damaged.
+fn is_undamaged_backup_of(backup: &Stored, cluster_id: &str) -> bool {
+    let Some(manifest) = &backup.manifest else { return false };
+    manifest.cluster_id == cluster_id && !matches!(manifest.proof, Proof::Damaged { .. })
 }
 
 struct BackupAtRevision {

@@ -53,9 +53,9 @@ pub async fn read_history_of_backups(
 }
 
 async fn list_newest_manifest_of_each_member(catalog: &Catalog<'_>, restored: &Manifest) -> Vec<Manifest> {
-    // The search for later revocations has warned of the places that cannot be read.
     let listing = catalog.list(&catalog.discover_places().await, BackupFilter::NewestAndSomeOlder).await;
-    let mut manifests: Vec<Manifest> = listing.backups.into_iter().filter_map(|backup| backup.manifest).collect();
+    let backups = listing.warn_of_failures(catalog.workspace.notifier, "a backup with a later history may be there");
+    let mut manifests: Vec<Manifest> = backups.into_iter().filter_map(|backup| backup.manifest).collect();
     manifests.retain(|manifest| is_same_cluster(manifest, restored));
     manifests.sort_by_key(|manifest| manifest.taken);
     let mut newest_by_member = BTreeMap::new();

@@ -12,7 +12,9 @@ mod upload;
 mod users;
 
 pub use certificates::{CertificatesOfBackups, take_certificates_from_backups};
-pub use checks::{describe_newer_backup, explain_foreign_backup, read_live_auth, refuse_damaged_backup};
+pub use checks::{
+    NewerBackupSearch, explain_foreign_backup, read_live_auth, refuse_damaged_backup, search_for_newer_backup,
+};
 pub use history::read_history_of_backups;
 pub use last_snapshot::complete_last_snapshot;
 pub use own_writes::OwnWritesCheck;

@@ -261,7 +261,7 @@ impl OwnWritesCheck<'_> {
     /// `proof` identifies that data by its revision and the hash of its keys.
     async fn find_saved_copy(&self, places: &[Place], proof: &Proof) -> Option<String> {
         let listing = Catalog::new(self.fleet, self.workspace).list(places, BackupFilter::Ordinary).await;
-        for backup in listing.backups {
+        for backup in listing.warn_of_failures(self.workspace.notifier, "the data may be saved a second time") {
             let Some(manifest) = &backup.manifest else { continue };
             let is_complete = manifest.size == backup.size;
             if manifest.member == self.suspect.host.name && manifest.proof == *proof && is_complete {

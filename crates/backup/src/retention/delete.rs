@@ -84,30 +84,19 @@ pub async fn find_copies_to_delete(fleet: &Fleet, catalog: &Catalog<'_>, name: &
         let mut backups = find_copies(fleet, catalog, name).await?;
         // The path of a data folder leads to the database in it, which must not be deleted.
         backups.retain(|backup| backup.file == file);
-        Listing { backups, failures: Vec::new() }
+        Listing::new(backups, Vec::new())
     } else {
         list_copies_everywhere(catalog, name).await
     };
-    listing.backups.retain(|backup| belongs_to_cluster(backup, cluster));
-    if is_backup_known_to_be_absent(name, &listing) {
+    listing.retain(|backup| belongs_to_cluster(backup, cluster));
+    let (copies, failures) = listing.split();
+    // A place that could not be listed may have the backup. But `latest` is never a file's name, at any place.
+    if copies.is_empty() && (failures.is_empty() || name == LATEST) {
         let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
         return Err(TaskError::problem(ExitStatus::Usage, problem, "`etcd-ha backup list` shows the names"));
     }
-    listing.backups.iter().try_for_each(Stored::require_known_format)?;
-    Ok(listing)
-}
-
-/// Whether `search_result` proves that no backup has this file `name`.
-fn is_backup_known_to_be_absent(name: &str, search_result: &Listing) -> bool {
-    if !search_result.backups.is_empty() {
-        return false;
-    }
-    // `latest` is never a file's name, at any place.
-    if name == LATEST {
-        return true;
-    }
-    // A place that could not be listed may have the backup.
-    search_result.failures.is_empty()
+    copies.iter().try_for_each(Stored::require_known_format)?;
+    Ok(Listing::new(copies, failures))
 }
 
 /// Lists the copies of a backup at all places, also in the folders that the members used for backups earlier.
@@ -116,7 +105,7 @@ async fn list_copies_everywhere(catalog: &Catalog<'_>, file: &str) -> Listing {
     let reachable_places =
         catalog.add_member_folders(catalog.places.searched_with_snapshots(), Unreachable::Skip).await;
     let listing = catalog.list_copies(&reachable_places, file).await;
-    if !listing.backups.is_empty() {
+    if listing.has_found_backup() {
         return listing;
     }
     // Search again, now with the folders of unreachable hosts. Listing those fails, which puts them among the failures.

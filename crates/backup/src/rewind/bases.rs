@@ -63,11 +63,11 @@ async fn list_backup_copies(logs: &mut Logs<'_>) -> Vec<Stored> {
     let mut named_places = catalog.places.complete_all(&logs.search.places);
     named_places.retain(|place| !usual_places.contains(place));
     let places = catalog.add_member_folders([named_places, usual_places].concat(), Unreachable::Skip).await;
-    let listing = catalog.list(&places, BackupFilter::Ordinary).await;
-    for (_place, error) in &listing.failures {
+    let (copies, failures) = catalog.list(&places, BackupFilter::Ordinary).await.split();
+    for (_place, error) in &failures {
         logs.note_error(error);
     }
-    listing.backups
+    copies
 }
 
 /// Groups stored files into one candidate per backup, the oldest first, since a backup may have copies in several places.

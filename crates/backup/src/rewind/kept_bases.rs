@@ -106,7 +106,8 @@ pub(super) async fn delete_unneeded_bases(catalog: &Catalog<'_>) {
         return;
     }
     let saved_logs = list_saved_logs(folder);
-    let newest_first = catalog.list(&[folder.base_place()], BackupFilter::Ordinary).await.backups;
+    let listing = catalog.list(&[folder.base_place()], BackupFilter::Ordinary).await;
+    let newest_first = listing.warn_of_failures(*notifier, "its unneeded backups are not deleted");
     let mut spared = 0;
     for base in newest_first {
         let is_from_restore_or_upgrade = base.kind() == Some(BackupKind::Base);

@@ -23,7 +23,8 @@ impl Finder<'_> {
         let catalog = Catalog::new(fleet, workspace);
         let places = [catalog.places.searched_with_snapshots(), catalog.places.complete_all(&search.places)].concat();
         let places = catalog.add_member_folders(places, Unreachable::Skip).await;
-        let mut all = catalog.list(&places, BackupFilter::Ordinary).await.backups;
+        let listing = catalog.list(&places, BackupFilter::Ordinary).await;
+        let mut all = listing.warn_of_failures(workspace.notifier, "a backup with the deleted keys may be there");
         let mut names = BTreeSet::new();
         all.retain(|backup| backup.entry().is_usable() && names.insert(backup.file.clone()));
         for backup in all.iter_mut().take(TRIED) {

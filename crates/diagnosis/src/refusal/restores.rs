@@ -44,6 +44,8 @@ pub enum RestoreObstacle {
     UnseenQuorum { why: String },
     #[error("{why}")]
     NewerBackup { why: String, name: String },
+    #[error("it is not known whether a backup is newer than the data of {name}: {why}")]
+    BackupsNotListed { why: String, name: String },
     #[error("`{name}` is not gone: its etcd runs")]
     NotGone { name: String, service: String },
     #[error("{}", .problems.join("\n    "))]
@@ -115,6 +117,9 @@ impl From<RestoreObstacle> for Refusal {
             RestoreObstacle::NewerBackup { name, .. } => refusal
                 .command(Command::RESTORE_FILE, " with that backup loses less")
                 .text(Also, format!("`--from {name}` recovers nevertheless")),
+            RestoreObstacle::BackupsNotListed { name, .. } => refusal
+                .text(Also, "make that place readable, and run this again")
+                .text(Or, format!("add `--from {name}`, which recovers without that comparison")),
             RestoreObstacle::SurvivorUnusable { .. } => refusal
                 .with_exit(ExitStatus::Failed)
                 .text(Also, "remove the cause, and run this again; `--from HOST` takes another survivor")

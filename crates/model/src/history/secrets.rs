@@ -1,7 +1,7 @@
 //! Keeps secrets out of the history, which all hosts and all backups have.
 
-use common::url_login::require_clear_login;
 use crate::inventory::Inventory;
+use common::url_login::require_clear_login;
 use etcd::options::list_option_names;
 
 pub const HIDDEN: &str = "(hidden)";

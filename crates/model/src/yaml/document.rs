@@ -1,11 +1,11 @@
 //! Files: how they are loaded, and how their problems are shown.
 
-use common::url_login::mask_passwords;
 use super::problem::{MAX_SHOWN, Problem};
 use super::tree::{At, Node};
 use super::{invisible, reader, tree};
 use common::error::{ExitStatus, Explain};
 use common::files::without_byte_order_mark;
+use common::url_login::mask_passwords;
 use common::words::ValueProblem;
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use serde::de::DeserializeOwned;

@@ -81,7 +81,7 @@ pub(super) fn answer_need(
         Need::Hash(revision) => _ = answers.of_snapshot.hashes.insert(revision, 0),
         Need::Auth => answers.cluster.auth = Some(None),
         Need::UnsavedOldData => answers.cluster.unsaved_old_data = Some(Vec::new()),
-        Need::NewerBackup(_, revision) => _ = answers.newer_backups.insert(revision, None),
+        Need::NewerBackup(_, revision) => _ = answers.newer_backups.insert(revision, Default::default()),
 
         Need::TakeOver => answers.takes_over = Some(false),
         Need::PutBack { .. } => return Err(Gap::TooCostly),

@@ -12,6 +12,7 @@ pub use snapshot::{Origin, Snapshot};
 
 use super::pass::Step;
 use crate::tasks::{ChangePki, Inspections};
+use backup::restore::NewerBackupSearch;
 use backup::{PutBack, Wanted};
 use etcd::api::Report;
 use etcd::snapshot::Auth;
@@ -54,8 +55,8 @@ pub struct Evidence {
     pub clients_with_password: Vec<pki::ClientName>,
     /// True also if a place for backups could not be searched.
     pub has_backup: Option<bool>,
-    /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
-    pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
+    /// The search for a backup that is newer than the survivor, by the survivor's revision.
+    pub newer_backups: BTreeMap<Option<i64>, NewerBackupSearch>,
     /// How much the command does to find that out.
     pub effort: Effort,
     /// The user's answer to the offer of a takeover.
@@ -317,10 +318,10 @@ impl Evidence {
         or_ask(self.has_backup, || Need::Backup)
     }
 
-    /// Returns a sentence on a backup with later writes than the member on `host` has, or `None` if no such backup was found.
+    /// Returns the result of the search for a backup with later writes than the member on `host` has.
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
-    pub(crate) fn ask_for_newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
-        let known = self.newer_backups.get(&revision).map(Option::as_deref);
+    pub(crate) fn ask_for_newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<&NewerBackupSearch, Halt> {
+        let known = self.newer_backups.get(&revision);
         or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
     }
 }

@@ -99,6 +99,7 @@ fn restores() {
         RestoreObstacle::LeftOutAnswers { host: "node02".into(), is_named: true },
         RestoreObstacle::UnseenQuorum { why: "WHY".into() },
         RestoreObstacle::NewerBackup { why: "WHY".into(), name: "node02".into() },
+        RestoreObstacle::BackupsNotListed { why: "WHY".into(), name: "node02".into() },
         RestoreObstacle::NotGone { name: "node02".into(), service: "SERVICE".into() },
         RestoreObstacle::SilentHosts { hosts: vec!["HOSTS".into()], problems: vec!["PROBLEMS".into()] },
         RestoreObstacle::LatestChanged { restore: "restore 1".into(), backup: "prod-1.db.gz".into() },

@@ -9,6 +9,7 @@ use crate::planner::next_pass::Remark;
 use crate::planner::pass::Pass;
 use crate::planner::planning::Planning;
 use crate::planner::repair::find_own_writes;
+use backup::restore::NewerBackupSearch;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
@@ -56,6 +57,7 @@ fn prepare_recovery(
     let Planning { request, cluster, evidence, .. } = *planning;
     let source =
         choose_recovery_source(&request.inventory, cluster, evidence, from_host, gone_hosts, planning.remarks)?;
+    warn_of_backups_on_gone_hosts(&request.inventory, gone_hosts, planning.remarks);
     // The user confirms before the data is copied, and has to know the changes by then.
     let no_snapshot_yet = None;
     let expected_inventory = choose_inventory_for_data(planning, no_snapshot_yet);
@@ -222,24 +224,50 @@ fn ask_for_copy_of_source<'e>(
         // The backups are of another history, so their revisions say nothing about which is newer.
         return evidence.ask_for_snapshot(origin);
     }
-    warn_if_backup_seems_newer(evidence, source.host, remarks)?;
+    // The data's revision is known only once it is copied, so the first search gives an estimate.
+    let unknown_revision = None;
+    let estimate = evidence.ask_for_newer_backup(source.host, unknown_revision)?;
+    require_complete_search(estimate, source.host, is_chosen_by_user, remarks)?;
+    remarks.extend(estimate.newer_backup.as_deref().map(suggest_restore_of_backup));
+
     let copy = evidence.ask_for_snapshot(origin)?;
-    let revision_of_copy = copy.newest;
-    let Some(why) = evidence.ask_for_newer_backup(source.host, Some(revision_of_copy))? else { return Ok(copy) };
+    let search = evidence.ask_for_newer_backup(source.host, Some(copy.newest))?;
+    require_complete_search(search, source.host, is_chosen_by_user, remarks)?;
+    let Some(why) = &search.newer_backup else { return Ok(copy) };
     if is_chosen_by_user {
         remarks.push(suggest_restore_of_backup(why));
         return Ok(copy);
     }
-    Err(refused(RestoreObstacle::NewerBackup { why: why.to_owned(), name: source.host.name.clone() }))
+    Err(refused(RestoreObstacle::NewerBackup { why: why.clone(), name: source.host.name.clone() }))
 }
 
-/// Warns if a backup seems newer than the host's data. This is an estimate: the data's revision is known only once it is copied.
-fn warn_if_backup_seems_newer(evidence: &Evidence, host: &Host, remarks: &mut Vec<Remark>) -> Result<(), Halt> {
-    let unknown_revision = None;
-    if let Some(why) = evidence.ask_for_newer_backup(host, unknown_revision)? {
-        remarks.push(suggest_restore_of_backup(why));
+/// Refuses if a place that could not be listed may have a newer backup. If the user has chosen the survivor, that is only a warning.
+fn require_complete_search(
+    search: &NewerBackupSearch,
+    survivor: &Host,
+    is_chosen_by_user: bool,
+    remarks: &mut Vec<Remark>,
+) -> Result<(), Halt> {
+    if search.unreadable_places.is_empty() {
+        return Ok(());
     }
+    let obstacle =
+        RestoreObstacle::BackupsNotListed { why: search.unreadable_places.join("; "), name: survivor.name.clone() };
+    if !is_chosen_by_user {
+        return Err(refused(obstacle));
+    }
+    remarks.push(Remark::Warning(obstacle.to_string()));
     Ok(())
+}
+
+/// Warns that the hosts which take no part were not searched for backups, if the members have taken any.
+fn warn_of_backups_on_gone_hosts(inventory: &Inventory, gone_hosts: &[Host], remarks: &mut Vec<Remark>) {
+    if gone_hosts.is_empty() || inventory.backup.schedule.is_none() {
+        return;
+    }
+    let names: Vec<&str> = gone_hosts.iter().map(|host| host.name.as_str()).collect();
+    remarks
+        .push(Remark::Warning(format!("the backups on {} were not searched, and one may be newer", names.join(", "))));
 }
 
 /// Builds the warning that the restore of a backup may lose less data than a recovery.

@@ -9,8 +9,8 @@ use backup::choose::open_to_restore;
 use backup::put_back::plan_put_back;
 use backup::restore::{
     CertificatesOfBackups, OwnWritesCheck, ReplayedCopy, RestoreSource, accepts_own_password, delete_working_copies,
-    describe_newer_backup, explain_foreign_backup, find_user_of_own_certificate, read_auth_flag_from_databases,
-    read_live_auth, refuse_damaged_backup, salvage_data_before_restore, salvage_survivor,
+    explain_foreign_backup, find_user_of_own_certificate, read_auth_flag_from_databases, read_live_auth,
+    refuse_damaged_backup, salvage_data_before_restore, salvage_survivor, search_for_newer_backup,
     take_certificates_from_backups,
 };
 use backup::rewind::find_unsaved_old_data;
@@ -220,16 +220,8 @@ impl Remote<'_> {
             Need::NewerBackup(host, revision) => {
                 let workspace = self.workspace(self.tell)?;
                 let catalog = Catalog::new(fleet, &workspace);
-                let describing = describe_newer_backup(
-                    &fleet.connections,
-                    &fleet.facts_cache,
-                    &fleet.clients,
-                    &catalog,
-                    &host,
-                    revision,
-                );
-                let newer = self.unless_stopped(async { Ok(describing.await) }).await?;
-                evidence.newer_backups.insert(revision, newer);
+                let search = self.unless_stopped(search_for_newer_backup(fleet, &catalog, &host, revision)).await?;
+                evidence.newer_backups.insert(revision, search);
             }
         }
         Ok(())
