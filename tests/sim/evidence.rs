@@ -57,6 +57,8 @@ impl operations::Site for Sim<'_> {
                 | Need::Connections(_)
                 | Need::Quorum
                 | Need::Auth
+                | Need::RemovedUsers
+                | Need::RefusedPasswords
                 | Need::UnsavedOldData
                 | Need::OwnWrites(_)
                 | Need::V2KeysOn(..)
@@ -104,6 +106,8 @@ impl operations::Site for Sim<'_> {
             Need::Hash(bumped) => _ = evidence.of_snapshot.hashes.insert(bumped, 0),
             Need::Quorum => evidence.cluster.members.in_quorum = Some(Vec::new()),
             Need::Users => evidence.cluster.users = Some(Some(crate::users::survey_users(&self.site.borrow()))),
+            Need::RemovedUsers => evidence.cluster.removed_users = Some(Default::default()),
+            Need::RefusedPasswords => evidence.cluster.refused_passwords = Some(Default::default()),
             Need::CaKey => evidence.ca_key = Some(Ok(())),
             Need::Auth => evidence.cluster.auth = Some(Some(auth_of(&self.site.borrow()))),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),

@@ -86,6 +86,8 @@ fn decide_with(
             Need::Connections(_) => evidence.cluster.connections = Some([].into()),
             Need::Quorum => evidence.cluster.members.in_quorum = Some(Vec::new()),
             Need::Users => evidence.cluster.users = Some(None),
+            Need::RemovedUsers => evidence.cluster.removed_users = Some(Default::default()),
+            Need::RefusedPasswords => evidence.cluster.refused_passwords = Some(Default::default()),
             Need::CaKey => evidence.ca_key = Some(Ok(())),
             Need::Auth => evidence.cluster.auth = Some(None),
             Need::PutBack { .. } => evidence.put_back = Some(None),

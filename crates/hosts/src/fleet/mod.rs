@@ -70,6 +70,7 @@ pub use records::git::read_commit_of_inventory;
 pub use records::host_log::{Note, file as host_log_file, read_host_log, read_past_runs};
 pub use records::old_copy::{DeployExtent, refuse_old_copy};
 pub use records::recorder::RunRecorder;
+pub use records::removed_users::find_removed_users;
 pub use records::uncompared::{read_uncompared_members, record_uncompared_members};
 pub use rpc::peer::HashRequest;
 pub use state::Fleet;

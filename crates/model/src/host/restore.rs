@@ -17,7 +17,7 @@ use super::remembered::Remembered;
 use common::error::{NewerFormat, StoredFormat};
 use semver::Version;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use time::OffsetDateTime;
 
 /// The beginning of the names of folders with restored or replaced data.
@@ -96,6 +96,12 @@ pub struct RestoredUsers {
     pub need_auth: bool,
     /// The roles besides their own that declared clients had right before the restore, by user.
     pub former_roles: BTreeMap<String, Vec<String>>,
+    /// The backup's users whose access has ended since.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed: BTreeSet<String>,
+    /// The declared clients whose password on the controller was not accepted right before the restore. They keep the backup's.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub outdated_passwords: BTreeSet<String>,
 }
 
 /// The cluster before a restore, as far as it was known.

@@ -8,6 +8,7 @@ mod findings;
 mod job;
 mod mixed_versions;
 mod plan;
+mod removed;
 mod restored;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ pub use job::{
 };
 pub use mixed_versions::{PlannedVersions, list_members_missing_passwords};
 pub use plan::{UserAction, UserPlan, can_log_in, plan_administrators};
+pub use removed::{BackupUsers, RemovedUsers, list_users_to_remove_again};
 pub use restored::{list_users_left_as_in_backup, plan_restored_users};
 
 use etcd::users::{PasswordCheck, UserTable};

@@ -3,6 +3,7 @@
 use crate::inventory::{Inventory, certificates_name_users};
 use common::words::quoted;
 use etcd::users::{AuthRequest, ROOT, UserTable};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UserAction {
@@ -82,6 +83,20 @@ impl UserPlan {
             }
         }
         users
+    }
+
+    /// The users that the plan deletes and does not create again.
+    #[must_use]
+    pub fn list_removed_users(&self) -> BTreeSet<String> {
+        let mut removed_users = BTreeSet::new();
+        for action in &self.actions {
+            if let UserAction::Send(AuthRequest::DeleteUser(user)) = action
+                && !self.table.users.contains_key(user)
+            {
+                removed_users.insert(user.clone());
+            }
+        }
+        removed_users
     }
 
     /// Adds the role unless it exists.

@@ -4,6 +4,7 @@ use super::UserSurvey;
 use super::declared::{HAS_PASSWORD, plan_end_of_password, plan_removal};
 use super::job::JOB_USER_START;
 use super::plan::{UserPlan, plan_administrators};
+use super::removed::is_needed_by_inventory;
 use crate::host::RestoredUsers;
 use crate::inventory::{ClientKind, DeclaredClient, Inventory, certificates_name_users};
 use common::words::quoted;
@@ -12,7 +13,7 @@ use etcd::users::{AuthRequest, PasswordCheck, ROOT, UserTable, marker_of};
 use std::collections::BTreeSet;
 
 /// Plans the changes while the restored members are private. `with_password` has the users whose declared passwords this machine
-/// could read.
+/// could read, and may set.
 #[must_use]
 pub fn plan_restored_users(
     inventory: &Inventory,
@@ -30,6 +31,10 @@ pub fn plan_restored_users(
                 plan_end_of_password(&mut plan, &client.user);
             }
         }
+    }
+    // Another controller may continue the restore, with another copy of the inventory.
+    for user in goal.removed.iter().filter(|user| !is_needed_by_inventory(inventory, user)) {
+        plan_removal(&mut plan, user);
     }
     let turns_auth_on = goal.need_auth && !survey.table.is_auth_enabled;
     if turns_auth_on {
@@ -146,6 +151,17 @@ mod tests {
             let readable = readable.split_whitespace().map(str::to_owned).collect();
             let plan = plan_restored_users(&with_sections(now), &survey, &RestoredUsers::default(), &readable);
             assert_eq!(plan.lines.join("; "), expected, "{now}");
+        }
+    }
+
+    #[test]
+    fn a_removed_user_goes_unless_the_inventory_declares_it_again() {
+        let shop = "clients: { shop: { write: [/shop/] } }";
+        let survey = UserSurvey { table: deployed(shop, true), ..UserSurvey::default() };
+        let goal = RestoredUsers { removed: ["shop".into()].into(), ..RestoredUsers::default() };
+        for (now, expected) in [("", vec!["shop"]), (shop, vec![])] {
+            let plan = plan_restored_users(&with_sections(now), &survey, &goal, &BTreeSet::new());
+            assert_eq!(Vec::from_iter(plan.list_removed_users()), expected, "{now}");
         }
     }
 

@@ -66,6 +66,8 @@ pub(super) fn answer_need(
         Need::Firewalls => answers.cluster.firewalls = Some(Default::default()),
         Need::UnresolvedNames => answers.cluster.unresolved_names = Some(Vec::new()),
         Need::Users => answers.cluster.users = Some(None),
+        Need::RemovedUsers => answers.cluster.removed_users = Some(Default::default()),
+        Need::RefusedPasswords => answers.cluster.refused_passwords = Some(Default::default()),
         Need::V2KeysOn(hosts, folder) => answers.assume_no_v2_keys(hosts, folder.as_ref()),
         Need::OwnWrites(suspect) => {
             if is_advised_for_own_writes(request) {

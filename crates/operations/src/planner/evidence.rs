@@ -24,6 +24,7 @@ use model::cluster::offer::ClientConnection;
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::{HostFacts, OtherHost};
 use model::inventory::Host;
+use model::users::RemovedUsers;
 use pki::Connected;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,6 +89,9 @@ pub struct ClusterEvidence {
     pub unsaved_old_data: Option<Vec<String>>,
     /// etcd's users before the run, if a member serves.
     pub users: Option<Option<model::users::UserSurvey>>,
+    pub removed_users: Option<RemovedUsers>,
+    /// The answer to [`Need::RefusedPasswords`].
+    pub refused_passwords: Option<BTreeSet<String>>,
     /// The clients that are connected to each member, by host.
     pub connections: Option<BTreeMap<String, BTreeSet<ClientConnection>>>,
     /// Whether members have writes that the others lack.
@@ -279,6 +283,14 @@ impl Evidence {
     /// If the run has not checked that yet, this halts the planning, so that the run checks and plans again.
     pub(crate) fn ask_for_auth_state(&self) -> Result<Option<&Auth>, Halt> {
         or_ask(self.cluster.auth.as_ref().map(Option::as_ref), || Need::Auth)
+    }
+
+    pub(crate) fn ask_for_removed_users(&self) -> Result<&RemovedUsers, Halt> {
+        or_ask(self.cluster.removed_users.as_ref(), || Need::RemovedUsers)
+    }
+
+    pub(crate) fn ask_for_refused_passwords(&self) -> Result<&BTreeSet<String>, Halt> {
+        or_ask(self.cluster.refused_passwords.as_ref(), || Need::RefusedPasswords)
     }
 
     /// Returns the keys to write, or `None` if the backup has none of the `wanted` ones.

@@ -126,6 +126,15 @@ impl Controller {
         self.readable_passwords.get_or_init(|| self.read_available_passwords()).await
     }
 
+    /// Takes over the passwords that the controller of an earlier pass has read, so that no command asks the user twice.
+    pub(crate) async fn inherit_readable_passwords(&self, earlier: &Self) {
+        let has_same_sources =
+            self.inventory.users == earlier.inventory.users && self.inventory.auth == earlier.inventory.auth;
+        if has_same_sources && let Some(passwords) = earlier.readable_passwords.get() {
+            self.readable_passwords.get_or_init(async || passwords.clone()).await;
+        }
+    }
+
     async fn read_available_passwords(&self) -> Passwords {
         let mut readable = Passwords::new();
         // The planner has said why etcd-ha's own password is missing.

@@ -13,6 +13,7 @@ use model::host::RunName;
 use model::inventory::Host;
 use report::{cluster_folder, cut, one_line};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};
 
@@ -77,6 +78,9 @@ pub struct Note {
     /// The first record of a run has the keys that are planned, and the last one what has happened.
     #[serde(flatten)]
     pub changes: Changes,
+    /// The users of etcd that the run deletes right after this record. A restore of an earlier backup deletes them again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_users: BTreeSet<String>,
     /// Whether the record only keeps the history whole, and is not about the host that has it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_copy: bool,
@@ -115,6 +119,7 @@ impl Note {
             from: String::new(),
             invocation: Invocation::default(),
             changes: Changes::default(),
+            removed_users: BTreeSet::new(),
             is_copy: false,
             host: None,
         };

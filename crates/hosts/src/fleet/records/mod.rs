@@ -7,6 +7,7 @@ pub mod host_log;
 mod last_inventory;
 pub mod old_copy;
 pub mod recorder;
+pub mod removed_users;
 pub mod revert_check;
 pub mod uncompared;
 mod without_lock;

@@ -29,7 +29,7 @@ const WRITE_LIMIT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct RunState {
     /// The hosts whose logs have the beginning of this run, but not its end.
-    open_records: Mutex<BTreeSet<OtherHost>>,
+    pub(super) open_records: Mutex<BTreeSet<OtherHost>>,
     /// What the next record says about the run's changes.
     changes: Mutex<Changes>,
     pub(super) last_read_log: Mutex<Option<Vec<Note>>>,

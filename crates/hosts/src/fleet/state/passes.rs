@@ -101,6 +101,7 @@ impl Fleet {
         }
         // Keep using any credentials that were read from a host in place of an unusable PKI folder.
         next.credentials.copy_borrowed_from(&self.credentials).await;
+        next.controller.inherit_readable_passwords(&self.controller).await;
         next.remember_certificates_of_hosts().await;
         next
     }

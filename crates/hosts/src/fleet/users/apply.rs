@@ -45,7 +45,7 @@ pub async fn apply_user_plan_with(fleet: &Fleet, plan: &UserPlan, passwords: &Pa
     Ok(())
 }
 
-/// Takes the plan's actions. `passwords` has those of the clients; etcd-ha's own comes from the inventory.
+/// Takes the plan's actions, and records the users that it removes. `passwords` has those of the clients; etcd-ha's own comes from the inventory.
 ///
 /// # Errors
 /// That password cannot be read, or [`apply_user_plan_with`] fails.
@@ -53,6 +53,8 @@ pub async fn apply_user_plan(fleet: &Fleet, plan: &UserPlan, mut passwords: Pass
     if let Some(own_login) = fleet.controller.login().await? {
         passwords.insert(own_login.user.clone(), own_login.password.clone());
     }
+    // The record comes first, so that a killed run cannot leave a deletion without one.
+    fleet.recorder.record_removal_of_users(plan.list_removed_users()).await;
     apply_user_plan_with(fleet, plan, &passwords).await
 }
 

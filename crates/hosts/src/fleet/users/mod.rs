@@ -8,7 +8,10 @@ mod survey;
 pub use apply::{apply_user_plan, apply_user_plan_with, create_job_user, generate_password};
 pub use as_job::read_user_table_as_backup_job;
 pub use connections::{build_closing_script, build_marking_script};
-pub use survey::{check_passwords, read_common_names, read_job_common_name, read_user_table, survey_users};
+pub use survey::{
+    check_passwords, list_clients_with_refused_password, read_common_names, read_job_common_name, read_user_table,
+    survey_users,
+};
 
 use crate::fleet::{Fleet, TaskError};
 use common::error::ExitStatus;

@@ -2,11 +2,12 @@
 
 use super::{Passwords, find_serving_host};
 use crate::fleet::{Fleet, TaskError};
+use common::error::line;
 use etcd::users::{PasswordCheck, UserTable};
 use futures::future::try_join_all;
-use model::inventory::Inventory;
+use model::inventory::{Host, Inventory};
 use model::users::UserSurvey;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use time::OffsetDateTime;
 
@@ -62,8 +63,40 @@ pub async fn check_passwords(
     passwords: &Passwords,
 ) -> Result<BTreeMap<String, PasswordCheck>, TaskError> {
     let host = find_serving_host(fleet).await?;
-    let member = fleet.member(host).await?;
     let users: Vec<String> = passwords.keys().filter(|user| table.users.contains_key(*user)).cloned().collect();
+    log_in_as_each(fleet, host, &users, passwords).await
+}
+
+/// Lists the declared clients whose password on this machine the cluster does not accept. Empty if the cluster cannot be asked.
+pub async fn list_clients_with_refused_password(fleet: &Fleet) -> BTreeSet<String> {
+    // A restore often follows an outage, which the user knows of.
+    let Ok(host) = find_serving_host(fleet).await else { return BTreeSet::new() };
+    let passwords = fleet.controller.readable_passwords().await;
+    let mut users: Vec<String> = fleet.inventory.users.present_clients().map(|client| client.user.clone()).collect();
+    users.retain(|user| passwords.contains_key(user));
+    match log_in_as_each(fleet, host, &users, passwords).await {
+        Ok(mut checks) => {
+            checks.retain(|_user, check| matches!(check, PasswordCheck::Wrong | PasswordCheck::UserTakesNone));
+            checks.into_keys().collect()
+        }
+        Err(error) => {
+            fleet.warn(
+                "controller",
+                format!("cannot check whether the clients' passwords are current: {}", line(&error)),
+            );
+            BTreeSet::new()
+        }
+    }
+}
+
+/// Tries the password of each of `users` at the member on `host`.
+async fn log_in_as_each(
+    fleet: &Fleet,
+    host: &Host,
+    users: &[String],
+    passwords: &Passwords,
+) -> Result<BTreeMap<String, PasswordCheck>, TaskError> {
+    let member = fleet.member(host).await?;
     let mut checks = BTreeMap::new();
     for batch in users.chunks(PARALLEL_LOGINS) {
         let answers = try_join_all(batch.iter().map(|user| member.check_password(user, &passwords[user]))).await;

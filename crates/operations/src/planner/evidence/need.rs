@@ -24,6 +24,10 @@ pub enum Need {
     /// Which data that restores have put aside is in no snapshot.
     UnsavedOldData,
     Users,
+    /// The users that the history records as deleted.
+    RemovedUsers,
+    /// The declared clients whose password on this machine the cluster does not accept.
+    RefusedPasswords,
     /// Whether this machine can sign with the CA key.
     CaKey,
     PutBack {

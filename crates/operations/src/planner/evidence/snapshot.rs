@@ -46,6 +46,8 @@ pub struct Snapshot {
     /// The last raft entry that it contains.
     pub raft_index: u64,
     pub auth: Auth,
+    /// When the cluster had this data, if a manifest tells that.
+    pub data_as_of: Option<time::OffsetDateTime>,
     /// Whether it has authentication on, and the inventory's login fits.
     pub accepts_own_password: bool,
     /// The common name of this machine's certificate, if it cannot issue another one.

@@ -4,7 +4,7 @@ use super::inventory::fits_into_quota;
 use super::left_out::find_answering_member;
 use super::logins::{choose_raft_index, find_logins};
 use super::side_effects;
-use super::users::{decide_about_users, predict_auth_of_restored_cluster};
+use super::users::{decide_about_users, describe_outdated_passwords, predict_auth_of_restored_cluster};
 use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
 use crate::planner::guards::credentials::ask_for_pki_folder;
 use crate::planner::next_pass::Remark;
@@ -144,6 +144,7 @@ fn warn_of_side_effects(
         let present = evidence.ask_for_auth_state()?;
         let restored = predict_auth_of_restored_cluster(inventory, users, present, &snapshot.auth);
         warnings.extend(side_effects::describe_auth_changes(present, &restored, auth_may_be_on));
+        warnings.extend(describe_outdated_passwords(users, &snapshot.auth));
     }
     if creates_ca(cluster, evidence, inventory)? {
         warnings.push(NEW_CA_WARNING.to_owned());

@@ -2,12 +2,15 @@
 
 use super::record::NewRestore;
 use crate::planner::evidence::{Evidence, Halt, Snapshot, refused};
+use common::words::quoted;
 use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use etcd::users::ROOT;
 use model::cluster::Cluster;
 use model::host::RestoredUsers;
 use model::inventory::{Inventory, certificates_name_users};
+use model::users::{BackupUsers, JobLogins, list_users_to_remove_again};
+use std::collections::BTreeSet;
 
 /// Decides whether the backup's users are restricted to the inventory. Refuses if this machine could not log in to do that, or
 /// afterwards.
@@ -25,7 +28,8 @@ pub(super) fn decide_about_users(
     let has_password = inventory.auth.is_some() && cluster.local.password_problem.is_none();
     let has_declared_users = !inventory.users.clients.is_empty() || has_password;
     let has_users_to_restrict = has_declared_users && !snapshot.auth.users.is_empty();
-    users.follow_inventory = turns_auth_on || has_users_to_restrict;
+    users.removed = find_users_to_remove_again(cluster, evidence, new_restore)?;
+    users.follow_inventory = turns_auth_on || has_users_to_restrict || !users.removed.is_empty();
     if !users.follow_inventory || has_certificate_of_administrator(inventory, snapshot) {
         return Ok(users);
     }
@@ -38,7 +42,36 @@ pub(super) fn decide_about_users(
     Ok(users)
 }
 
-/// Describes authentication and the declared clients' roles as clients have last seen them. On empty hosts, the inventory decides.
+/// Finds the backup's users whose access has ended since the backup.
+fn find_users_to_remove_again(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    new_restore: &NewRestore<'_>,
+) -> Result<BTreeSet<String>, Halt> {
+    let NewRestore { snapshot, inventory, .. } = *new_restore;
+    if snapshot.auth.users.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let names = snapshot.auth.users.keys().map(String::as_str).collect();
+    let backup = BackupUsers { names, as_of: snapshot.data_as_of };
+    let history = evidence.ask_for_removed_users()?;
+    Ok(list_users_to_remove_again(inventory, &backup, history, &JobLogins::as_installed(cluster)))
+}
+
+/// Returns a warning for each client of the `backup` whose password the restore does not set.
+pub(super) fn describe_outdated_passwords(users: &RestoredUsers, backup: &Auth) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for user in users.outdated_passwords.iter().filter(|user| backup.users.contains_key(*user)) {
+        let user = quoted(user);
+        warnings.push(format!(
+            "the cluster does not accept this machine's password for {user}, so that user keeps the password from the backup"
+        ));
+    }
+    warnings
+}
+
+/// Describes authentication, and the declared clients' roles and passwords, as clients have last seen them. On empty hosts, the
+/// inventory decides.
 fn describe_former_users(
     cluster: &Cluster<'_>,
     inventory: &Inventory,
@@ -61,6 +94,9 @@ fn describe_former_users(
         if !roles.is_empty() {
             users.former_roles.insert(client.user.clone(), roles);
         }
+    }
+    if is_on && inventory.users.present_clients().any(|client| client.password.is_some()) {
+        users.outdated_passwords = evidence.ask_for_refused_passwords()?.clone();
     }
     Ok(users)
 }
@@ -89,9 +125,12 @@ pub(super) fn predict_auth_of_restored_cluster(
     for client in inventory.users.clients.iter().filter(|client| client.is_absent) {
         restored.users.remove(&client.user);
     }
+    restored.users.retain(|user, _roles| !users.removed.contains(user));
     // Only names with an entry on both sides are reported as changed.
     for client in inventory.users.present_clients() {
-        restored.passwords.remove(&client.user);
+        if !users.outdated_passwords.contains(&client.user) {
+            restored.passwords.remove(&client.user);
+        }
         restored.roles.remove(&client.user);
     }
     if let Some((own_user, _password)) = &inventory.auth {

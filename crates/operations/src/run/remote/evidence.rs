@@ -19,6 +19,7 @@ use common::error::{Explain as _, line};
 use diagnosis::refusal::{Refusal, RestoreObstacle};
 use etcd::snapshot::{Auth, Manifest};
 use futures::future::join_all;
+use hosts::fleet::users::list_clients_with_refused_password;
 use hosts::fleet::{
     Fleet, MemberWals, TaskError, find_hosts_in_quorum, find_old_v2_keys, find_v2_keys, list_connected_clients,
     read_all_wals,
@@ -150,6 +151,10 @@ impl Remote<'_> {
                     Some(self.unless_stopped(find_unsaved_old_data(fleet, &workspace)).await?);
             }
             Need::Users => evidence.cluster.users = Some(Box::pin(hosts::fleet::users::survey_users(fleet)).await?),
+            Need::RemovedUsers => evidence.cluster.removed_users = Some(Box::pin(self.read_removed_users()).await),
+            Need::RefusedPasswords => {
+                evidence.cluster.refused_passwords = Some(Box::pin(list_clients_with_refused_password(fleet)).await);
+            }
             Need::PutBack { wanted, dry } => {
                 let workspace = self.workspace(self.tell)?;
                 let planned =
@@ -312,6 +317,8 @@ impl Remote<'_> {
             peer_urls: opened.peer_urls().to_vec(),
             raft_index: keys.index,
             auth: keys.auth.clone(),
+            // A rewound backup has the data of an earlier time than its own.
+            data_as_of: manifest.filter(|manifest| manifest.rewound.is_none()).map(|manifest| manifest.taken),
             user_of_own_certificate: find_user_of_own_certificate(&self.fleet).await,
             accepts_own_password: accepts_own_password(&self.fleet, opened).await?,
             before_upgrade_from: manifest

@@ -8,14 +8,15 @@ use crate::run::history::{describe_failure, describe_run};
 use crate::run::outcome::Outcome;
 use backup::Catalog;
 use backup::restore::{RestoreSource, read_history_of_backups};
-use common::error::{ExitStatus, Explain as _};
+use common::error::{ExitStatus, Explain as _, line};
 use etcd::snapshot::Manifest;
 use etcd::users::PasswordCheck;
 use hosts::fleet::{
-    DeployExtent, Fleet, LogsByHost, Note, TaskError, complete_logs, read_logs_of_observed_hosts, refuse_old_copy,
-    unite_copies,
+    DeployExtent, Fleet, LogsByHost, Note, TaskError, complete_logs, find_removed_users, read_logs_of_observed_hosts,
+    refuse_old_copy, unite_copies,
 };
 use model::history::secrets::hide_in_message;
+use model::users::RemovedUsers;
 use std::sync::Arc;
 
 /// Does nothing unless the request deploys the inventory's values. `passes` are its first ones.
@@ -76,11 +77,30 @@ impl Remote<'_> {
         let Some(fleet) = fleets.first() else { return Ok(()) };
         let logs = read_logs_of_observed_hosts(fleet).await;
         let mut history: Vec<Note> = logs.values().flatten().cloned().collect();
-        if let Some(manifest) = self.find_backup_with_lost_history(&logs) {
-            let workspace = self.workspace(self.tell)?;
-            history.extend(read_history_of_backups(fleet, &Catalog::new(fleet, &workspace), manifest).await?);
-        }
+        history.extend(self.read_history_that_hosts_lack(fleet, &logs).await?);
         complete_logs(fleet, &logs, &unite_copies(history)).await
+    }
+
+    /// Reads which users were deleted, from the hosts and the backups. A part of the history that cannot be read is a warning.
+    pub(super) async fn read_removed_users(&self) -> RemovedUsers {
+        let fleet = &*self.fleet;
+        let logs = read_logs_of_observed_hosts(fleet).await;
+        let mut history: Vec<Note> = logs.values().flatten().cloned().collect();
+        match self.read_history_that_hosts_lack(fleet, &logs).await {
+            Ok(notes) => history.extend(notes),
+            Err(error) => {
+                let problem = "deleted users may come back, since the history in the backups cannot be read";
+                fleet.warn("controller", format!("{problem}: {}", line(&error)));
+            }
+        }
+        find_removed_users(&history)
+    }
+
+    /// Reads the history in the backups, if the hosts with these `logs` are newer than the backup to restore.
+    async fn read_history_that_hosts_lack(&self, fleet: &Fleet, logs: &LogsByHost) -> Result<Vec<Note>, TaskError> {
+        let Some(manifest) = self.find_backup_with_lost_history(logs) else { return Ok(Vec::new()) };
+        let workspace = self.workspace(self.tell)?;
+        read_history_of_backups(fleet, &Catalog::new(fleet, &workspace), manifest).await
     }
 
     /// The manifest of the restored backup, if it is of this cluster and may have records that the hosts lack.

@@ -29,7 +29,12 @@ impl ControllerTask for RestrictUsers {
         }
         let mut summary =
             "remove the users and rights that the inventory does not allow, and set its passwords".to_owned();
-        if request(cluster)?.record.users.need_auth {
+        let goal = &request(cluster)?.record.users;
+        if !goal.removed.is_empty() {
+            let names: Vec<String> = goal.removed.iter().map(|user| quoted(user)).collect();
+            summary += &format!("; these users stay deleted: {}", names.join(", "));
+        }
+        if goal.need_auth {
             summary += "; authentication is on afterwards";
         }
         Ok(Decision::one(Change::Harmless, summary))
@@ -46,8 +51,9 @@ impl ControllerTask for RestrictUsers {
             return Ok(());
         }
         let survey = survey_restored_users(fleet, passwords).await?;
-        let with_password = passwords.keys().cloned().collect();
-        let plan = plan_restored_users(&fleet.inventory, &survey, &request(cluster)?.record.users, &with_password);
+        let goal = &request(cluster)?.record.users;
+        let with_password = passwords.keys().filter(|user| !goal.outdated_passwords.contains(*user)).cloned().collect();
+        let plan = plan_restored_users(&fleet.inventory, &survey, goal, &with_password);
         if !plan.actions.is_empty() {
             apply_user_plan_with(fleet, &plan, passwords).await?;
         }
