@@ -33,7 +33,6 @@ use model::cluster::SnapshotPlace;
 use model::cluster::gate::gate;
 use model::host::RunName;
 use model::inventory::Inventory;
-use operations::destruction;
 use operations::{Intent, Request, Settings, next_pass, require_known_version};
 use pki::Fingerprint;
 use query::{FleetOptions, Hosts};
@@ -207,9 +206,6 @@ impl Operation {
         };
         let mut conclusion = execution.conclude(ended.as_ref());
         let pki_changed = !dry_run && folder != Fingerprint::of(&inventory.pki);
-        if !dry_run && conclusion.exit == ExitStatus::Done {
-            conclusion.notes.extend(destruction::record_result(execution.request).err().map(|error| error.to_string()));
-        }
         // The notes on a new cluster name the folder already.
         let is_new =
             matches!(&ended, Some((Ok(outcome), _)) if outcome.run.founded) && conclusion.exit == ExitStatus::Done;

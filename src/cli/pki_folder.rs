@@ -5,15 +5,18 @@ use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::login::LoginPassword;
 use crate::cli::flags::target::Target;
 use crate::cli::query::{Patience, Query};
-use common::error::Error;
+use common::error::{Error, ExitStatus};
+use hosts::fleet::TaskError;
 use model::inventory::Inventory;
-use pki::PkiError;
-use query::Hosts;
+use pki::{Mark, PkiError};
+use query::{ClientRecord, Hosts, RecordOutcome};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The time limit for connecting to a host, in commands that also work without the hosts.
 const CONNECT: Duration = Duration::from_secs(2);
+
+const UNRECORDED: &str = "no host has recorded the certificate, so only this copy of the PKI folder can revoke it";
 
 /// Refuses this change under `--frozen-pki`.
 pub(super) fn require_unfrozen(context: &Context, inventory: &Inventory, change: &str) -> Result<(), Error> {
@@ -49,7 +52,7 @@ pub(super) fn issue_missing_admin(context: &Context, inventory: &Inventory) -> R
         context.output.warn(&format!("no admin certificate is issued: {}", error.line()));
         return Ok(());
     }
-    match pki::update_folder(settings, &pki::Revocations::default(), None, time::OffsetDateTime::now_utc()) {
+    match pki::update_folder(settings, &pki::Revocations::default(), &[], None, time::OffsetDateTime::now_utc()) {
         Ok(()) | Err(PkiError::NoPassphrase(_)) => {}
         Err(error) => return Err(error),
     }
@@ -60,22 +63,63 @@ pub(super) fn issue_missing_admin(context: &Context, inventory: &Inventory) -> R
 }
 
 /// Has the hosts record the folder's clients, so that its other copies know them, and enter `action` into their history.
-/// A host without the record needs a warning only if the client `has_new_certificate`; the next deploy makes up for the rest.
+///
+/// Fails if the cluster exists, and no host has the record of a new certificate: a revocation from another copy would miss it.
+/// Other records are only tried briefly, since the next deploy makes up for them.
 pub(super) fn record_clients(
     context: &Context,
     query: Query,
     inventory: &Inventory,
-    action: &str,
+    action: Option<&str>,
     has_new_certificate: bool,
-) {
-    briefly(context, query, inventory, async |hosts| {
-        if let Some(warning) = hosts.record_clients().await.filter(|_| has_new_certificate) {
+) -> Result<(), Error> {
+    let patience = if has_new_certificate { Patience::default() } else { Patience::of(CONNECT) };
+    let attempt = query.ask(context, inventory.clone(), patience, async |hosts, _| {
+        hosts.ask_about_new_keys().await;
+        let record = hosts.record_clients(has_new_certificate).await;
+        if let Some(action) = action
+            && let Some(warning) = hosts.record_finished_change(action).await
+        {
             context.output.warn(&warning);
         }
-        if let Some(warning) = hosts.record_finished_change(action).await {
-            context.output.warn(&warning);
-        }
+        record
     });
+    if !has_new_certificate {
+        return Ok(());
+    }
+    let record = attempt.unwrap_or_else(|error| {
+        context.output.warn(&error.line());
+        ClientRecord { outcome: RecordOutcome::NoMemberReached, old_copy_since: None }
+    });
+    if let Some(since) = &record.old_copy_since {
+        context.output.warn(&format!(
+            "the certificate may not work, or not for long, since the PKI folder is an old copy{since}"
+        ));
+    }
+    require_record(context, inventory, record.outcome)
+}
+
+/// Fails if a new certificate is unrecorded although the cluster exists. The folder keeps a mark then, so that a rerun tries again.
+fn require_record(context: &Context, inventory: &Inventory, outcome: RecordOutcome) -> Result<(), Error> {
+    let past = operations::past_service::read_local_records(inventory)?;
+    let is_deployed = past.has_served && past.destroyed_at.is_none();
+    let reason = match outcome {
+        RecordOutcome::Recorded => None,
+        RecordOutcome::Failed(reason) => Some(reason),
+        RecordOutcome::NoMemberReached if is_deployed => Some("no member's host has answered".to_owned()),
+        RecordOutcome::NoMemberReached | RecordOutcome::NoHostKeepsRecord => {
+            context.output.warn(&format!("{UNRECORDED} until its next deploy"));
+            None
+        }
+    };
+    if !context.global.frozen_pki {
+        Mark::Unrecorded.update(&inventory.pki, reason.is_some())?;
+    }
+    let Some(reason) = reason else { return Ok(()) };
+    let file = inventory.shell_path();
+    let hint =
+        format!("the certificate is issued and works; once the hosts answer, `etcd-ha deploy -i {file}` records it");
+    Err(TaskError::problem(ExitStatus::Unhealthy, format!("{UNRECORDED}: {reason}"), hint).into())
 }
 
 /// The line that ends a run which has changed the folder.

@@ -63,7 +63,7 @@ impl Status {
         };
         let status = self.query.ask_with_version(&context, inventory, patience, async |hosts, mut stop| {
             loop {
-                let status = hosts.status(limit).await;
+                let status = hosts.status(limit, self.strict).await;
                 show(&status, self.watch.is_some()).await?;
                 let Some(interval) = self.watch else { return Ok::<_, Error>(status) };
                 let pause = tokio::time::timeout(interval, stop.wait_for(|stop| *stop));

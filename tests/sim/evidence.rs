@@ -51,18 +51,23 @@ impl operations::Site for Sim<'_> {
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
         // No simulated client is recorded, and no member refuses a login or has v2 keys, so these take no time.
-        if !matches!(
-            need,
-            Need::Clients
-                | Need::Connections(_)
-                | Need::Quorum
-                | Need::Auth
-                | Need::RemovedUsers
-                | Need::RefusedPasswords
-                | Need::UnsavedOldData
-                | Need::OwnWrites(_)
-                | Need::V2KeysOn(..)
-        ) {
+        let is_check_of_new_name = need == Need::Users && !self.scope.inventory.users.is_declared();
+        if !is_check_of_new_name
+            && !matches!(
+                need,
+                Need::Clients
+                    | Need::Connections(_)
+                    | Need::Quorum
+                    | Need::Auth
+                    | Need::IssuedCertificates
+                    | Need::PastService
+                    | Need::RemovedUsers
+                    | Need::RefusedPasswords
+                    | Need::UnsavedOldData
+                    | Need::OwnWrites(_)
+                    | Need::V2KeysOn(..)
+            )
+        {
             self.call(20).await;
         }
         match need {
@@ -108,6 +113,7 @@ impl operations::Site for Sim<'_> {
             Need::Users => evidence.cluster.users = Some(Some(crate::users::survey_users(&self.site.borrow()))),
             Need::RemovedUsers => evidence.cluster.removed_users = Some(Default::default()),
             Need::RefusedPasswords => evidence.cluster.refused_passwords = Some(Default::default()),
+            Need::IssuedCertificates => evidence.issued_certificates = Some(Default::default()),
             Need::CaKey => evidence.ca_key = Some(Ok(())),
             Need::Auth => evidence.cluster.auth = Some(Some(auth_of(&self.site.borrow()))),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
@@ -120,7 +126,7 @@ impl operations::Site for Sim<'_> {
             Need::UnresolvedNames => evidence.cluster.unresolved_names = Some(Vec::new()),
             Need::Firewalls => evidence.cluster.firewalls = Some(Default::default()),
             Need::UnsavedOldData => evidence.cluster.unsaved_old_data = Some(Vec::new()),
-            Need::Destruction => evidence.cluster.destroyed_at = Some(None),
+            Need::PastService => evidence.cluster.past_service = Some(Default::default()),
             Need::FailedDeploys => {
                 let site = self.site.borrow();
                 let mut failed_deploys = site.side_records.failed_deploys.clone();

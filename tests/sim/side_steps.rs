@@ -40,6 +40,10 @@ enum Interruption {
 
 impl Sim<'_> {
     pub async fn carry_out_side_step(&self, step: &SideStep) -> Result<(), TaskError> {
+        // The simulation has no state folder and no client certificates, so these steps take no time.
+        if matches!(step, SideStep::RecordService | SideStep::RecordDestruction | SideStep::RecordClients) {
+            return Ok(());
+        }
         self.begin_side_step(step).await?;
         match step {
             SideStep::SaveLog(version) => self.site.borrow_mut().side_records.saved_logs.push(version.clone()),
@@ -58,6 +62,9 @@ impl Sim<'_> {
             SideStep::StartBackupJob => self.start_backup_job(),
             // These only read, and the simulation prints no summary.
             SideStep::UpdatePkiFolder
+            | SideStep::RecordService
+            | SideStep::RecordDestruction
+            | SideStep::RecordClients
             | SideStep::AwaitStartingMembers
             | SideStep::CheckHealth
             | SideStep::FindUncompared

@@ -27,6 +27,7 @@ use model::cluster::restore::Unfinished;
 use model::cluster::safeguards::MissingSafeguards;
 use model::cluster::{ExpiredCa, Restriction};
 use model::host::USER;
+use model::users::gateway::GatewayCollision;
 use pki::{ExpiringClient, Stage};
 use std::net::IpAddr;
 
@@ -250,6 +251,10 @@ pub enum Cause {
     CaExpired(ExpiredCa),
     #[error("the member still accepts a certificate that other members refuse as revoked")]
     HalfRevoked,
+    #[error(
+        "its revocation list has the serial number {serial}, which a member presents, so it refuses new connections of that member"
+    )]
+    MemberRevoked { serial: String },
     #[error("a run has ended before it closed the clients' connections, so open watches may have their old rights")]
     ConnectionsNotClosed,
     #[error("{0}")]
@@ -304,6 +309,8 @@ pub enum Cause {
     /// What a deploy would change.
     #[error("drift: etcd's users differ from the inventory; a deploy would {}", summarize(.0))]
     UserDrift(Vec<String>),
+    #[error("{0}")]
+    GatewayActsAsUser(GatewayCollision),
     #[error("the member did not answer at the adoption, so the inventory only guesses its options")]
     OptionsGuessed,
     #[error("{host} has an etcd that etcd-ha did not set up; `etcd-ha adopt` writes an inventory for it")]
@@ -483,6 +490,7 @@ impl Cause {
             Self::AdoptedCertificatesExpired { .. } | Self::ExternalCertificateExpired { .. } => "certificates-expired",
             Self::CaExpired(_) => "ca-expired",
             Self::HalfRevoked => "half-revoked",
+            Self::MemberRevoked { .. } => "member-revoked",
             Self::ConnectionsNotClosed => "open-connections",
             Self::SafeguardsMissing(_) => "safeguards",
             Self::KeysOfFormerMember { .. } => "former-member-keys",
@@ -504,6 +512,7 @@ impl Cause {
             Self::ClockSkew => "clock",
             Self::LittleSpace => "little-space",
             Self::NearQuota(_) => "near-quota",
+            Self::GatewayActsAsUser(_) => "gateway-user",
             Self::Drift(_) | Self::UserDrift(_) => "drift",
             Self::OptionsGuessed => "unread",
             Self::NotAdopted { .. } => "not-adopted",

@@ -179,6 +179,7 @@ fn writes_files_of_member(remedy: &Remedy) -> bool {
             Fix::RestoreFiles
                 | Fix::RollBack
                 | Fix::Revoke
+                | Fix::EndLockout
                 | Fix::Move
                 | Fix::RenewFound
                 | Fix::RenewCertificates

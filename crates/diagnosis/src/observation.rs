@@ -68,6 +68,7 @@ pub struct Upkeep {
     /// The hosts that were down when their members were removed, and still start them.
     pub returned: Vec<model::host::OtherHost>,
     pub users: UserComparison,
+    pub gateway_collisions: Vec<model::users::gateway::GatewayCollision>,
     /// The clients with a valid certificate that etcd refuses, since it has no user for them. Only `explain` looks for them.
     pub clients_without_user: Vec<String>,
 }

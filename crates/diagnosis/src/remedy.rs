@@ -22,6 +22,8 @@ pub enum Fix {
     Resume,
     /// Signs the certificates of adopted members again.
     RenewFound,
+    /// Gives members a revocation list without the serial numbers that members present.
+    EndLockout,
     RenewCertificates,
     /// Stops an etcd that runs with the data of another member.
     StopMisplaced,
@@ -53,6 +55,7 @@ impl Fix {
             Self::SaveOpenFiles
             | Self::Resume
             | Self::RenewFound
+            | Self::EndLockout
             | Self::RenewCertificates
             | Self::OpenPorts
             | Self::Start
@@ -73,6 +76,7 @@ impl Fix {
             Self::RenewFound => {
                 "sign the certificates again with the same CA, in their files; no member restarts for that"
             }
+            Self::EndLockout => "give the member a revocation list without that number; no member restarts for that",
             Self::RenewCertificates => "renew the certificates",
             Self::OpenPorts => "open the ports",
             Self::Start => "start the member",

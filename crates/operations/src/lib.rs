@@ -31,4 +31,4 @@ pub use run::remote::Remote;
 pub use run::secrets::require_secrets;
 pub use run::side_steps::SideStep;
 pub use run::site::{Site, User};
-pub use run::{attempts, destruction};
+pub use run::{attempts, past_service};

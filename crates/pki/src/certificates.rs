@@ -2,6 +2,7 @@
 
 mod ca;
 mod leaves;
+mod list;
 
 use self::ca::{LoadedCa, is_ca_missing, load_ca_for_plan, load_or_create_ca};
 use super::error::PkiError;
@@ -9,9 +10,11 @@ use super::folder::{Folder, NewFile};
 use super::key::{Pair, SecretPem};
 use super::kind::Kind;
 use super::leaf::{Desired, Reason};
+use super::mark::Mark;
 use super::names;
 use super::passphrase::{Passphrase, PassphraseRequest};
 use super::peer_name::{PEER_NAME, PeerName};
+use super::presented::{find_presented_serials, list_serials_of_intermediates};
 use super::profile::Profile;
 use super::replaced::note_replaced;
 use super::revocation::Revocations;
@@ -20,7 +23,7 @@ use super::settings::{CA_CERTIFICATE, Member, Settings};
 use super::situation::Situation;
 use super::trust::{accepted_admin, not_after};
 use super::validity::{format_time, in_seconds, signed};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use time::OffsetDateTime;
@@ -42,8 +45,10 @@ pub struct MemberCertificates<'a> {
 pub enum Change {
     /// Issues a certificate with a new key.
     Issue { kind: Kind, file: PathBuf, reason: Reason },
-    /// Adds this many revocations, which were made with another copy of the folder.
+    /// Takes the list from another copy of the folder, which adds this many revocations.
     Merge(usize),
+    /// Signs the revocation list again, without these serial numbers that members present.
+    LeaveOut(BTreeSet<String>),
     /// Signs a list without revocations, for members that get no new certificates.
     StartList,
     /// Restricts a key or the folder to its owner.
@@ -62,6 +67,11 @@ impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Issue { kind, reason, .. } => write!(f, "issue {kind}: {reason}"),
+            Self::LeaveOut(serials) => {
+                let serials: Vec<&str> = serials.iter().map(String::as_str).collect();
+                write!(f, "sign the revocation list without the serial number {}", serials.join(", "))
+            }
+            Self::Merge(0) => f.write_str("take the revocation list of the members"),
             Self::Merge(1) => f.write_str("add 1 revocation from another copy of the PKI folder"),
             Self::Merge(count) => write!(f, "add {count} revocations from another copy of the PKI folder"),
             Self::StartList => f.write_str("sign an empty revocation list"),
@@ -94,6 +104,8 @@ pub struct Pki {
     members_await_signature: bool,
     revocations: Revocations,
     list_origin: ListOrigin,
+    /// The serial numbers that some list revokes although members present them.
+    left_out: BTreeSet<String>,
     peer_name: PeerName,
     rotation: Option<Rotation>,
     members_keep_theirs: bool,
@@ -172,7 +184,7 @@ impl Pki {
     ) -> Result<Self, PkiError> {
         let folder = Folder::open(&settings.dir)?;
         let rotation = Rotation::read(settings)?;
-        let lists = &situation.lists;
+        let Situation { lists, member_chains, .. } = situation;
         let peer_name = situation.peer_name.clone();
         // A rotation belongs to one folder, which then decides alone.
         let only_folder = Situation::default();
@@ -191,8 +203,13 @@ impl Pki {
         let own = Revocations::read(&folder)?;
         let serials = lists.iter().fold(own.serials.clone(), |all, list| &all | &list.serials);
         let list_origin = if own.der.is_empty() && lists.is_empty() { ListOrigin::Nowhere } else { ListOrigin::Found };
+        let presented = find_presented_serials(member_chains, &serials);
         let revocations = Revocations { serials, der: Vec::new() };
-        let empty = Self { revocations, list_origin, peer_name, ..Self::empty(folder.clone()) };
+        let mut empty = Self { revocations, list_origin, peer_name, ..Self::empty(folder.clone()) };
+        empty.leave_out(presented.into_iter().map(|presented| presented.serial));
+        if let Some(rotation) = &rotation {
+            empty.leave_out(list_serials_of_intermediates(&rotation.new));
+        }
         let mut pki = match issuer {
             Some(issuer) => empty.with_ca_key(&issuer, cluster, &desired, situation, passphrase, now)?,
             None => empty.without_ca_key(now)?,
@@ -209,49 +226,11 @@ impl Pki {
         } else if pki.admin_reason().is_some() {
             pki.usable_admin = usable(&folder);
         }
-        pki.merge(own, lists, settings, passphrase, now)?;
+        pki.choose_list(own, lists, settings, passphrase, now)?;
         if let ListOrigin::New(list) = &pki.list_origin {
             pki.revocations = list.clone();
         }
         Ok(Self { rotation, members_keep_theirs, ..pki })
-    }
-
-    /// Finds a signed list for all revocations. Only lists that have grown apart need the CA key.
-    fn merge(
-        &mut self,
-        own: Revocations,
-        lists: &[Revocations],
-        settings: &Settings,
-        passphrase: Option<&Passphrase>,
-        now: OffsetDateTime,
-    ) -> Result<(), PkiError> {
-        let all = std::mem::replace(&mut self.revocations, own).serials;
-        let count = all.len() - self.revocations.serials.len();
-        if count == 0 {
-            // Nothing is revoked, but the hosts may have an empty list.
-            if self.revocations.der.is_empty() {
-                self.revocations = lists.first().cloned().unwrap_or_default();
-            }
-            return Ok(());
-        }
-        let merged = match lists.iter().find(|list| list.serials == all) {
-            Some(list) => Ok(list.clone()),
-            None => Revocations::signed(all.clone(), &settings.issuing()?, passphrase, now),
-        };
-        match merged {
-            Ok(merged) => self.revocations = merged,
-            Err(PkiError::NoPassphrase(request)) => {
-                self.members_await_signature = true;
-                (self.passphrase_request, self.revocations.serials) = (Some(request), all)
-            }
-            // No host gets a list that is shorter than its own.
-            Err(_) => return Ok(()),
-        }
-        if self.has_admin_file() {
-            self.warnings.push("the PKI folder is an old copy, which lacks revocations of the cluster".to_owned());
-        }
-        self.changes.push(Change::Merge(count));
-        Ok(())
     }
 
     /// No certificates at all, for members that keep theirs.
@@ -275,6 +254,7 @@ impl Pki {
             members_await_signature: false,
             revocations: Revocations::default(),
             list_origin: ListOrigin::Nowhere,
+            left_out: BTreeSet::new(),
             peer_name: PeerName::default(),
             rotation: None,
             members_keep_theirs: false,
@@ -321,6 +301,7 @@ impl Pki {
         let trusted = authority.trusted.clone();
         let members_await_signature = passphrase_request.is_some();
         let mut pki = Self { trusted, changes, members_await_signature, warnings, new_ca, passphrase_request, ..self };
+        pki.leave_out(list_serials_of_intermediates(&authority.chain));
         pki.load_or_issue_leaves(settings, &authority, desired, situation, now)?;
         Ok(pki)
     }
@@ -397,6 +378,11 @@ impl Pki {
         if issues_admin && !self.creates_ca() && self.folder.read("admin.pem")?.is_some_and(is_other) {
             note_replaced(&self.folder, &self.folder, "admin")?;
         }
+        if self.gives_folder_first_member_certificates()? {
+            // Before the certificates: without the mark, they tell that the cluster has served.
+            self.folder.write(&self.new_ca, &[])?;
+            Mark::Founding.write_into(&self.folder)?;
+        }
         if let ListOrigin::New(list) = &self.list_origin {
             // Before the certificates: after a kill, a run that issues none would start no list.
             self.folder.write(&self.new_ca, &[])?;
@@ -406,10 +392,15 @@ impl Pki {
         if self.merges() { self.revocations.write(&self.folder) } else { Ok(()) }
     }
 
-    /// Whether the folder lacks revocations that were made with another copy.
+    fn gives_folder_first_member_certificates(&self) -> Result<bool, PkiError> {
+        let has_member_certificate = self.folder.files()?.iter().any(|name| name.ends_with("-server.pem"));
+        Ok(!has_member_certificate && !self.issued_for_members().is_empty())
+    }
+
+    /// Whether the folder's revocation list is to be replaced.
     #[must_use]
     pub fn merges(&self) -> bool {
-        self.changes.iter().any(|change| matches!(change, Change::Merge(_)))
+        self.changes.iter().any(|change| matches!(change, Change::Merge(_) | Change::LeaveOut(_)))
     }
 
     fn admin_reason(&self) -> Option<&Reason> {

@@ -223,6 +223,21 @@ impl Record {
         self.after(&format!("issued {name}")).map(str::to_owned).collect()
     }
 
+    /// The names of the applications with a certificate in this record that the `hosts` lack, unless it is `revoked`.
+    #[must_use]
+    pub fn list_clients_unknown_to(&self, hosts: &Self, revoked: &BTreeSet<String>) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for line in self.0.difference(&hosts.0) {
+            if let ["issued", name, serial] = line.split(' ').collect::<Vec<_>>()[..]
+                && name != ADMIN
+                && !revoked.contains(serial)
+            {
+                names.insert(name.to_owned());
+            }
+        }
+        names
+    }
+
     /// Notes them in the PKI folder, so that a revocation covers the certificates of other copies.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use super::key::Pair;
 use super::kind::Kind;
 use super::peer_name::PeerName;
+use super::presented::MemberChains;
 use super::revocation::Revocations;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Situation {
     /// The revocation lists of hosts and backups.
     pub lists: Vec<Revocations>,
+    /// The certificates that the members present. No revocation list gets their serial numbers.
+    pub member_chains: Vec<MemberChains>,
     /// What the hosts have, by the names of their members. For any other member, only the folder counts.
     pub holdings: BTreeMap<String, Holding>,
     /// The certificates that the run has issued already. They need not be in the folder.

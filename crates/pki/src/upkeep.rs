@@ -3,6 +3,7 @@
 use super::certificates::Pki;
 use super::error::PkiError;
 use super::passphrase::Passphrase;
+use super::presented::MemberChains;
 use super::revocation::Revocations;
 use super::settings::Settings;
 use super::situation::Situation;
@@ -15,10 +16,12 @@ use time::OffsetDateTime;
 pub fn update_folder(
     settings: &Settings,
     revocations: &Revocations,
+    member_chains: &[MemberChains],
     passphrase: Option<&Passphrase>,
     now: OffsetDateTime,
 ) -> Result<(), PkiError> {
-    let situation = Situation { lists: vec![revocations.clone()], ..Situation::default() };
+    let situation =
+        Situation { lists: vec![revocations.clone()], member_chains: member_chains.to_vec(), ..Situation::default() };
     let name_of_new_ca = "unused";
     let load = || Pki::load_for_hosts(settings, name_of_new_ca, &[], &situation, passphrase, now);
     let mut pki = load()?;

@@ -28,6 +28,7 @@ use common::error::Error;
 use diagnosis::explain::Explanation;
 use diagnosis::fitness::find_too_old_systemd;
 use diagnosis::refusal::AdoptionObstacle;
+use etcd::users::UserTable;
 use etcd::version;
 use futures::future::join_all;
 use hosts::fleet::users::read_user_table;
@@ -42,6 +43,7 @@ use model::cluster::found_version::prevailing_version;
 use model::cluster::health::ClusterHealth;
 use model::desired::upgrade::Runs;
 use model::inventory::{DocumentError, Inventory, Tls};
+use model::users::gateway::{find_gateway_collisions, list_present_gateway_names};
 use operations::files::parse_inventory;
 use report::one_line;
 use search::Visit;
@@ -233,7 +235,7 @@ impl Hosts {
         }
         let inventory = search.parse(&text)?;
         // The absence of a refusal does not tell: a stopped member refuses no client, and a running one accepts root's certificate.
-        let has_auth = match user_table {
+        let has_auth = match &user_table {
             Some(table) => Some(table.is_auth_enabled),
             None if has_login || is_denied => Some(true),
             None => users::is_auth_enabled_in_data(&fleet).await,
@@ -243,6 +245,12 @@ impl Hosts {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());
         }
         risks.extend(unread_v2_keys);
+        let gateway_names = list_present_gateway_names(hosts.iter().zip(facts.iter().map(AsRef::as_ref)));
+        let known_users =
+            user_table.unwrap_or(UserTable { is_auth_enabled: has_auth == Some(true), ..UserTable::default() });
+        risks.extend(
+            find_gateway_collisions(&inventory, gateway_names, Some(&known_users)).iter().map(ToString::to_string),
+        );
         risks.extend(inventory.warn_of_single_member());
         risks.extend(inventory.warnings.iter().cloned());
         let mut has_old_systemd = false;

@@ -10,14 +10,16 @@ use diagnosis::check::{network, timing};
 use diagnosis::fitness::{inabilities, objections};
 use diagnosis::probes::Port;
 use futures::future::join_all;
+use hosts::fleet::users::read_user_table;
 use hosts::fleet::{Fleet, TaskError};
 use hosts::host::{read_resources, sync_times};
 use hosts::probe::rejected_peers;
 use hosts::probe::{find_unresolved_names, misresolved, probe_and_measure};
-use model::cluster::{HostNode, Needs};
+use model::cluster::{Cluster, HostNode, Needs};
 use model::desired::unit::OPEN_FILES;
 use model::host::{HostFacts, Resources};
 use model::inventory::{Firewall, Host, Inventory};
+use model::users::gateway::{GatewayCollision, find_gateway_collisions, is_collision_new, list_next_gateway_names};
 use operations::tasks::CheckBackupJob;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -66,6 +68,10 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
     let lacks_rules = cluster.iter().any(|cluster| !firewall.changes(cluster).is_empty());
     let opens_ports =
         fleet.inventory.firewall == Firewall::Manage && (lacks_rules || answers.iter().flatten().any(is_closed));
+    let mut gateway_findings = Vec::new();
+    if let Ok(cluster) = &cluster {
+        gateway_findings = Box::pin(check_gateway_names(fleet, cluster)).await;
+    }
     let mut report = Report::default();
     for (host, answer) in hosts.iter().zip(answers) {
         let findings = match (answer, &cluster) {
@@ -88,6 +94,7 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
                 findings.extend(rejected.iter().filter(|(own, _)| own.name == host.name).map(|(_, why)| why.finding()));
                 findings.extend(peer_certificates::unusable_files(host, &facts));
                 findings.extend(peer_certificates::check_gateway(cluster.inventory, host, &facts));
+                findings.extend(gateway_findings.iter().filter(|finding| finding.host == host.name).cloned());
                 if let Err(error) = Box::pin(CheckBackupJob::try_on_host(fleet, &node)).await {
                     findings.push(CheckResult {
                         hint: error.hint(),
@@ -111,6 +118,24 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
         report.findings.extend(findings.into_iter().map(|finding| CheckResult { host: host.name.clone(), ..finding }));
     }
     report
+}
+
+/// Returns a finding for each server certificate whose common name is a user. It is a failure if a deploy would refuse it.
+async fn check_gateway_names(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<CheckResult> {
+    let names = list_next_gateway_names(cluster);
+    let mut table = None;
+    // Without a member that tells its users, the inventory's are left.
+    if !names.is_empty() && cluster.has_quorum() {
+        table = read_user_table(fleet).await.ok();
+    }
+    let mut findings = Vec::new();
+    for collision in find_gateway_collisions(cluster.inventory, names, table.as_ref()) {
+        let verdict =
+            if is_collision_new(cluster, &collision, table.as_ref()) { Verdict::Failed } else { Verdict::Warning };
+        let finding = CheckResult::new("gateway", verdict, collision.to_string()).hint(GatewayCollision::REMEDY);
+        findings.extend(collision.hosts.into_iter().map(|host| CheckResult { host, ..finding.clone() }));
+    }
+    findings
 }
 
 async fn ask(fleet: &Fleet, host: &Host, disk: Option<Duration>) -> Result<Answer, TaskError> {

@@ -51,13 +51,14 @@ impl Hosts {
     }
 
     #[boxed(?Send)]
-    pub async fn status(&self, limit: Duration) -> ClusterStatus {
+    pub async fn status(&self, limit: Duration, is_strict: bool) -> ClusterStatus {
         let ((cluster, mut details), returned) = tokio::join!(
             survey(&self.fleet, Depth::Quick, limit),
             Box::pin(operations::tasks::unretired::returned(&self.fleet))
         );
         let (reach, manual_backup) = tokio::join!(self.reach(limit), self.manual_backup());
-        details.upkeep = Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster).await });
+        details.upkeep =
+            Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster, is_strict).await });
         let observation = Observation::new(&cluster, &details);
         let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
             diagnose(&observation).into_iter().partition(shows_commands);
@@ -74,8 +75,9 @@ impl Hosts {
         let ((cluster, mut details), returned) =
             tokio::join!(examine(fleet, limit), Box::pin(operations::tasks::unretired::returned(fleet)));
         let reach = self.reach(limit).await;
+        let is_thorough = true;
         let (upkeep, clients_without_user, other_data) = tokio::join!(
-            upkeep(fleet, &cluster),
+            upkeep(fleet, &cluster, is_thorough),
             Box::pin(find_clients_without_user(fleet, &cluster, &mut details.unexamined)),
             Box::pin(self.find_data_beside_quorum(&cluster))
         );

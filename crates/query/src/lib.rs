@@ -31,4 +31,4 @@ pub use handle::Hosts;
 pub use host_keys::{HostKeys, Machine, route};
 pub use hosts::fleet::FleetOptions;
 pub use logs::{LogPrinter, Position};
-pub use queries::PerHost;
+pub use queries::{ClientRecord, PerHost, RecordOutcome};

@@ -5,13 +5,16 @@ use crate::start_inputs::add_start_inputs;
 use common::error::line;
 use diagnosis::observation::{Details, OldEndpoints, Upkeep, UserComparison, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;
+use etcd::users::UserTable;
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use hosts::fleet::users::{read_job_common_name, read_user_table};
-use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, read_close_up};
+use hosts::fleet::{Depth, Fleet, SurveyedCluster, find_hosts_in_quorum, list_unrecorded_clients, read_close_up};
 use hosts::probe::{find_link_faults, find_unresolved_names, probe_client_ports};
 use model::cluster::{Cluster, endpoints};
 use model::host::OtherHost;
 use model::inventory::Host;
+use model::users::gateway::{find_gateway_collisions, list_present_gateway_names};
 use model::users::{UserSurvey, plan_users};
 use pki::Connected;
 use std::collections::BTreeSet;
@@ -94,8 +97,8 @@ pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
     (cluster, details)
 }
 
-/// Reads the PKI folder, and etcd's users.
-pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
+/// Reads the PKI folder, and etcd's users if the inventory declares some or if the caller `is_thorough`.
+pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>, is_thorough: bool) -> Upkeep {
     let mut warning = old_folder_warning(cluster);
     if warning.is_none() && cluster.local.rotation.is_none() {
         warning = fleet.credentials.describe_lost_pki().await;
@@ -110,7 +113,19 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
             pki_warnings.push(format!("the clients' endpoints are unknown: {}", line(&error)));
             Vec::new()
         });
+    match list_unrecorded_clients(&fleet.inventory, &fleet.facts_cache).await {
+        Ok(names) => {
+            pki_warnings.extend(names.into_iter().flatten().map(|name| describe_unrecorded_client(fleet, &name)))
+        }
+        Err(error) => pki_warnings.push(format!("the clients' certificates are unknown: {}", line(&error))),
+    }
+    let gateway_names = list_present_gateway_names(cluster.observed());
+    let needs_users = cluster.inventory.users.is_declared() || (is_thorough && !gateway_names.is_empty());
+    let table = if needs_users && cluster.has_quorum() { Some(Box::pin(read_user_table(fleet)).await) } else { None };
+    let known_table = table.as_ref().and_then(|table| table.as_ref().ok());
+    let gateway_collisions = find_gateway_collisions(cluster.inventory, gateway_names, known_table);
     Upkeep {
+        gateway_collisions,
         pki,
         pki_warnings,
         expiring_clients: fleet.controller.expiring_clients().await,
@@ -120,14 +135,22 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
         manual_backup: None,
         returned: Vec::new(),
         clients_without_user: Vec::new(),
-        users: Box::pin(compare_users(fleet, cluster)).await,
+        users: compare_users(cluster, table),
     }
 }
 
+fn describe_unrecorded_client(fleet: &Fleet, name: &str) -> String {
+    let file = fleet.inventory.shell_path();
+    format!(
+        "no host has recorded a certificate of `{name}`, so a colleague's `certs revoke` would miss it; `etcd-ha deploy -i {file}` records it"
+    )
+}
+
 /// Finds out what a deploy would change in etcd's users. It tries no client's password, so it needs none.
-async fn compare_users(fleet: &Fleet, cluster: &Cluster<'_>) -> UserComparison {
-    let has_quorum = cluster.has_quorum();
-    if !cluster.inventory.users.is_declared() || !has_quorum {
+/// `table` is `None` if etcd was not asked for its users.
+fn compare_users(cluster: &Cluster<'_>, table: Option<Result<UserTable, TaskError>>) -> UserComparison {
+    let Some(table) = table else { return UserComparison::NotMade };
+    if !cluster.inventory.users.is_declared() {
         return UserComparison::NotMade;
     }
     // Each backup job has a user, and only root sees the jobs.
@@ -138,7 +161,7 @@ async fn compare_users(fleet: &Fleet, cluster: &Cluster<'_>) -> UserComparison {
         Ok(name) => name,
         Err(error) => return UserComparison::Failed(error.to_string()),
     };
-    let table = match read_user_table(fleet).await {
+    let table = match table {
         Ok(table) => table,
         Err(error) => return UserComparison::Failed(line(&error)),
     };

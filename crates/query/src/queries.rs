@@ -8,10 +8,11 @@ use diagnosis::certificates::PortReport;
 use diagnosis::check::Report;
 use futures::future::join_all;
 use hosts::fleet::{
-    Note, PkiRecordScope, TaskError, list_recorded_clients, merge_pki_records, read_host_log, update_pki_records,
+    Fleet, Note, PkiRecordScope, TaskError, list_recorded_clients, list_unrecorded_clients, merge_pki_records,
+    read_host_log, update_pki_records,
 };
-use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;
+use model::cluster::{LocalPki, Needs};
 use model::host::{LockHolder, RecordGap, RunName, find_record_gap};
 use model::inventory::Host;
 use std::sync::Arc;
@@ -20,6 +21,24 @@ use time::OffsetDateTime;
 
 /// The name of each host, and its answer.
 pub type PerHost<T> = Vec<(String, Result<T, TaskError>)>;
+
+/// The result of an attempt to record the client certificates on the hosts.
+pub struct ClientRecord {
+    pub outcome: RecordOutcome,
+    /// If the PKI folder is an old copy: the end of a sentence that says when the members' CA has changed.
+    pub old_copy_since: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RecordOutcome {
+    Recorded,
+    /// All hosts have answered. They are empty, or another tool manages their members.
+    NoHostKeepsRecord,
+    /// No host with a member has answered, and some host has not answered at all.
+    NoMemberReached,
+    /// Hosts with members have answered, and the record could not be written for this reason.
+    Failed(String),
+}
 
 impl Hosts {
     /// Drops what was observed, so that the next query asks again.
@@ -73,29 +92,32 @@ impl Hosts {
         list_recorded_clients(&self.fleet.inventory, &self.fleet.facts_cache).await.unwrap_or_default()
     }
 
-    /// Has the hosts record the folder's client certificates. Returns a warning if none does, or if the folder is an old copy.
-    pub async fn record_clients(&self) -> Option<String> {
-        self.observe_briefly().await;
+    /// Has the hosts record the folder's client certificates. With `must_wait`, a slow host gets as much time as in any other command.
+    pub async fn record_clients(&self, must_wait: bool) -> ClientRecord {
+        let Fleet { inventory, connections, facts_cache, .. } = &*self.fleet;
+        if must_wait {
+            facts_cache.observe_all().await;
+        } else {
+            self.observe_briefly().await;
+        }
         let cluster = self.fleet.read_cached_and_local_state(Needs::default()).await.ok();
-        let recorded = update_pki_records(
-            &self.fleet.inventory,
-            &self.fleet.connections,
-            &self.fleet.facts_cache,
-            PkiRecordScope::Clients,
-        )
-        .await;
-        if let Some(pki) = cluster.as_ref().and_then(|cluster| cluster.unfit_folder()) {
-            return Some(format!(
-                "the certificate may not work, or not for long, since the PKI folder is an old copy{}",
-                pki.since()
-            ));
-        }
-        let warning = "no host has recorded the certificate, so only this copy of the PKI folder can revoke it until its next deploy";
-        match recorded {
-            Ok(0) => Some(warning.to_owned()),
-            Ok(_) => None,
-            Err(error) => Some(format!("{warning}: {}", common::error::line(&error))),
-        }
+        let old_copy_since = cluster.as_ref().and_then(|cluster| cluster.unfit_folder()).map(LocalPki::since);
+        let are_all_hosts_observed = facts_cache.current_facts_by_host().len() == inventory.hosts.len();
+        let outcome = match update_pki_records(inventory, connections, facts_cache, PkiRecordScope::Clients).await {
+            Ok(0) if are_all_hosts_observed => RecordOutcome::NoHostKeepsRecord,
+            Ok(0) => RecordOutcome::NoMemberReached,
+            Ok(_) => RecordOutcome::Recorded,
+            // One host with the record is enough for a revocation.
+            Err(_) if must_wait && self.has_any_host_all_clients().await => RecordOutcome::Recorded,
+            Err(error) => RecordOutcome::Failed(common::error::line(&error)),
+        };
+        ClientRecord { outcome, old_copy_since }
+    }
+
+    async fn has_any_host_all_clients(&self) -> bool {
+        self.fleet.facts_cache.observe_all().await;
+        let unrecorded = list_unrecorded_clients(&self.fleet.inventory, &self.fleet.facts_cache).await;
+        matches!(unrecorded, Ok(Some(names)) if names.is_empty())
     }
 
     /// Compares this machine's clock with those of the hosts that answer soon.

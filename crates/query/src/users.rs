@@ -13,6 +13,7 @@ use hosts::fleet::users::{
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::Needs;
 use model::inventory::Inventory;
+use model::users::gateway::{find_gateway_collisions, list_present_gateway_names};
 use model::users::{JobLogins, UserPlan, plan_administrators, plan_job_users};
 use pki::{ClientName, PkiError};
 use std::io;
@@ -150,6 +151,9 @@ async fn create_by(
     review(&change)?;
     let mut plan = plan_user(&fleet.inventory, &table, user, &change);
     add_job_users(fleet, &mut plan, &warn).await?;
+    if user.login.is_some() && !table.users.contains_key(&user.name) {
+        refuse_gateway_collision(fleet, &plan.table).await?;
+    }
     // A refused run must not leave the file with the password.
     if plan.sets_passwords() {
         require_passwords_to_reach_all(fleet).await?;
@@ -205,6 +209,16 @@ async fn add_job_users(fleet: &Fleet, plan: &mut UserPlan, warn: &impl Fn(&str))
     });
     plan_job_users(plan, &logins, job_common_name.as_deref());
     Ok(())
+}
+
+/// Refuses a new client of the HTTP gateway if it could act as the user that a server certificate names.
+async fn refuse_gateway_collision(fleet: &Fleet, users_afterwards: &UserTable) -> Result<(), TaskError> {
+    let cluster = fleet.read_cached_and_local_state(Needs::default()).await?;
+    let names = list_present_gateway_names(cluster.observed());
+    match find_gateway_collisions(&fleet.inventory, names, Some(users_afterwards)).into_iter().next() {
+        Some(collision) => Err(TaskError::refused(ConnectionObstacle::GatewayActsAsUser(collision))),
+        None => Ok(()),
+    }
 }
 
 /// Refuses to give a client an existing user who has more rights than requested, or a password that this machine does not know.

@@ -89,7 +89,9 @@ impl Issue {
         let issued = issue(context, &inventory, &request, &self.passphrase)?;
         note_endpoints(&inventory, &request.name)?;
         let query = Query { command: Some("certs issue"), ..pki_folder::query(&self.target) };
-        pki_folder::record_clients(context, query, &inventory, &format!("issue a certificate for `{name}`"), true);
+        let action = format!("issue a certificate for `{name}`");
+        let has_new_certificate = true;
+        let recorded = pki_folder::record_clients(context, query, &inventory, Some(&action), has_new_certificate);
         let needs = [
             ("certificate", issued.certificate.display().to_string()),
             ("key", issued.key.display().to_string()),
@@ -110,6 +112,8 @@ impl Issue {
                 pki_folder::changed(&inventory),
             )),
         }
+        // The user needs the paths of the files in any case.
+        recorded?;
         Ok(ExitStatus::Done)
     }
 }

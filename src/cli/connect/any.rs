@@ -108,7 +108,7 @@ impl AnyClient {
             return Ok(declined(&context.output));
         }
         connecting.print_configuration(if has_password { None } else { Some(&configuration) })?;
-        Ok(connecting.finish())
+        connecting.finish()
     }
 }
 
@@ -149,7 +149,7 @@ pub(super) fn update_login_file(
     let is_current = std::fs::read_to_string(&login.file).is_ok_and(|text| text == login.configuration);
     // A new login exists only in memory: this client has no password, and so no file to update.
     if login.is_new || is_current {
-        return Ok(connecting.finish());
+        return connecting.finish();
     }
     require_unfrozen(context, inventory, &format!("update the configuration of `{name}`"))?;
     if connecting.change.dry_run {
@@ -159,5 +159,5 @@ pub(super) fn update_login_file(
         pki::write_private_file(&login.file, login.configuration.as_bytes(), replaces_file)?;
         context.output.err(&format!("wrote {}: the same configuration, with the password\n", login.file.display()));
     }
-    Ok(connecting.finish())
+    connecting.finish()
 }

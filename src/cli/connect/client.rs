@@ -15,7 +15,7 @@ use hosts::fleet::TaskError;
 use model::desired::addresses::client_url;
 use model::inventory::Inventory;
 use operations::files::ca_without_client_certificate;
-use pki::{ClientName, ClientRequest, Connected, Fingerprint, PkiError};
+use pki::{ClientName, ClientRequest, Connected, Fingerprint, Mark, PkiError};
 use report::Detail;
 use serde_json::json;
 use std::cell::Cell;
@@ -179,24 +179,30 @@ impl<'a> Connecting<'a> {
     }
 
     /// Notes which endpoints the client is given, so that later changes of the members can spare it.
-    pub fn finish(self) -> ExitStatus {
+    pub fn finish(self) -> Result<ExitStatus, Error> {
         let (output, settings) = (&self.context.output, &self.inventory.pki);
         if self.change.dry_run {
             output.err("would note the client's endpoints; nothing was changed\n");
-            return ExitStatus::Done;
+            return Ok(ExitStatus::Done);
         }
         if let Err(error) = self.write_endpoints() {
             output.warn(&format!("the client's endpoints are not recorded: {}", line(&error)));
         }
-        if self.folder != Fingerprint::of(settings) {
-            self.record_on_hosts();
-            // The hosts have the record now, and a certificate can be issued again. A password is only in the folder.
-            let has_password = pki::client_files(settings, &self.client.name).login_file().exists();
-            if has_password || self.context.global.detail() >= Detail::Tasks {
-                output.err(&(changed(self.inventory) + "\n"));
+        if self.folder == Fingerprint::of(settings) {
+            if Mark::Unrecorded.is_set(settings) {
+                let has_new_certificate = true;
+                record_clients(self.context, self.query.clone(), self.inventory, None, has_new_certificate)?;
             }
+            return Ok(ExitStatus::Done);
         }
-        ExitStatus::Done
+        let recorded = self.record_on_hosts();
+        // With the record on the hosts, a certificate can be issued again. A password is only in the folder.
+        let has_password = pki::client_files(settings, &self.client.name).login_file().exists();
+        if has_password || recorded.is_err() || self.context.global.detail() >= Detail::Tasks {
+            output.err(&(changed(self.inventory) + "\n"));
+        }
+        recorded?;
+        Ok(ExitStatus::Done)
     }
 
     /// Writes the client's endpoints into the PKI folder. A frozen folder has them already, or the run was refused.
@@ -209,12 +215,12 @@ impl<'a> Connecting<'a> {
     }
 
     /// Has the hosts record the client, and this run.
-    fn record_on_hosts(&self) {
+    fn record_on_hosts(&self) -> Result<(), Error> {
         let has_new_certificate = self.has_unrecorded_certificate.take();
         let gift = if has_new_certificate { "a new certificate and the endpoints" } else { "the endpoints" };
         let action = format!("give the client `{}` {gift}", self.client.name);
         let query = Query { command: Some("connect"), ..self.query.clone() };
-        record_clients(self.context, query, self.inventory, &action, has_new_certificate);
+        record_clients(self.context, query, self.inventory, Some(&action), has_new_certificate)
     }
 
     /// Whether the hosts have recorded an earlier run for this client, from another copy of the PKI folder.
@@ -228,8 +234,10 @@ impl<'a> Connecting<'a> {
 impl Drop for Connecting<'_> {
     /// A certificate stays valid if a later step fails, so colleagues have to be able to revoke it.
     fn drop(&mut self) {
-        if self.has_unrecorded_certificate.get() {
-            self.record_on_hosts();
+        if self.has_unrecorded_certificate.get()
+            && let Err(error) = self.record_on_hosts()
+        {
+            self.context.output.warn(&error.line());
         }
     }
 }

@@ -131,7 +131,7 @@ pub(super) fn connect(
     {
         context.output.warn(&warning);
     }
-    Ok(connecting.finish())
+    connecting.finish()
 }
 
 /// Writes the configuration, with the password added, beside the client's certificate. Only the owner can read the file.

@@ -76,6 +76,6 @@ impl Kubeadm {
         for warning in warnings(&inventory) {
             context.output.warn(&warning);
         }
-        Ok(connecting.finish())
+        connecting.finish()
     }
 }

@@ -92,6 +92,6 @@ impl Patroni {
             return Ok(declined(&context.output));
         }
         connecting.print_configuration(None)?;
-        Ok(connecting.finish())
+        connecting.finish()
     }
 }

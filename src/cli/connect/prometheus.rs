@@ -84,6 +84,6 @@ impl Prometheus {
             connecting.certificate(None, &self.passphrase)?;
         }
         connecting.print_configuration(Some(&scrape_config(&inventory, tls.then_some(&self.name))))?;
-        Ok(connecting.finish())
+        connecting.finish()
     }
 }

@@ -211,7 +211,7 @@ async fn warn_of_newer_rewound_backup(catalog: &Catalog<'_>, newest: Option<&Sto
 async fn mention_newer_snapshot(catalog: &Catalog<'_>, newest: Option<&Stored>) {
     let Workspace { folder, notifier } = catalog.workspace;
     let listing = catalog.list(&folder.snapshot_places(), BackupFilter::Ordinary).await;
-    let mut snapshots = listing.warn_of_failures(notifier, "a newer snapshot may be there");
+    let mut snapshots = listing.warn_of_failures(*notifier, "a newer snapshot may be there");
     // Bases are internal snapshots, kept only as starting points for replays of the write-ahead log.
     snapshots.retain(|snapshot| snapshot.place != folder.base_place());
     if let Some(newest_snapshot) = snapshots.first()

@@ -126,6 +126,7 @@ fn examples() -> Vec<Cause> {
         Cause::ExternalCertificateExpired { path: "/etc/ssl/peer.pem".into() },
         Cause::CaExpired(ExpiredCa { host: "node01".into(), end: END, is_external: false }),
         Cause::HalfRevoked,
+        Cause::MemberRevoked { serial: "1000".into() },
         Cause::ConnectionsNotClosed,
         Cause::SafeguardsMissing(MissingSafeguards {
             revocation_list: true,
@@ -154,6 +155,7 @@ fn examples() -> Vec<Cause> {
         Cause::NearQuota(vec![("node01".into(), 95)]),
         Cause::Drift(vec!["the unit file".into()]),
         Cause::UserDrift(vec!["turn authentication on".into()]),
+        Cause::GatewayActsAsUser(GatewayCollision { user: "etcd".into(), hosts: names() }),
         Cause::OptionsGuessed,
         Cause::NotAdopted { host: "node01".into() },
         Cause::RolledBack,

@@ -6,7 +6,7 @@ use crate::cause::Cause;
 use crate::command::Command;
 use common::error::Explain as _;
 use model::host::RecordGap;
-use pki::{PkiError, Stage};
+use pki::{PkiError, PresentedSerial, Stage};
 use std::path::PathBuf;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,6 +34,14 @@ pub enum CertificateObstacle {
     OpenPeerPort,
     #[error("`{name}` has left with certificates that no record may know, and those still work")]
     UnknownKeysOfMember { name: String },
+    #[error(
+        "a certificate of `{name}` has the serial number {}, and so has {} at {}; etcd ignores the issuer, so the revocation would lock \
+         that member out",
+        presented.serial,
+        if presented.is_of_ca { "a CA in the chain of the member" } else { "the certificate of the member" },
+        presented.address
+    )]
+    SerialOfMember { name: String, presented: PresentedSerial, names_own_ca: bool },
     #[error("the members accept only peers with the common name `{name}`, which `{path}` on `{host}` lacks")]
     PeerLacksName { host: String, path: String, name: String },
     #[error("the members cannot restart one at a time: {why}")]
@@ -99,6 +107,14 @@ impl From<CertificateObstacle> for Refusal {
             ),
             CertificateObstacle::UnknownKeysOfMember { .. } => {
                 refusal.text(Also, "a new CA locks them out: `etcd-ha certs rotate-ca`, and then `--finish`")
+            }
+            CertificateObstacle::SerialOfMember { name, names_own_ca, .. } => {
+                let edit = if names_own_ca { "change or delete `pki.ca_cert` and `pki.ca_key`, then " } else { "" };
+                let advice = format!(
+                    "a new CA locks the certificate out: {edit}run `etcd-ha certs rotate-ca`, `etcd-ha certs rotate-ca --finish` and \
+                     `etcd-ha certs revoke {name}`"
+                );
+                refusal.text(Also, advice)
             }
             CertificateObstacle::OpenPeerPort => refusal
                 .text(Also, "give all members' certificates one common name")

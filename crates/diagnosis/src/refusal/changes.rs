@@ -44,6 +44,10 @@ pub enum ChangeObstacle {
     StopsSeveral { hosts: String },
     #[error("this run would create a new, empty cluster, but {signs}")]
     EmptyTwin { signs: String, restore_line: Option<String> },
+    #[error(
+        "this run would create a new, empty cluster, but this cluster has served before; its clients would find none of their keys"
+    )]
+    HasServed,
     #[error("this run would create a new, empty cluster, but {problem}")]
     BackupsUnknown { problem: String, list_line: String },
     #[error("`{newest}` has the newest log, and has not come up; the others could outvote it")]
@@ -134,6 +138,11 @@ impl From<ChangeObstacle> for Refusal {
                 );
                 refusal.text(Also, advice)
             }
+            ChangeObstacle::HasServed => refusal.text(
+                Also,
+                "if the hosts were reinstalled, mount their data disks, or bring the data back with `etcd-ha restore FILE`. \
+                 `etcd-ha deploy --new-cluster` starts without the data",
+            ),
             ChangeObstacle::BackupsUnknown { list_line, .. } => refusal.text(
                 Also,
                 format!(

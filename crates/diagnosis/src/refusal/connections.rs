@@ -6,6 +6,7 @@ use crate::cause::Cause;
 use crate::probes::{UNRESOLVED_HINT, UnresolvedName};
 use common::error::ExitStatus;
 use model::inventory::Inventory;
+use model::users::gateway::GatewayCollision;
 use model::users::{DroppedClient, can_log_in};
 use semver::Version;
 
@@ -71,6 +72,8 @@ pub enum ConnectionObstacle {
     AuthLocksOut,
     #[error("etcd's user `{name}` was created with `--no-password`, and can never get one")]
     UserTakesNoPassword { name: String },
+    #[error("{0}")]
+    GatewayActsAsUser(GatewayCollision),
     #[error("the cluster's clients could not be checked when this run began, so authentication stays off")]
     ClientsUnchecked,
     #[error(
@@ -186,6 +189,7 @@ impl From<ConnectionObstacle> for Refusal {
             ConnectionObstacle::AuthWouldEnd => refusal.text(Also, "add `--disable-auth` to turn authentication off"),
             ConnectionObstacle::AuthLocksOut => refusal.text(Also, "add `password: { file: FILE }` to `auth`"),
             ConnectionObstacle::UserTakesNoPassword { name } => refusal.text(Also, delete_user(&common::shell::quote(&name))),
+            ConnectionObstacle::GatewayActsAsUser(_) => refusal.text(Also, GatewayCollision::REMEDY),
             ConnectionObstacle::ClientsUnchecked => refusal.text(Also, "run the same command again"),
             ConnectionObstacle::UsersChangedDuringRun => refusal.text(Also, "run the same command again"),
             ConnectionObstacle::RestartOutsideLimit { host } => {

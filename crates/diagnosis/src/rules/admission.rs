@@ -24,6 +24,11 @@ pub(super) fn list_notices(observation: &Observation<'_>) -> Vec<Finding> {
             notices.push(notice.next([observation.line("certs rotate-ca", "")]));
             continue;
         }
+        if !keys.presented_serials.is_empty() && keys.serials.is_empty() {
+            notice = notice.outside("a member presents the same serial number, so only a new CA locks them out:");
+            notices.push(notice.next([observation.line("certs rotate-ca", "")]));
+            continue;
+        }
         if can_undo_restore {
             notice = notice.outside("revoke them once the last restore is not to be undone onto that host:");
         }

@@ -1,6 +1,7 @@
 //! Applies all rules, and decides which findings come first.
 
 use super::adopted_units::replace_unsafe_starts;
+use super::lockouts::diagnose_lockouts;
 use super::{
     access, addresses, admission, adopted_certificates, alarms, clients, credentials, data, host, journals, links,
     logged, member_list, misplaced, names, notices, pods, ports, process, quorum, root_causes, upkeep,
@@ -66,6 +67,7 @@ fn settle_moves_first(findings: &mut [Finding]) {
 
 fn with_faults_of_cluster(observation: &Observation<'_>, mut of_hosts: Vec<Finding>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(adopted_certificates::finding(observation.cluster));
+    findings.extend(diagnose_lockouts(observation.cluster));
     findings.extend(credentials::findings(observation));
     findings.extend(member_list::old_inventory(observation));
     if let Some(finding) = root_causes::not_founded(observation) {

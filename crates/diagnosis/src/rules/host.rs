@@ -192,7 +192,9 @@ pub(super) fn before_next_start(observation: &Observation<'_>, node: &HostNode<'
             Finding::notice(Cause::NotEnabled).on(host).because([format!("the unit is {}", facts.unit.enabled)]);
         findings.push(notice.run([Fix::Start]).if_fix_fails(SEE_ATTEMPT));
     }
-    if cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other)) {
+    let lacks_revocations = cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other));
+    // A list that locks members out must not spread.
+    if lacks_revocations && cluster.find_lockouts().is_empty() {
         let again = "run `etcd-ha certs revoke` again, with the PKI folder that has the revocation";
         findings.push(Finding::of(host, Cause::HalfRevoked).run([Fix::Revoke]).if_fix_fails(again));
     }

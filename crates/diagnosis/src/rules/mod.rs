@@ -14,6 +14,7 @@ mod host;
 mod journals;
 mod limits;
 mod links;
+mod lockouts;
 mod logged;
 mod member_list;
 mod misplaced;

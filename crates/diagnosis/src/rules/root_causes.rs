@@ -2,6 +2,7 @@
 
 use super::adopted_certificates::{self, expired_certificates_hide_quorum};
 use super::host::{obstacles, unit_state};
+use super::lockouts::diagnose_lockouts;
 use super::process::CAUSE_UNKNOWN;
 use super::{access, credentials, logged, member_list, versions};
 use crate::cause::Cause;
@@ -52,6 +53,11 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let of_replaced_data = diagnose_replaced_data_of_only_member(observation);
     if !of_replaced_data.is_empty() {
         return of_replaced_data;
+    }
+    // With a quorum, a lockout is one fault among others, and must not hold back their repair.
+    let lockouts = diagnose_lockouts(cluster);
+    if !lockouts.is_empty() && !cluster.has_quorum() {
+        return lockouts;
     }
     if expired_certificates_hide_quorum(cluster) {
         return Vec::from_iter(adopted_certificates::finding(cluster));

@@ -14,6 +14,7 @@ use model::cluster::{ExpiredCa, HostNode, Reach, endpoints};
 use model::desired::former::with_former_names;
 use model::desired::have_expired;
 use model::inventory::Host;
+use model::users::gateway::GatewayCollision;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(failing_backups(observation));
@@ -39,6 +40,9 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     }
     findings.extend(near_quota(observation));
     findings.extend(report_drift_of_users(observation, upkeep));
+    for collision in &upkeep.gateway_collisions {
+        findings.push(Finding::notice(Cause::GatewayActsAsUser(collision.clone())).outside(GatewayCollision::REMEDY));
+    }
     if !upkeep.clients_without_user.is_empty() {
         let notice = Finding::notice(Cause::ClientsWithoutUser(upkeep.clients_without_user.clone()));
         let step =

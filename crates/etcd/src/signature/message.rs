@@ -20,6 +20,7 @@ pub enum Message {
     WrongName,
     Expired,
     ToldExpired,
+    Revoked,
     OtherCa,
     ToldOtherCa,
     Gateway,

@@ -150,6 +150,9 @@ pub(super) const SIGNATURES: &[Signature] = &[
     cause(Message::ToldExpired, "told-expired", &["tls: expired certificate"],
         "the other side reports that the member's certificate has expired or is not valid yet",
         "compare the hosts' clocks, then run deploy, which renews expired certificates").with_inventory().ambiguous(),
+    cause(Message::Revoked, "revoked", &["certificate serial … revoked"],
+        "a certificate, or a CA in its chain, has a serial number that the revocation list has",
+        "that is normal for a revoked client; if a member presents that number, run repair").with_inventory().ambiguous(),
     cause(Message::OtherCa, "other-ca", &["certificate signed by unknown authority"],
         "a member's certificate is from another CA than the trusted one",
         "all members have to trust the CA before certificates from it are used: deploy from the PKI folder of the others").with_inventory()

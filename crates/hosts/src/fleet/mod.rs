@@ -26,8 +26,8 @@ pub use certificates::in_manifest::{add_certificates_to_manifest, encrypt_record
 pub use certificates::local_pki::summarize_pki;
 pub(crate) use certificates::member_certificate::load_peer_access;
 pub use certificates::pki_record::{
-    PkiRecordScope, has_certificates_on_hosts, is_pki_older_than_backup, list_recorded_clients, merge_pki_records,
-    record_leaving_member, update_pki_records,
+    PkiRecordScope, has_certificates_on_hosts, is_pki_older_than_backup, list_recorded_clients,
+    list_unrecorded_clients, merge_pki_records, record_leaving_member, update_pki_records,
 };
 pub use connections::Connections;
 pub use connections::boot::{reboot_controller_if_requested, wait_for_boot};

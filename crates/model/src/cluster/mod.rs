@@ -15,7 +15,7 @@ mod state;
 mod versions;
 
 pub use access::trust::ExpiredCa;
-pub use access::{endpoints, firewall, former_members, handshakes, safeguards};
+pub use access::{endpoints, firewall, former_members, handshakes, presented, safeguards};
 pub use changes::after::after;
 pub use changes::change::{Change, Risk};
 pub use changes::foreseen::Foreseen;

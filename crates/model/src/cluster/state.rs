@@ -132,6 +132,8 @@ pub struct LocalPki {
     pub changes_folder: bool,
     /// The serial numbers of revoked certificates.
     pub revoked: BTreeSet<String>,
+    /// Those that some list revokes, and this one does not, since members present them.
+    pub left_out_serials: BTreeSet<String>,
     /// The certificate that the folder has for each host, as PEM.
     pub members: BTreeMap<String, String>,
     /// The admin certificate, as PEM.

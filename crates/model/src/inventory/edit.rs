@@ -45,7 +45,8 @@ pub fn with_digests(text: &str, version: &Version, digests: &BTreeMap<Arch, Stri
 fn with_value(text: &str, keys: &[&str], value: &str) -> Option<String> {
     let (mark, text) = text.split_at(text.len() - without_byte_order_mark(text).len());
     let root = parse(text).ok()?;
-    let (span, replacement) = edit(text, &root, keys, value)?;
+    let is_top_level = true;
+    let (span, replacement) = edit(text, &root, keys, value, is_top_level)?;
     let mut new = text.to_owned();
     new.replace_range(span, &replacement);
     // Aliases and merge keys can have side effects, so compare the old and the new content.
@@ -54,14 +55,36 @@ fn with_value(text: &str, keys: &[&str], value: &str) -> Option<String> {
     (is_set && content(&written.value, keys) == content(&root.value, keys)).then(|| format!("{mark}{new}"))
 }
 
+/// The bytes to replace, and their replacement, to set a value in a mapping below the top level.
+pub(super) fn edit_within(
+    text: &str,
+    mapping: &At<Node>,
+    keys: &[&str],
+    value: &str,
+) -> Option<(Range<usize>, String)> {
+    let Node::Map(entries) = &mapping.value else { return None };
+    let is_in_braces = text.get(mapping.span.start..)?.starts_with('{');
+    // The first key of an item shares its line with the dash, so a new line goes before the second one.
+    if let [_, (second, _), ..] = &entries[..]
+        && !is_in_braces
+        && entry(entries, keys.first()?).is_none()
+    {
+        let line = text[..second.span.start].rfind('\n')? + 1;
+        let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        return Some((line..line, format!("{}{}{end}", &text[line..second.span.start], in_braces(keys, value))));
+    }
+    let is_top_level = false;
+    edit(text, mapping, keys, value, is_top_level)
+}
+
 /// The bytes to replace, and their replacement.
-fn edit(text: &str, root: &At<Node>, keys: &[&str], value: &str) -> Option<(Range<usize>, String)> {
+fn edit(text: &str, root: &At<Node>, keys: &[&str], value: &str, is_top_level: bool) -> Option<(Range<usize>, String)> {
     let mut mapping = root;
     let mut missing = keys;
     while let Some((name, rest)) = missing.split_first() {
         let Node::Map(entries) = &mapping.value else { return None };
         let Some((key, old)) = entry(entries, name) else {
-            return Some(insert(text, mapping, entries, missing, value, missing.len() == keys.len()));
+            return Some(insert(text, mapping, entries, missing, value, is_top_level && missing.len() == keys.len()));
         };
         if rest.is_empty() {
             // Keep the quotes.

@@ -1,8 +1,10 @@
 //! Adds hosts to an inventory's text, and removes them. Comments and layout stay the same.
 
+use super::edit::edit_within;
 use super::rules::canonical_address;
 use super::spellings;
 use crate::yaml::{At, Node, parse};
+use common::files::without_byte_order_mark;
 use std::ops::Range;
 
 /// A host as it is written: an item of a list, or a key with its value.
@@ -65,6 +67,45 @@ pub fn with_address(text: &str, name: &str, address: &str) -> Option<String> {
     let written = if key.is_some() { scalar(address) } else { in_braces(name, address) };
     let new = is_plain.then(|| [&text[..old.span.start], &written, &text[old.span.end..]].concat())?;
     checked(new, hosts.iter().map(|host| if host.name == name { (name, address) } else { host.pair() }))
+}
+
+/// Whether the text sets `paths.data` for the host: in its entry, or for all hosts.
+#[must_use]
+pub fn states_data_path(text: &str, name: &str) -> bool {
+    let has_data_path = |map: &At<Node>| value_of(map, "paths").and_then(|paths| value_of(paths, "data")).is_some();
+    let is_set_for_all = parse(without_byte_order_mark(text)).is_ok_and(|root| has_data_path(&root));
+    let entries = hosts(without_byte_order_mark(text)).unwrap_or_default();
+    is_set_for_all || entries.iter().any(|host| host.name == name && has_data_path(host.settings().1))
+}
+
+/// Sets `paths.data` in the entry of the host with this name and address. A text without that host stays as it is. `None` if the entry
+/// is written in a way that this does not know.
+#[must_use]
+pub fn with_data_path(text: &str, name: &str, address: &str, folder: &str) -> Option<String> {
+    let (mark, text) = text.split_at(text.len() - without_byte_order_mark(text).len());
+    let hosts = hosts(text)?;
+    let is_meant =
+        |host: &&Written| host.name == name && canonical_address(&host.address) == canonical_address(address);
+    let Some(host) = hosts.iter().find(is_meant) else { return Some(format!("{mark}{text}")) };
+    let paths = format!("paths: {{ data: {folder} }}");
+    let address = scalar(&host.address);
+    let (span, replacement) = match host.settings() {
+        (_, settings @ At { value: Node::Map(_), .. }) => edit_within(text, settings, &["paths", "data"], folder)?,
+        (Some(_name), At { value: Node::Scalar(_), span }) => {
+            (span.clone(), format!("{{ address: {address}, {paths} }}"))
+        }
+        (None, At { value: Node::Scalar(_), span }) => {
+            (span.clone(), format!("{{ name: {name}, address: {address}, {paths} }}"))
+        }
+        (Some(key), At { value: Node::Null, .. }) => {
+            let after_colon = key.span.end + text.get(key.span.end..)?.find(':')? + 1;
+            (after_colon..after_colon, format!(" {{ {paths} }}"))
+        }
+        _ => return None,
+    };
+    let mut new = text.to_owned();
+    new.replace_range(span, &replacement);
+    Some(format!("{mark}{}", checked(new, hosts.iter().map(Written::pair))?))
 }
 
 /// Replaces a host in a list by these lines, which begin with a dash. `None` if it has no lines of its own.
@@ -168,6 +209,18 @@ impl Written {
         (&self.name, &self.address)
     }
 
+    /// Its name as a key, if it is written so, and the node with its address and its other keys.
+    fn settings(&self) -> (Option<&At<Node>>, &At<Node>) {
+        if self.key.is_none()
+            && let Node::Map(entries) = &self.value.value
+            && let [(key, value)] = &entries[..]
+            && key.value.text() == self.name
+        {
+            return (Some(key), value);
+        }
+        (self.key.as_ref(), &self.value)
+    }
+
     fn start(&self) -> usize {
         self.key.as_ref().unwrap_or(&self.value).span.start
     }
@@ -227,6 +280,35 @@ fn last_byte(node: &At<Node>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_data_folder_is_set_in_each_style() {
+        use crate::cluster::testing::inventory;
+        for hosts in [
+            "[10.0.0.1, a=10.0.0.2]",
+            "\n  - 10.0.0.1\n  - a=10.0.0.2 # the new one\n",
+            "\n  - { name: b, address: 10.0.0.1 }\n  - { name: a, address: 10.0.0.2 }\n",
+            "\n  - name: a\n    address: 10.0.0.2\n  - name: b\n    address: 10.0.0.1\n",
+            "\r\n  - name: a\r\n    address: 10.0.0.2\r\n    paths:\r\n      bin: /bin\r\n  - 10.0.0.1\r\n",
+            "\n  - { name: a, address: 10.0.0.2, paths: { bin: /bin } }\n  - 10.0.0.1\n",
+            "\n  - a: 10.0.0.2\n  - b: 10.0.0.1\n",
+            "\n  - a: { address: 10.0.0.2 }\n  - b: 10.0.0.1\n",
+            "\n  a: 10.0.0.2\n  b: 10.0.0.1\n",
+            "\n  a:\n    address: 10.0.0.2\n  b: 10.0.0.1\n",
+            "{ b: 10.0.0.1, a: \"10.0.0.2\" }",
+        ] {
+            let old = format!("cluster: prod\nhosts: {hosts}");
+            let new = with_data_path(&old, "a", "10.0.0.2", "/data").unwrap_or_else(|| panic!("{old}"));
+            let mut expected = inventory(&old).hosts;
+            expected.iter_mut().find(|host| host.name == "a").unwrap().paths.data = "/data".to_owned();
+            assert_eq!(inventory(&new).hosts, expected, "{new}");
+            assert!(
+                states_data_path(&new, "a") && !states_data_path(&old, "a") && !states_data_path(&new, "b"),
+                "{new}"
+            );
+            assert_eq!(with_data_path(&old, "a", "10.0.0.9", "/data"), Some(old));
+        }
+    }
 
     #[test]
     fn certificates_are_removed_in_each_style() {

@@ -24,7 +24,9 @@ pub use crate::yaml::{DocumentError, Problem};
 pub use backup::{BackupSettings, BackupTarget, Place, Retention, is_recipient};
 pub use clients::{ClientKind, DeclaredClient, UserSettings, certificates_name_users, patroni_prefix};
 pub use edit::{with_cluster_id, with_digests, with_version};
-pub use edit_hosts::{with_address, with_entry, with_host, without_certificates, without_host};
+pub use edit_hosts::{
+    states_data_path, with_address, with_data_path, with_entry, with_host, without_certificates, without_host,
+};
 pub use model::{
     Adopted, Become, ClientNetworks, Confirm, Firewall, Hardening, Host, Inventory, Metrics, Paths, ROOT, Source,
     Supervisor, WHY_NOT_ROOT,

@@ -5,6 +5,7 @@ mod closing;
 mod declared;
 mod dropped;
 mod findings;
+pub mod gateway;
 mod job;
 mod mixed_versions;
 mod plan;

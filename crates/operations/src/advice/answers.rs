@@ -55,13 +55,14 @@ pub(super) fn answer_need(
         | Need::UnusedData
         | Need::Backup
         | Need::FailedDeploys
-        | Need::Destruction => {
+        | Need::PastService => {
             return Err(Gap::Ask(need));
         }
 
         // These take long, so assume that nothing stands in the way: no clients, and no v2 keys.
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.cluster.connections = Some(Default::default()),
+        Need::IssuedCertificates => answers.issued_certificates = Some(Default::default()),
         Need::CaKey => answers.ca_key = Some(Ok(())),
         Need::Firewalls => answers.cluster.firewalls = Some(Default::default()),
         Need::UnresolvedNames => answers.cluster.unresolved_names = Some(Vec::new()),

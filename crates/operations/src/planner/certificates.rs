@@ -6,7 +6,8 @@ mod rollout;
 mod rotation;
 
 use self::checks::{
-    check_pki_folder_for_action, is_blocked_by_expiry, require_pki_folder_of_members, require_settled_cluster,
+    check_pki_folder_for_action, is_blocked_by_expiry, refuse_revocation_of_presented_serial,
+    require_pki_folder_of_members, require_settled_cluster,
 };
 use self::recorded_clients::{explain_incomplete_revocation, protect_clients_of_other_folders};
 use self::rollout::{Rollout, build_rollout_inventory, plan_pki_change_or_rollout, plan_rollout};
@@ -61,6 +62,9 @@ pub(super) fn plan_certificates(
     use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
     let inventory = &planning.request.inventory;
     check_pki_folder_for_action(inventory, cluster, evidence, action)?;
+    if let Revoke(name) = action {
+        refuse_revocation_of_presented_serial(cluster, evidence, name)?;
+    }
     if matches!(action, Rotate | Finish) {
         require_valid_new_ca(cluster, evidence)?;
     }

@@ -11,6 +11,7 @@ pub use need::Need;
 pub use snapshot::{Origin, Snapshot};
 
 use super::pass::Step;
+use crate::run::past_service::PastService;
 use crate::tasks::{ChangePki, Inspections};
 use backup::restore::NewerBackupSearch;
 use backup::{PutBack, Wanted};
@@ -54,6 +55,8 @@ pub struct Evidence {
     pub clients: Option<Vec<Connected>>,
     /// Those of them whose password is in this machine's PKI folder.
     pub clients_with_password: Vec<pki::ClientName>,
+    /// The answer to [`Need::IssuedCertificates`].
+    pub issued_certificates: Option<pki::Record>,
     /// True also if a place for backups could not be searched.
     pub has_backup: Option<bool>,
     /// The search for a backup that is newer than the survivor, by the survivor's revision.
@@ -98,8 +101,7 @@ pub struct ClusterEvidence {
     pub own_writes: Vec<(Suspect, OwnWrites)>,
     /// When the deploys began that did not succeed, in milliseconds since the epoch.
     pub failed_deploys: Option<BTreeSet<i64>>,
-    /// When the user has destroyed the cluster, if no run has created it again since.
-    pub destroyed_at: Option<Option<time::OffsetDateTime>>,
+    pub past_service: Option<PastService>,
     /// The rules of the hosts' firewalls.
     pub firewalls: Option<Inspections>,
     pub unresolved_names: Option<Vec<diagnosis::probes::UnresolvedName>>,
@@ -183,8 +185,8 @@ impl Evidence {
         or_ask(self.cluster.failed_deploys.as_ref(), || Need::FailedDeploys)
     }
 
-    pub(crate) fn ask_when_cluster_was_destroyed(&self) -> Result<Option<time::OffsetDateTime>, Halt> {
-        or_ask(self.cluster.destroyed_at, || Need::Destruction)
+    pub(crate) fn ask_for_past_service(&self) -> Result<PastService, Halt> {
+        or_ask(self.cluster.past_service, || Need::PastService)
     }
 
     pub(crate) fn ask_for_firewall_rules(&self) -> Result<&Inspections, Halt> {
@@ -313,6 +315,10 @@ impl Evidence {
 
     pub(crate) fn ask_for_recorded_clients(&self) -> Result<&[Connected], Halt> {
         or_ask(self.clients.as_deref(), || Need::Clients)
+    }
+
+    pub(crate) fn ask_for_issued_certificates(&self) -> Result<&pki::Record, Halt> {
+        or_ask(self.issued_certificates.as_ref(), || Need::IssuedCertificates)
     }
 
     pub(crate) fn ask_for_client_connections(

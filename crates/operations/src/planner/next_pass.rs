@@ -16,7 +16,8 @@ use super::guards::credentials::{
 };
 use super::guards::edits::{refuse_edits_that_hide_members, refuse_renaming_of_cluster};
 use super::guards::found_certificates::reissue_lost_certificates;
-use super::guards::kubeadm_reset::refuse_data_folder_of_kubeadm;
+use super::guards::gateway::refuse_gateway_collision;
+use super::guards::kubeadm_reset::{avoid_data_folder_of_kubeadm, refuse_data_folder_of_kubeadm};
 use super::guards::old_systemd::refuse_old_systemd;
 use super::guards::own_writes::{protect_own_writes, report_own_writes_before_data_loss, require_one_cluster};
 use super::guards::unresolved_names::refuse_restart_of_unresolved_member;
@@ -126,6 +127,7 @@ fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Res
     refuse_renaming_of_cluster(&inventory.cluster, cluster, &passes)?;
     require_limit_of_clients(planning, &mut passes)?;
     refuse_data_folder_of_kubeadm(request, cluster)?;
+    refuse_gateway_collision(planning, &passes)?;
     refuse_backups_without_v2_keys(planning)?;
     note_unreached_hosts(cluster, evidence, &mut passes)?;
     protect_own_writes(planning, &passes)?;
@@ -145,6 +147,7 @@ fn plan_request(planning: &mut Planning<'_>, findings: &mut Vec<Finding>) -> Res
     announce_new_cluster(planning, &mut passes)?;
     start_newest_log_first(planning, &mut passes)?;
     warn_of_new_release_with_defects(planning, &passes);
+    avoid_data_folder_of_kubeadm(planning, &mut passes)?;
     for pass in &mut passes {
         pass.restriction.clone_from(&restriction);
         pass.scope.downgrade = intent.allows_downgrade();

@@ -87,7 +87,7 @@ fn list_leaving_members(passes: &[Pass]) -> Vec<&str> {
 }
 
 /// Whether the request applies the inventory. The user's own copy of the playbook `deploy` does that, too.
-fn is_deploy(request: &Request, passes: &[Pass]) -> bool {
+pub(super) fn is_deploy(request: &Request, passes: &[Pass]) -> bool {
     match request.intent {
         Intent::Deploy { .. } => true,
         Intent::Playbook(_) => passes.iter().any(Pass::applies_inventory),

@@ -22,6 +22,12 @@ pub enum SideStep {
     SaveLog(Version),
     /// Writes what this machine's copy of the PKI folder lacks.
     UpdatePkiFolder,
+    /// Notes on this machine that the cluster has served, so that no later deploy replaces it with an empty one.
+    RecordService,
+    /// Notes on this machine that the cluster's data is deleted on purpose.
+    RecordDestruction,
+    /// Has the hosts record the PKI folder's client certificates, in a run that has found nothing else to do and holds no lock.
+    RecordClients,
     /// Gives members a few seconds for their start. An undo starts all, but waits only for as many as served before.
     AwaitStartingMembers,
     CheckHealth,
@@ -60,7 +66,11 @@ impl SideStep {
         match self {
             Self::SaveLog(_) => Some("the log from before the upgrade is not saved"),
             Self::UpdatePkiFolder => Some("the PKI folder was not brought up to date"),
-            Self::RecordPki(_) | Self::RecordLeaving(_) => Some("not all hosts have recorded the certificates"),
+            Self::RecordService => Some("this machine has not noted that the cluster has served"),
+            Self::RecordDestruction => Some("the next deploy may need `--new-cluster`"),
+            Self::RecordPki(_) | Self::RecordClients | Self::RecordLeaving(_) => {
+                Some("not all hosts have recorded the certificates")
+            }
             Self::StoreFirstSpecs { .. } => Some("not all hosts have recorded their deployed settings"),
             Self::RecordFailedDeploy(_) => Some("not all hosts have recorded the failed deploy"),
             Self::CompleteSnapshot => Some("the snapshot from before may lack the last writes, which the old data has"),
@@ -163,16 +173,38 @@ fn is_backup_of_removal_due(request: &Request, outcome: &Outcome) -> bool {
 /// Lists the steps after the last pass.
 pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<SideStep> {
     let exit = outcome.run.exit();
-    if exit != ExitStatus::Done {
-        return list_steps_after_failure(request, outcome, exit);
+    let mut steps = Vec::from_iter(choose_record_of_service(request, outcome));
+    if exit == ExitStatus::Done {
+        steps.extend(list_steps_after_success(request, outcome));
+    } else {
+        steps.extend(list_steps_after_failure(request, outcome, exit));
     }
+    steps
+}
+
+/// Chooses what this machine notes about the cluster. A first deploy may fail after the members have begun to serve.
+fn choose_record_of_service(request: &Request, outcome: &Outcome) -> Option<SideStep> {
+    if request.dry_run {
+        return None;
+    }
+    if matches!(request.intent, Intent::Destroy { data: true }) && outcome.run.exit() == ExitStatus::Done {
+        return Some(SideStep::RecordDestruction);
+    }
+    Some(SideStep::RecordService)
+}
+
+fn list_steps_after_success(request: &Request, outcome: &Outcome) -> Vec<SideStep> {
     let mut steps = Vec::new();
     // A preview that has found nothing to do is the whole run, so the folder is updated then, too.
     if !request.dry_run && outcome.passes.iter().any(|planned| compares_ca_with_members(&planned.pass)) {
         steps.push(SideStep::UpdatePkiFolder);
     }
-    // A preview holds no lock, and only a command that leaves the members in service has more to do.
-    if outcome.dry || !request.intent.ends_in_service() {
+    if request.dry_run || !request.intent.ends_in_service() {
+        return steps;
+    }
+    // That preview holds no lock, which the further steps need.
+    if outcome.dry {
+        steps.push(SideStep::RecordClients);
         return steps;
     }
     let has_changed_anything = outcome.run.changes > 0;

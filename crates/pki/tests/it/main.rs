@@ -162,6 +162,7 @@ fn issued(pki: &Pki) -> Vec<Kind> {
         .filter_map(|change| match change {
             Change::StartList => panic!("nothing has asked for a revocation list"),
             Change::Merge(count) => panic!("{count} revocations from nowhere"),
+            Change::LeaveOut(serials) => panic!("no list has {serials:?}"),
             Change::Issue { kind, .. } => Some(kind.clone()),
             Change::Restrict { .. } => None,
         })

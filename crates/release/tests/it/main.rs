@@ -40,6 +40,7 @@ impl Controller {
             network: Network {
                 proxy: None,
                 https_proxy: None,
+                unusable_proxies: Default::default(),
                 no_proxy: String::new(),
                 connect_timeout: Duration::from_secs(5),
                 io_timeout: Duration::from_secs(5),

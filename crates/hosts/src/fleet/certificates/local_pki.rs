@@ -81,6 +81,7 @@ pub fn summarize_pki(inventory: &Inventory, pki: &Pki) -> Result<LocalPki, TaskE
         admin: pki.admin().certificate.clone(),
         former_cas: pki::former_cas(&inventory.pki)?,
         revoked: pki.revocations().serials.clone(),
+        left_out_serials: pki.left_out_serials().clone(),
         ..LocalPki::default()
     };
     add_changes_to_summary(&mut summary, pki);

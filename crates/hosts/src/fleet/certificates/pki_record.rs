@@ -10,6 +10,7 @@ use model::desired::sha256;
 use model::host::{HostFacts, Installation, has_lost_certificates};
 use model::inventory::{Host, Inventory};
 use pki::{Connected, Pki, PkiError, Record, Rotation};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use time::OffsetDateTime;
 
@@ -78,6 +79,22 @@ pub async fn merge_pki_records(inventory: &Inventory, facts_cache: &FactsCache) 
     let hosts = find_managed_hosts(inventory, facts_cache).await;
     let records: Vec<&Record> = hosts.iter().map(|(_, facts)| &facts.tls.pki_record).collect();
     Record::agreed_by(&records)
+}
+
+/// Lists the clients with a certificate from the PKI folder that no observed host has recorded, so that a revocation from another copy
+/// of the folder would miss it. `None` if no observed host keeps a record.
+///
+/// # Errors
+/// The PKI folder cannot be read.
+pub async fn list_unrecorded_clients(
+    inventory: &Inventory,
+    facts_cache: &FactsCache,
+) -> Result<Option<BTreeSet<String>>, PkiError> {
+    let hosts = find_managed_hosts(inventory, facts_cache).await;
+    let Some((_, first_facts)) = hosts.first() else { return Ok(None) };
+    let record_of_hosts = hosts.iter().fold(Record::default(), |all, (_, facts)| all.merged(&facts.tls.pki_record));
+    let record_of_folder = Record::of_clients(&inventory.pki)?;
+    Ok(Some(record_of_folder.list_clients_unknown_to(&record_of_hosts, &first_facts.tls.revoked)))
 }
 
 /// Lists the clients that `connect` has given endpoints, by the PKI folder and by the observed hosts' records.

@@ -5,11 +5,13 @@ use super::certified_names::NameClaim;
 use super::pki_inputs::PkiInputs;
 use crate::fleet::error::{TaskError, blocking};
 use common::boxed;
+use model::cluster::presented::describe_member_chains;
 use model::desired::describe_holding;
 use model::host::HostFacts;
 use model::inventory::Host;
-use pki::{ExpiringClient, Holding, Pair, Passphrase, Pki, PkiError, Revocations};
+use pki::{ExpiringClient, Holding, Pair, Passphrase, Pki, PkiError, Revocations, find_presented_serials};
 use std::collections::BTreeSet;
+use std::slice;
 use std::sync::Arc;
 use time::OffsetDateTime;
 
@@ -61,6 +63,7 @@ impl Controller {
 
     /// Takes in the certificates that a host has, so that its member can keep them.
     pub(crate) async fn remember_held_certificates(&self, host: &Host, facts: &HostFacts) {
+        self.remember_member_chains(host, facts).await;
         let mut holding = describe_holding(host, facts);
         let limit = &self.options.deploy_limit;
         if !limit.is_empty() && !limit.contains(&host.name) {
@@ -75,6 +78,19 @@ impl Controller {
             *loaded_pki = None;
         }
         holdings.insert(host.name.clone(), holding);
+    }
+
+    /// Takes in the certificates that a member presents, so that no revocation list locks it out.
+    async fn remember_member_chains(&self, host: &Host, facts: &HostFacts) {
+        let chains = describe_member_chains(host, facts);
+        let mut loaded_pki = self.pki.lock().await;
+        let mut memory = self.memory.lock().await;
+        if memory.member_chains.get(&host.name) == Some(&chains) {
+            return;
+        }
+        loaded_pki
+            .take_if(|pki| !find_presented_serials(slice::from_ref(&chains), &pki.revocations().serials).is_empty());
+        memory.member_chains.insert(host.name.clone(), chains);
     }
 
     /// Forgets what the hosts have shown of their certificates. Their next observations tell it again.
@@ -167,7 +183,9 @@ impl Controller {
         let revocations = self.issued_pki_if_merging().await?.revocations().clone();
         let settings = self.inventory.pki.clone();
         let now = OffsetDateTime::now_utc();
-        self.with_passphrase(move |passphrase| pki::update_folder(&settings, &revocations, passphrase, now)).await
+        let chains = self.collect_pki_inputs().await.list_member_chains();
+        self.with_passphrase(move |passphrase| pki::update_folder(&settings, &revocations, &chains, passphrase, now))
+            .await
     }
 
     /// Returns the certificates with a signed revocation list. Only lists that have grown apart need the CA key for that.

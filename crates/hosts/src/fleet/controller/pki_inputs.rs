@@ -5,7 +5,9 @@ use crate::fleet::certificates::local_pki::find_sibling_pki_folders;
 use model::desired::safeguards::choose_peer_name;
 use model::desired::sha256;
 use model::inventory::{Inventory, SafeguardGoal};
-use pki::{HeldCertificates, Holding, Kind, Pair, Passphrase, PeerName, Pki, PkiError, Revocations, Situation};
+use pki::{
+    HeldCertificates, Holding, Kind, MemberChains, Pair, Passphrase, PeerName, Pki, PkiError, Revocations, Situation,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use time::OffsetDateTime;
@@ -27,6 +29,8 @@ pub struct PkiMemory {
     pub lists: Vec<(Option<String>, Revocations)>,
     /// The members' certificates that the run has issued.
     pub issued: BTreeMap<Kind, Pair>,
+    /// The certificates that each observed host's member presents.
+    pub member_chains: BTreeMap<String, MemberChains>,
 }
 
 /// All but the PKI folder that decides on the certificates.
@@ -91,12 +95,20 @@ impl PkiInputs {
         Situation {
             lists: seen_lists.filter(|list| list.serials.is_empty()).cloned().collect(),
             peer_name: self.peer_name(),
+            member_chains: self.list_member_chains(),
             needs_list,
             holdings,
             issued: self.memory.issued.clone(),
             is_dry_run: self.purpose != Purpose::Use,
             stand_in_ca: self.choose_stand_in_ca().map(str::to_owned),
         }
+    }
+
+    /// Lists what the members on the inventory's hosts present. An earlier pass may have had further hosts.
+    #[must_use]
+    pub fn list_member_chains(&self) -> Vec<MemberChains> {
+        let chains_of_hosts = self.inventory.hosts.iter().filter_map(|host| self.memory.member_chains.get(&host.name));
+        chains_of_hosts.cloned().collect()
     }
 
     fn list_held(&self) -> impl Iterator<Item = &HeldCertificates> {
@@ -132,7 +144,9 @@ impl PkiInputs {
                 None => true,
             };
             let has_new_serials = !list.serials.is_subset(&pki.revocations().serials);
-            if has_new_serials && (is_of_our_ca || plans_without_ca) {
+            // A list without the serial numbers that lock members out saves a signature.
+            let may_be_healed = !pki.left_out_serials().is_empty();
+            if (has_new_serials || may_be_healed) && (is_of_our_ca || plans_without_ca) {
                 lists.push(list.clone());
             }
         }

@@ -176,7 +176,7 @@ impl FactsCache {
     }
 
     /// Observes all hosts without current facts at once, and returns the failures by host name.
-    pub(crate) async fn observe_all(&self) -> BTreeMap<&str, HostFailure> {
+    pub async fn observe_all(&self) -> BTreeMap<&str, HostFailure> {
         let observations = join_all(self.hosts().iter().map(|host| self.get_or_observe(host))).await;
         let mut failures = BTreeMap::new();
         for (host, observation) in self.hosts().iter().zip(observations) {

@@ -13,6 +13,8 @@ pub struct WorkingKeys {
     pub serials: BTreeSet<String>,
     /// Whether it had certificates that no record knows. Only a new CA locks those out.
     pub has_unknown: bool,
+    /// The serial numbers of its certificates that a present member has in its chain, too. Those need a new CA as well.
+    pub presented_serials: BTreeSet<String>,
 }
 
 /// Lists the former members with working keys, by name. Without a member list, no member counts as having left.
@@ -25,6 +27,11 @@ pub fn list_working_keys(cluster: &Cluster<'_>) -> BTreeMap<String, WorkingKeys>
     for certificate in Record::agreed_by(&records).list_leaving_certificates() {
         let is_revoked = |serial: &String| members.iter().all(|facts| facts.tls.revoked.contains(serial));
         if certificate.serial.as_ref().is_some_and(is_revoked) || may_still_be_needed(cluster, &certificate) {
+            continue;
+        }
+        let serials = BTreeSet::from_iter(certificate.serial.clone());
+        if !cluster.find_presented(&serials).is_empty() {
+            keys_by_member.entry(certificate.member).or_default().presented_serials.extend(serials);
             continue;
         }
         if certificate.serial.as_ref().is_some_and(|serial| is_in_use(cluster, &members, serial)) {

@@ -4,5 +4,6 @@ pub mod endpoints;
 pub mod firewall;
 pub mod former_members;
 pub mod handshakes;
+pub mod presented;
 pub mod safeguards;
 pub(super) mod trust;

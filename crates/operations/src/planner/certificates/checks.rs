@@ -11,10 +11,13 @@ use diagnosis::refusal::CertificateObstacle;
 use diagnosis::rules::expired_certificates_hide_quorum;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::DataProblem;
+use model::cluster::former_members::list_working_keys;
 use model::cluster::{Cluster, Fact, HostNode, LocalPki};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
+use pki::ClientName;
 use semver::Version;
+use std::collections::BTreeSet;
 
 /// Refuses a `certs` action from a PKI folder that is behind the members, such as an old copy or that of a second machine.
 pub(super) fn check_pki_folder_for_action(
@@ -99,6 +102,22 @@ fn holds_own_ca(inventory: &Inventory, pki_folder: &LocalPki) -> bool {
         return false;
     }
     inventory.pki.external_ca.is_none()
+}
+
+/// Refuses to revoke the certificates of a client or a former member if a present member has one of their serial numbers in its chain.
+pub(super) fn refuse_revocation_of_presented_serial(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    name: &ClientName,
+) -> Result<(), Halt> {
+    let record = cluster.trusted().record.merged(evidence.ask_for_issued_certificates()?);
+    let mut serials = BTreeSet::from_iter(record.serials_of(name));
+    if let Some(keys) = list_working_keys(cluster).remove(&name.to_string()) {
+        serials.extend(keys.presented_serials);
+    }
+    let Some(presented) = cluster.find_presented(&serials).into_iter().next() else { return Ok(()) };
+    let names_own_ca = cluster.inventory.pki.external_ca.is_some();
+    Err(refused(CertificateObstacle::SerialOfMember { name: name.to_string(), presented, names_own_ca }))
 }
 
 /// Requires that every member trusts what the PKI folder on this machine says, before anything is written into that folder.

@@ -45,7 +45,7 @@ pub(crate) fn announce_new_cluster(planning: &mut Planning<'_>, passes: &mut [Pa
     Ok(())
 }
 
-/// Refuses to create the cluster if it has had other members, or has backups. What the user has destroyed does not count.
+/// Refuses to create the cluster if it has served, has had other members, or has backups. What the user has destroyed does not count.
 fn refuse_empty_twin(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     let known = list_known_members(cluster, evidence.ask_for_recorded_clients()?);
     let mut signs = Vec::from_iter(describe_other_members(cluster, evidence, &known)?);
@@ -54,16 +54,20 @@ fn refuse_empty_twin(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), H
         signs.push(format!("backups exist, such as {backup}"));
         restore_line = Some(restore(backup).line(&cluster.inventory.shell_path()));
     }
-    if signs.is_empty() {
-        return Ok(());
+    if !signs.is_empty() {
+        return Err(refused(ChangeObstacle::EmptyTwin { signs: signs.join("; "), restore_line }));
     }
-    Err(refused(ChangeObstacle::EmptyTwin { signs: signs.join("; "), restore_line }))
+    let past = evidence.ask_for_past_service()?;
+    if past.has_served && past.destroyed_at.is_none() {
+        return Err(refused(ChangeObstacle::HasServed));
+    }
+    Ok(())
 }
 
 /// Refuses to create the cluster if a place for its backups could not be searched, unless the user has destroyed its data.
 fn refuse_incomplete_search(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     let Some(problem) = &ask_for_backup_search(cluster)?.problem else { return Ok(()) };
-    if evidence.ask_when_cluster_was_destroyed()?.is_some() {
+    if evidence.ask_for_past_service()?.destroyed_at.is_some() {
         return Ok(());
     }
     let list_line = list_command(cluster.inventory);
@@ -79,7 +83,7 @@ fn find_backup_since_destruction<'c>(
     if copies.is_empty() {
         return Ok(None);
     }
-    let Some(destroyed_at) = evidence.ask_when_cluster_was_destroyed()? else { return Ok(copies.first()) };
+    let Some(destroyed_at) = evidence.ask_for_past_service()?.destroyed_at else { return Ok(copies.first()) };
     Ok(copies.iter().find(|copy| copy.taken.is_some_and(|taken| taken > destroyed_at)))
 }
 
@@ -153,6 +157,6 @@ fn describe_other_members(
     } else {
         return Ok(None);
     };
-    let is_destroyed = evidence.ask_when_cluster_was_destroyed()?.is_some();
+    let is_destroyed = evidence.ask_for_past_service()?.destroyed_at.is_some();
     Ok(if is_destroyed { None } else { Some(sign) })
 }

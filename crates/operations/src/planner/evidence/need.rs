@@ -37,6 +37,8 @@ pub enum Need {
     /// On these hosts: in their members' data, or in the data that the restore with this folder has put aside.
     V2KeysOn(Vec<Host>, Option<String>),
     Clients,
+    /// The client certificates that the PKI folder has or had.
+    IssuedCertificates,
     /// Of the inventory's hosts, and of these.
     Connections(Vec<Host>),
     /// Whether there is any backup of the cluster.
@@ -51,8 +53,8 @@ pub enum Need {
     UnusedData,
     OwnWrites(Box<Suspect>),
     FailedDeploys,
-    /// When the user has destroyed the cluster.
-    Destruction,
+    /// Whether the cluster has served, and when the user has destroyed it.
+    PastService,
     /// The rules of the hosts' firewalls.
     Firewalls,
     /// The members' names for which a host finds no address.

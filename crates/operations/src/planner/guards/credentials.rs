@@ -197,11 +197,15 @@ fn describe_unfit_pki(inventory: &Inventory, unfit_pki: &LocalPki) -> String {
     format!("`{}` does not fit the members' CA{last_change_suffix}", inventory.pki.dir.display())
 }
 
-/// Returns the revocation list of the member that knows the most revoked certificates. Empty if no member has data.
+/// Returns the revocation list of the member that knows the most revoked certificates, and if possible locks no
+/// member out. Empty if no member has data.
 fn find_longest_revocation_list(cluster: &Cluster<'_>) -> Vec<u8> {
     let members_with_data = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
-    let best_informed_member =
-        members_with_data.max_by_key(|facts| (facts.tls.revoked.len(), facts.tls.revocation_list.len()));
+    let lockouts = cluster.find_lockouts();
+    let best_informed_member = members_with_data.max_by_key(|facts| {
+        let lets_members_in = facts.tls.revoked.is_disjoint(&lockouts);
+        (lets_members_in, facts.tls.revoked.len(), facts.tls.revocation_list.len())
+    });
     best_informed_member.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default()
 }
 

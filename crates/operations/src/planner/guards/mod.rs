@@ -7,6 +7,7 @@ pub(crate) mod clients;
 pub(crate) mod credentials;
 pub(crate) mod edits;
 pub(crate) mod found_certificates;
+pub(super) mod gateway;
 pub(crate) mod kubeadm;
 pub(super) mod kubeadm_reset;
 pub(super) mod old_systemd;

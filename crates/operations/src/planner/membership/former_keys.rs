@@ -97,6 +97,11 @@ fn plan_revocation(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Resul
                 "`{name}` may have certificates that no record knows, so its keys work until `etcd-ha certs rotate-ca -i {file}` has finished"
             )));
         }
+        for serial in &keys.presented_serials {
+            planning.remarks.push(Remark::Warning(format!(
+                "the revocation list leaves out the serial number {serial} of `{name}`, since a member presents it; that key works until `etcd-ha certs rotate-ca -i {file}` has finished"
+            )));
+        }
         if !keys.serials.is_empty() {
             names.insert(name);
         }

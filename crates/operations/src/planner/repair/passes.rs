@@ -192,7 +192,7 @@ fn select_hosts_for_fix(
         Fix::Resume | Fix::OpenPorts | Fix::Wait => {}
         Fix::Start => keep_running_members_in_election(cluster, &mut host_names),
         // A pass writes the files of one version of etcd.
-        Fix::RestoreFiles | Fix::Revoke => keep_hosts_with_version_of_first(cluster, &mut host_names),
+        Fix::RestoreFiles | Fix::Revoke | Fix::EndLockout => keep_hosts_with_version_of_first(cluster, &mut host_names),
         // A member that serves from deleted files still votes, so it stays until the others are rebuilt.
         Fix::Rebuild => {
             host_names.sort_by_key(|name| cluster.inventory.host(name).is_some_and(|host| cluster.node(host).serves()));
@@ -301,6 +301,7 @@ fn choose_playbook_for_fix(
         }
         Fix::Wait => return Ok(Some(build_waiting_playbook(findings, host_names))),
         Fix::RenewCertificates => "repair-certificates",
+        Fix::EndLockout => "certs-in-place",
         Fix::OpenPorts => "repair-firewall",
         Fix::Start => "start",
         Fix::RollBack => "rollback",

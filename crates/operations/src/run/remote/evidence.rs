@@ -123,8 +123,8 @@ impl Remote<'_> {
             Need::FailedDeploys => {
                 evidence.cluster.failed_deploys = Some(crate::run::attempts::find_failed_deploys(fleet).await)
             }
-            Need::Destruction => {
-                evidence.cluster.destroyed_at = Some(crate::run::destruction::find_last_destruction(fleet).await?)
+            Need::PastService => {
+                evidence.cluster.past_service = Some(crate::run::past_service::find_past_service(fleet).await?)
             }
             Need::UnresolvedNames => {
                 evidence.cluster.unresolved_names = Some(Box::pin(hosts::probe::find_unresolved_names(fleet)).await);
@@ -178,6 +178,9 @@ impl Remote<'_> {
                 evidence.clients_with_password =
                     clients.iter().map(|client| client.name.clone()).filter(has_password).collect();
                 evidence.clients = Some(clients);
+            }
+            Need::IssuedCertificates => {
+                evidence.issued_certificates = Some(pki::Record::of_clients(&fleet.inventory.pki)?)
             }
             Need::Connections(mut leaving) => {
                 leaving.retain(|host| !fleet.inventory.hosts.contains(host));

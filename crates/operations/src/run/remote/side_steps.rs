@@ -6,14 +6,15 @@ use super::pki_folder::update_pki_folder;
 use crate::advice::search::advise;
 use crate::engine::unless_stopped;
 use crate::planner::evidence::Evidence;
+use crate::run::past_service::{record_destruction, record_service};
 use crate::run::side_steps::SideStep;
 use crate::run::site::Site as _;
 use backup::{Catalog, Workspace};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
 use hosts::fleet::{
-    Fleet, TaskError, read_uncompared_members, record_leaving_member, store_first_specs, update_pki_records,
-    wait_for_starting_members,
+    Fleet, PkiRecordScope, TaskError, read_uncompared_members, record_leaving_member, store_first_specs,
+    update_pki_records, wait_for_starting_members,
 };
 use model::cluster::health::Verdict;
 use model::cluster::restore::LastRestore;
@@ -26,6 +27,12 @@ impl Remote<'_> {
         match step {
             SideStep::SaveLog(running) => self.save_log(running).await?,
             SideStep::UpdatePkiFolder => self.finished.folder_changes = Box::pin(update_pki_folder(&fleet)).await?,
+            SideStep::RecordService => record_service(&fleet).await?,
+            SideStep::RecordDestruction => record_destruction(&fleet)?,
+            SideStep::RecordClients => {
+                update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, PkiRecordScope::Clients)
+                    .await?;
+            }
             SideStep::AwaitStartingMembers => {
                 wait_for_starting_members(&fleet.facts_cache, &fleet.health_cache, &fleet.reporter).await?;
             }

@@ -96,7 +96,8 @@ pub(crate) fn same_trust(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &Loc
         return Ok(());
     }
     same_ca(host, facts, ca_pem, pki)?;
-    if facts.data.is_some() && !facts.tls.revoked.is_subset(&pki.revoked) {
+    let mut dropped_serials = facts.tls.revoked.difference(&pki.revoked);
+    if facts.data.is_some() && dropped_serials.any(|serial| !pki.left_out_serials.contains(serial)) {
         return Err(TaskError::refused(CertificateObstacle::RevokedElsewhere {
             host: host.name.clone(),
             path: HostLayout::of(host).certificate("crl.der"),
