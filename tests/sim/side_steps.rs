@@ -40,8 +40,14 @@ enum Interruption {
 
 impl Sim<'_> {
     pub async fn carry_out_side_step(&self, step: &SideStep) -> Result<(), TaskError> {
-        // The simulation has no state folder and no client certificates, so these steps take no time.
-        if matches!(step, SideStep::RecordService | SideStep::RecordDestruction | SideStep::RecordClients) {
+        // The simulation has no state folder, no client certificates and no check after a boot, so these steps take no time.
+        if matches!(
+            step,
+            SideStep::RecordService
+                | SideStep::RecordDestruction
+                | SideStep::RecordClients
+                | SideStep::UpdateBootChecks { .. }
+        ) {
             return Ok(());
         }
         self.begin_side_step(step).await?;
@@ -65,6 +71,7 @@ impl Sim<'_> {
             | SideStep::RecordService
             | SideStep::RecordDestruction
             | SideStep::RecordClients
+            | SideStep::UpdateBootChecks { .. }
             | SideStep::AwaitStartingMembers
             | SideStep::CheckHealth
             | SideStep::FindUncompared

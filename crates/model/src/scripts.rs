@@ -1,6 +1,8 @@
 //! The scripts that the model writes into units and jobs, or hands to the tasks, with their inputs.
 
-use crate::host::{ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, SYNC};
+use crate::host::{AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, SYNC};
+
+const DATABASE: &str = include_str!("desired/database.sh");
 
 common::scripts! {
     /// Tries what the host's programs can do, and answers with its exit status.
@@ -10,7 +12,11 @@ common::scripts! {
     StoreSpecsScript { spec_file, specs } = [include_str!("host/store_specs.sh")];
 
     /// The function `mark`, which notes the time and the last applied raft entry.
-    TimeMarksScript { database, marks } = [include_str!("desired/time_marks.sh")];
+    TimeMarksScript { database, marks } = [DATABASE, include_str!("desired/time_marks.sh")];
+
+    /// Keeps a member down after a boot if a newer cluster has replaced its own. The host stores it, and the unit runs it.
+    BootCheckScript { account, config, database, wal, member, certificate, endpoints, state } =
+        [AS_USER, DATABASE, include_str!("desired/boot_check.sh")];
 
     /// The functions that copy the programs of etcd's static pod. The calls follow it.
     PodProgramsScript { data, pod_folder } = [ENTER, POD_FILES, POD_PROGRAMS];

@@ -122,7 +122,8 @@ fn list_inputs_of_unit(layout: &HostLayout, state: &StartState) -> Vec<Input> {
         optional(Role::Unit, if loaded_file.is_empty() { &unit_file } else { loaded_file }),
         optional(Role::DropInFolder, &format!("{unit_file}.d")),
     ];
-    for drop_in in state.property("DropInPaths").split_whitespace() {
+    let drop_ins = state.property("DropInPaths").split_whitespace();
+    for drop_in in drop_ins.filter(|path| !path.ends_with(model::host::BOOT_CHECK_DROP_IN)) {
         inputs.push(optional(Role::DropIn, drop_in));
     }
     // These two exist only for a first start and during a restore.

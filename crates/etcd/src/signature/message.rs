@@ -31,6 +31,7 @@ pub enum Message {
     Bootstrapped,
     DataLost,
     NotMounted,
+    Replaced,
     OtherCluster,
     Removed,
     OtherCount,

@@ -9,6 +9,7 @@ report_drop_ins() {
     for folder in "${UNIT_FILE%/*}.control" /run/systemd/system.control \
       "${UNIT_FILE%/*}" /run/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
       for drop_in in "$folder/$unit_name.d"/*.conf; do
+        if [ "$drop_in" = "$BOOT_DROP_IN" ]; then continue; fi
         # A link to /dev/null has no lines, but hides a later file of its name.
         if [ -e "$drop_in" ]; then v drop-in "$drop_in"; fi
         if [ -f "$drop_in" ] && [ -r "$drop_in" ]; then report_drop_in <"$drop_in"; fi

@@ -33,6 +33,7 @@ if ours "$UNIT_FILE"; then t unit "$UNIT_FILE"; fi
 if there "$UNIT_FILE.new"; then t unit "$UNIT_FILE.new"; fi
 for f in "$SPEC_FILE" "$SPEC_FILE.new" "$SWAP_BLOCK" "$STOP_BLOCK"; do if there "$f"; then t config "$f"; fi; done
 for f in "$CONNECTION_MARK" "$CONNECTION_MARK.elsewhere"; do if there "$f"; then t config "$f"; fi; done
+for f in "$BOOT_DROP_IN" "$BOOT_SCRIPT" "$BOOT_SCRIPT.new"; do if there "$f"; then t config "$f"; fi; done
 if there "$RETIRED"; then t record "$RETIRED"; fi
 for f in etcd etcdctl etcdutl; do
   f=$BIN/$f
@@ -72,7 +73,7 @@ if [ -d "$CONFIG" ]; then
     case ${f##*/} in
       generations) ;;
       active) t record "$f";;
-      fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|left-out|successors|pki-record|dependents|fence|backup-job|.*.new) t config "$f";;
+      fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|undone-clusters|left-out|successors|pki-record|dependents|fence|backup-job|.*.new) t config "$f";;
       layout) t record "$f";;
       etcd.conf) if is_layout1 || [ "$(readlink "$f")" = active/etcd.conf ]; then t record "$f"; else other "$f"; fi;;
       ssl) case $(readlink "$f") in active/ssl|.ssl-*) t config "$f";; *) other "$f";; esac;;

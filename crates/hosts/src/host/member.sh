@@ -128,6 +128,7 @@ install_unit() {
 
 # install_found_unit: brings back the unit that a takeover has found. Without a file of its own, it is that of a package.
 install_found_unit() {
+  if [ -e "$BOOT_DROP_IN" ]; then rm -f "$BOOT_DROP_IN" "$BOOT_SCRIPT"; rmdir "$UNIT_FILE.d" 2>/dev/null || :; fi
   for file in active/drop-ins/*; do
     if [ -f "$file" ]; then mkdir -p "$UNIT_FILE.d"; cp -a "$file" "$UNIT_FILE.d"; sync "$UNIT_FILE.d/${file##*/}"; fi
   done

@@ -15,7 +15,7 @@ pub const VISIBLE: &str = include_str!("visible.sh");
 /// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
 pub const UNTRUSTED: &str = include_str!("untrusted.sh");
 /// `as_user USER COMMAND...`: a command with the user's rights.
-pub const AS_USER: &str = include_str!("as_user.sh");
+pub const AS_USER: &str = model::host::AS_USER;
 /// Sets `from` to the address from which the user connected.
 pub const ORIGIN: &str = include_str!("origin.sh");
 /// `started PID`: prints how a process of etcd was started.

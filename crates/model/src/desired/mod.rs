@@ -2,6 +2,7 @@
 
 pub mod addresses;
 mod backup_job;
+mod boot_check;
 mod certificates;
 pub mod config;
 pub mod deployed;
@@ -20,6 +21,7 @@ pub mod upgrade;
 mod without_spec;
 
 pub use backup_job::{BackupJob, JobFiles};
+pub use boot_check::BootCheck;
 pub use certificates::{CertificateFile, describe_holding, have_expired};
 pub use files::Desired;
 pub(crate) use membership::join_file;

@@ -107,6 +107,8 @@ fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
         InstalledKind::Release => below(&format!("{install}/releases")).len() == 1,
         InstalledKind::Record if path == layout.unit_file() + ".d/etcd-ha-retired.conf" => true,
         InstalledKind::Config if path.strip_suffix(".new").unwrap_or(path) == layout.spec_record() => true,
+        InstalledKind::Config if path.strip_suffix(".new").unwrap_or(path) == layout.boot_check_script() => true,
+        InstalledKind::Config if path == format!("{}.d/{}", layout.unit_file(), super::BOOT_CHECK_DROP_IN) => true,
         InstalledKind::Config | InstalledKind::Record => match &below(config)[..] {
             [_] => true,
             [folder, _] | [folder, _, _] => folder == "generations",

@@ -207,6 +207,12 @@ impl HostLayout {
         format!("/etc/etcd-ha.d/{}.spec", self.unit)
     }
 
+    /// The script with which the member asks its peers after a boot.
+    #[must_use]
+    pub fn boot_check_script(&self) -> String {
+        format!("/etc/etcd-ha.d/{}.boot-check", self.unit)
+    }
+
     /// The mark that the member's client connections have to be closed. A member that another tool manages can have one, too.
     #[must_use]
     pub fn connection_mark(&self) -> String {

@@ -4,6 +4,8 @@ use crate::host::GENERATION;
 
 /// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
+/// `as_user USER COMMAND...`: runs a command with the rights of that user.
+pub const AS_USER: &str = include_str!("as_user.sh");
 /// `open_etcdctl FOLDER`: before root runs an etcdctl that etcd-ha has installed.
 pub const OPEN_ETCDCTL: &str = include_str!("open_etcdctl.sh");
 /// `listens PORT`: whether a process listens on a TCP port.

@@ -2,6 +2,9 @@
 
 use super::layout::HostLayout;
 
+/// The name of the drop-in that keeps a member down after a boot if a newer cluster has replaced its own.
+pub const BOOT_CHECK_DROP_IN: &str = "etcd-ha-boot-check.conf";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StartBlock {
     /// A command is moving the member's data. The block outlasts a reboot.
@@ -44,6 +47,7 @@ pub(super) fn drop_blocks_from(drop_ins: &str) -> String {
     for block in [StartBlock::DataSwap, StartBlock::Stop] {
         paths.retain(|path| !path.ends_with(block.file_name()));
     }
+    paths.retain(|path| !path.ends_with(BOOT_CHECK_DROP_IN));
     paths.join(" ")
 }
 

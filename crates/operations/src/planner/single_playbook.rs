@@ -6,9 +6,15 @@ use super::pass::{Pass, Step};
 use crate::planner::planning::Planning;
 use crate::playbook::Playbook;
 use crate::request::Request;
+use crate::tasks::HostTaskKind;
 
 /// Plans one run of `playbook` on the hosts within the user's `--limit`.
-pub(super) fn plan_playbook(request: &Request, playbook: Playbook) -> Pass {
+pub(super) fn plan_playbook(request: &Request, mut playbook: Playbook) -> Pass {
+    for task in playbook.host_tasks_mut() {
+        if let HostTaskKind::Start(start) = task {
+            start.skips_boot_check = !request.limit.is_empty();
+        }
+    }
     Pass::new(Step::Play, playbook, &request.inventory).with_host_limit(&request.limit)
 }
 

@@ -1,6 +1,7 @@
 //! Real hosts as the site of a run.
 
 mod backup_job;
+mod boot_checks;
 mod evidence;
 mod history;
 mod pki_folder;

@@ -28,6 +28,10 @@ pub enum SideStep {
     RecordDestruction,
     /// Has the hosts record the PKI folder's client certificates, in a run that has found nothing else to do and holds no lock.
     RecordClients,
+    /// Tells the members whom to ask after a boot. It needs no lock. An empty `only_hosts` stands for all hosts.
+    UpdateBootChecks {
+        only_hosts: Vec<String>,
+    },
     /// Gives members a few seconds for their start. An undo starts all, but waits only for as many as served before.
     AwaitStartingMembers,
     CheckHealth,
@@ -67,6 +71,9 @@ impl SideStep {
             Self::SaveLog(_) => Some("the log from before the upgrade is not saved"),
             Self::UpdatePkiFolder => Some("the PKI folder was not brought up to date"),
             Self::RecordService => Some("this machine has not noted that the cluster has served"),
+            Self::UpdateBootChecks { .. } => {
+                Some("a host that misses a recovery may form a second cluster after its next boot")
+            }
             Self::RecordDestruction => Some("the next deploy may need `--new-cluster`"),
             Self::RecordPki(_) | Self::RecordClients | Self::RecordLeaving(_) => {
                 Some("not all hosts have recorded the certificates")
@@ -205,6 +212,7 @@ fn list_steps_after_success(request: &Request, outcome: &Outcome) -> Vec<SideSte
     // That preview holds no lock, which the further steps need.
     if outcome.dry {
         steps.push(SideStep::RecordClients);
+        steps.push(SideStep::UpdateBootChecks { only_hosts: request.limit.clone() });
         return steps;
     }
     let has_changed_anything = outcome.run.changes > 0;
@@ -215,6 +223,7 @@ fn list_steps_after_success(request: &Request, outcome: &Outcome) -> Vec<SideSte
     steps.push(SideStep::CheckHealth);
     let scope = if outcome.run.founded { PkiRecordScope::ClientsOfNewCluster } else { PkiRecordScope::Clients };
     steps.push(SideStep::RecordPki(scope));
+    steps.push(SideStep::UpdateBootChecks { only_hosts: request.limit.clone() });
     if let Intent::Deploy { playbook, .. } = &request.intent {
         if playbook.stages_config() {
             let only_hosts = request.limit.clone();
@@ -261,6 +270,10 @@ fn list_steps_after_failure(request: &Request, outcome: &Outcome, exit: ExitStat
     }
     if matches!(request.intent, Intent::Deploy { .. }) && !outcome.dry {
         steps.push(SideStep::RecordFailedDeploy(exit));
+    }
+    // Beside a dead host, the member list may have changed all the same.
+    if exit == ExitStatus::Unhealthy && !outcome.dry && outcome.run.plan.changes_endpoints() {
+        steps.push(SideStep::UpdateBootChecks { only_hosts: request.limit.clone() });
     }
     // Beside a dead host, the other members have the revocation.
     if exit == ExitStatus::Unhealthy && is_backup_of_revocation_due(request, outcome) {

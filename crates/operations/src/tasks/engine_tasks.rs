@@ -26,7 +26,7 @@ impl HostTaskKind {
 
     /// Starts the member.
     pub(crate) fn start() -> Self {
-        Self::Start(start::Start { new: false })
+        Self::Start(start::Start { new: false, skips_boot_check: false })
     }
 
     /// Stops the units that would stop with the member.

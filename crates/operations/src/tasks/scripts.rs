@@ -109,8 +109,9 @@ common::scripts! {
     /// Keeps a member that takes no part in a restore from starting.
     LeaveOutScript in MemberScript { backup, successors, kind, cause } = [include_str!("restore/leave_out.sh")];
 
-    /// Lets a member start again if its retirement mark is of this kind.
-    ReadmitScript in MemberScript { kind } = ["if is_retired_by \"$KIND\"; then unretire; fi\n"];
+    /// Lets a member start again if its retirement mark is of this kind, and although peers may run the undone cluster.
+    ReadmitScript in MemberScript { kind, undone_cluster } =
+        ["note_undone_cluster \"$UNDONE_CLUSTER\"\nif is_retired_by \"$KIND\"; then unretire; fi\n"];
 
     /// Kills the member, and starts it again.
     CrashScript in MemberScript {} = [include_str!("service/crash.sh")];
@@ -154,8 +155,11 @@ common::scripts! {
     /// Lets systemd start the member again.
     UnblockStartScript { unit_file } = [START_BLOCK, "unblock_start\nsystemctl daemon-reload\n"];
 
+    /// Installs the check that keeps a member of a replaced cluster down after a boot.
+    InstallBootCheckScript { unit_file, drop_in, script } = [START_BLOCK, include_str!("service/install_boot_check.sh")];
+
     /// Starts the unit from any state, and waits until the member listens or has crashed.
-    StartScript in MemberScript { stop, renew, rounds } =
+    StartScript in MemberScript { stop, renew, rounds, skips_boot_check } =
         [include_str!("service/start.sh"), include_str!("service/wait_for_port.sh")];
 
     /// Starts the units that depend on the member, and prints those that do not come up.

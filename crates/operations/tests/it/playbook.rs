@@ -202,7 +202,7 @@ fn parameters_of_the_general_tasks() {
         ("wait_for: { port: 2379 }", "WaitFor(WaitFor { port: Some(2379), path: None })"),
         ("wait_for: { path: /x }", r#"WaitFor(WaitFor { port: None, path: Some(Template("/x")) })"#),
         ("restart: { always: true }", "Restart(Restart { always: true })"),
-        ("start: { new: true }", "Start(Start { new: true })"),
+        ("start: { new: true }", "Start(Start { new: true, skips_boot_check: false })"),
     ] {
         assert_eq!(first(&entry(written)).1, want, "{written}");
     }

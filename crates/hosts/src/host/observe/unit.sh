@@ -137,6 +137,7 @@ report_units() {
     set -- "$@" "$MARKS_UNIT"
     queue_file file marks-unit "$marks_unit_file"
   fi
+  if [ -e "$BOOT_DROP_IN" ] && [ -r "$BOOT_SCRIPT" ]; then report_first_line boot-check "$BOOT_SCRIPT"; fi
   read_units "$@"
   backup_timer_properties=${other_properties%%"$NEWLINE$NEWLINE"*}
   if [ -f "$marks_unit_file" ]; then

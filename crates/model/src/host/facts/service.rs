@@ -24,6 +24,8 @@ pub struct Service {
     pub connection_marks: ConnectionMarks,
     /// What keeps systemd from starting the member.
     pub start_blocks: BTreeSet<StartBlock>,
+    /// The first line of the script that checks a start after a boot, if the unit has that check.
+    pub boot_check: Option<String>,
     /// Whether the unit's process has ended while systemd kept the unit frozen. Only a reboot lets that unit start again.
     pub stays_frozen: bool,
     /// How much the process has worked, if it is still starting: CPU time in hundredths of a second, plus pages read

@@ -2,6 +2,7 @@
 
 use super::Remote;
 use super::backup_job::start_backup_job;
+use super::boot_checks::update_boot_checks;
 use super::pki_folder::update_pki_folder;
 use crate::advice::search::advise;
 use crate::engine::unless_stopped;
@@ -33,6 +34,7 @@ impl Remote<'_> {
                 update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, PkiRecordScope::Clients)
                     .await?;
             }
+            SideStep::UpdateBootChecks { only_hosts } => Box::pin(update_boot_checks(&fleet, only_hosts)).await?,
             SideStep::AwaitStartingMembers => {
                 wait_for_starting_members(&fleet.facts_cache, &fleet.health_cache, &fleet.reporter).await?;
             }

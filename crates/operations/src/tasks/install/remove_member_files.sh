@@ -36,4 +36,5 @@ printf '%s\n' "$FILES" | while IFS= read -r path; do
 done
 printf '%s\n' "$FOLDERS" | while IFS= read -r path; do if [ -n "$path" ]; then rmdir "$path" 2>/dev/null || :; fi; done
 case $FILES in *"$SPEC_FILE"*) rmdir "${SPEC_FILE%/*}" 2>/dev/null || :;; esac
-case $FILES in *"$RETIRED"*) rmdir "$UNIT_FILE.d" 2>/dev/null || :; systemctl daemon-reload;; esac
+case $FILES in *"$BOOT_DROP_IN"*) rm -rf "$BOOT_STATE";; esac
+case $FILES in *"$RETIRED"*|*"$BOOT_DROP_IN"*) rmdir "$UNIT_FILE.d" 2>/dev/null || :; systemctl daemon-reload;; esac

@@ -22,7 +22,9 @@ pub struct ReadmitLeftOut {}
 /// Removes the mark of this restore. The user may have put the host into the inventory again, and then this run has its lock.
 async fn readmit(cluster: &Cluster<'_>, fleet: &Fleet, other: &OtherHost) -> Result<(), TaskError> {
     let kind = mark_kind(request(cluster)?);
-    let build_script = |host: &Host| member_script(host, ReadmitScript { kind: &kind }.section());
+    let undone_cluster = request(cluster)?.record.cluster_id;
+    let build_script =
+        |host: &Host| member_script(host, ReadmitScript { kind: &kind, undone_cluster: &undone_cluster }.section());
     let Some(host) = cluster.inventory.hosts.iter().find(|host| host.address == other.address) else {
         return on_left_out(fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &build_script).await;
     };

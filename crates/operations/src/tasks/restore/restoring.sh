@@ -179,6 +179,7 @@ take_data() { if [ -n "$TAKE_DATA" ]; then (eval "$TAKE_DATA"); ACCOUNT=$OUR_ACC
 swap_data() {
   require_stopped
   take_data
+  skip_boot_check
   write fence "ETCD_LISTEN_CLIENT_URLS=$1"
   on_data 'if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; fi; sync . ..' enter_aside
   drop_history
@@ -222,6 +223,7 @@ with_present_trust() {
 swap_back() {
   require_stopped
   take_data
+  skip_boot_check
   if [ -e restore/retired ]; then retire earlier 'an earlier command'; fi
   on_data 'if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..' enter_aside
   drop_history

@@ -79,6 +79,9 @@ impl UndoMethod {
             let former_id = restore.record.former.cluster_id.unwrap_or_default();
             calls += &format!("note_cluster_id {former_id:x}\n");
         }
+        if self != Self::Cancel && !host.is_pod() {
+            calls += &format!("note_undone_cluster {}\n", restore.record.cluster_id);
+        }
         calls + call
     }
 }

@@ -33,6 +33,9 @@ pub struct Start {
     /// in their turns in a rolling play.
     #[serde(default)]
     pub new: bool,
+    /// Whether the user has named the host, whose member then starts even if a newer cluster has replaced its own.
+    #[serde(skip)]
+    pub skips_boot_check: bool,
 }
 
 impl Start {
@@ -102,7 +105,7 @@ impl HostTask for Start {
             return context.run(Script::new("enable etcd", &text)).await;
         }
         reload_and_check_edited_unit(node, context).await?;
-        let listens = start(node, context).await?;
+        let listens = start_member(node, context, self.skips_boot_check).await?;
         context.look_now.set(!listens);
         Ok(())
     }
@@ -120,11 +123,20 @@ pub(crate) fn unblock_script(node: &HostNode<'_>) -> String {
 
 /// Starts the member. Returns whether its process listens on its peer port.
 pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
+    let skips_boot_check = false;
+    start_member(node, context, skips_boot_check).await
+}
+
+async fn start_member(
+    node: &HostNode<'_>,
+    context: &TaskContext<'_>,
+    skips_boot_check: bool,
+) -> Result<bool, TaskError> {
     if node.host.is_pod() {
         return restart_pod(node, context).await;
     }
     context.progress("waiting for its peer port");
-    Ok(context.output(Script::new("start etcd", &script(node))).await?.starts_with("listening"))
+    Ok(context.output(Script::new("start etcd", &script(node, skips_boot_check))).await?.starts_with("listening"))
 }
 
 /// Fails if the member must never start with its data again.
@@ -161,13 +173,18 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
 }
 
 /// The script that starts the unit from any state, and prints `listening` once the member listens on its peer port.
-pub(crate) fn script(node: &HostNode<'_>) -> String {
+pub(crate) fn script(node: &HostNode<'_>, skips_boot_check: bool) -> String {
     let unit = &node.facts.unit;
     let yes = |is: bool| if is { "yes" } else { "" };
     // Stop it first, so that the old process and its failure are not mistaken for the new ones.
     // That includes a start that had no process yet when it was observed, and may have failed since.
     let stops = !unit.ready() && (unit.runs() || unit.crashed() || unit.comes_up());
     let rounds = LISTEN_LIMIT.as_millis() / POLLING_ROUND.as_millis();
-    let script = StartScript { stop: &yes(stops), renew: &renewed(node), rounds: &rounds };
+    let script = StartScript {
+        stop: &yes(stops),
+        renew: &renewed(node),
+        rounds: &rounds,
+        skips_boot_check: &yes(skips_boot_check),
+    };
     member_script(node.host, script.section())
 }

@@ -430,7 +430,7 @@ fn a_start_that_was_under_way_does_not_count_as_the_new_one() {
         starting(facts, None);
         (facts.unit.sub, facts.unit.main_pid) = ("start-pre".into(), 0);
     });
-    assert!(crate::tasks::service::start::script(&scene.node(&scene.cluster())).contains("STOP=yes\n"));
+    assert!(crate::tasks::service::start::script(&scene.node(&scene.cluster()), false).contains("STOP=yes\n"));
 }
 
 #[test]
