@@ -20,6 +20,7 @@ mod history;
 mod logs;
 mod missing_secrets;
 mod operations;
+mod passwords_in_urls;
 mod queries;
 mod trust;
 mod upgrade;

@@ -14,6 +14,7 @@ mod program;
 mod proxy;
 mod pure_crates;
 mod recipients;
+mod release_table;
 mod runner;
 mod secrets;
 mod servers;

@@ -1,6 +1,7 @@
 //! Clusters that the released programs have deployed. `make compat` builds those programs, and runs these tests.
 
 use crate::defaults::{logged_retentions, run_round};
+use crate::ended_access::{heal_lockout, use_ca_with_counted_serials};
 use crate::layout1;
 use crate::members::{Members, node};
 use crate::peer_port::{answers, assert_peer_ports_are_closed, command_of_strict_status, files_of_client};
@@ -111,6 +112,21 @@ pub fn a_cluster_of_d37e848e_is_managed() {
 
 pub fn a_cluster_of_fca9e81e_is_managed() {
     manage_after_a_restore_by("fca9e81e");
+}
+
+pub fn a_cluster_of_706a41e1_is_managed() {
+    manage_after_a_restore_by("706a41e1");
+}
+
+pub fn a_lockout_by_706a41e1_is_repaired() {
+    let site = Site::up(3).with_release();
+    use_ca_with_counted_serials(&site);
+    run_released(&site, "706a41e1", "deploy");
+    shell(&site.path(""), "mkdir -p lab.pki/clients; cp old.crt lab.pki/clients/old.pem");
+    // It fails once the members refuse its own certificate.
+    let program = programs().unwrap().join("etcd-ha-706a41e1");
+    site.command_of(&program, "certs revoke old -i lab.yaml --yes").output().unwrap();
+    heal_lockout(&site);
 }
 
 /// A cluster of `fca9e81e` with authentication and the client `app`. Its peer ports admit that client.

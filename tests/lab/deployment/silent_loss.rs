@@ -185,3 +185,91 @@ pub fn no_new_member_gets_the_folder_that_kubeadm_empties() {
     crate::adoption::edit(&site, "hosts:\n", "paths: { data: /var/lib/etcd-ha }\nhosts:\n");
     site.run("deploy").exits(0).is_healthy(1);
 }
+
+pub fn a_rescue_chooses_a_folder_that_kubeadm_does_not_empty() {
+    let site = Site::up(4).with_release();
+    for host in 2..=4 {
+        site.lab.read(&node(host), "ln -s /bin/true /usr/local/bin/kubeadm");
+    }
+    let survives_kubeadm_reset = |host: usize| {
+        site.lab.read(&node(host), "rm -rf /var/lib/etcd/*; systemctl restart --no-block etcd");
+        site.wait_until_healthy();
+        Members::of(&site, 1).etcdctl(host, "get key --print-value-only") == "kept"
+    };
+    site.write(&site.inventory(1..=1));
+    site.run("deploy").exits(0);
+    Members::of(&site, 1).etcdctl(1, "put key kept");
+    site.run("backup").exits(0);
+
+    let replace = format!("replace node01 --with node02={}", site.lab.name(2));
+    let inventory = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
+    site.run(&format!("{replace} --dry-run")).exits(0).says(&["`paths.data: /var/lib/etcd-ha` for node02"]);
+    assert_eq!(std::fs::read_to_string(site.path("lab.yaml")).unwrap(), inventory);
+    site.run(&format!("{replace} --yes")).exits(0).is_healthy(1);
+    assert!(survives_kubeadm_reset(2));
+    site.run("deploy").exits(0).is_unchanged(1);
+
+    // A disk at that folder is meant for the data.
+    site.lab.run(&["kill", "node02"]);
+    site.lab.read("node04", "mkdir -p /srv/disk /var/lib/etcd; mount --bind /srv/disk /var/lib/etcd");
+    site.write(&site.inventory(3..=4));
+    site.run("restore latest --yes-restore lab")
+        .exits(0)
+        .is_healthy(2)
+        .says(&["`paths.data: /var/lib/etcd-ha` for node03\n"]);
+    site.lab.read("node04", "test -d /srv/disk/member");
+    assert!(survives_kubeadm_reset(3));
+    site.run("deploy").exits(0).is_unchanged(2);
+}
+
+pub fn reinstalled_hosts_get_no_empty_cluster() {
+    const HAS_SERVED: &str = "this cluster has served before";
+    let site = Site::up(1).with_release();
+    let reinstall = || {
+        site.lab.read(
+            "node01",
+            "systemctl disable -q --now etcd; cd /etc/systemd/system; rm -rf etcd* /etc/etcd* /var/lib/etcd* /var/log/etcd-ha /var/backups/etcd*; \
+             systemctl daemon-reload",
+        );
+    };
+
+    // A first deploy that was killed continues, also from a copy of the PKI folder.
+    crate::restore::kill_after(&site, "deploy", "stage_config: changed");
+    reinstall();
+    shell(&site.path(""), "rm -rf state");
+    site.run("deploy").exits(0).is_healthy(1);
+
+    reinstall();
+    site.run("deploy --dry-run").exits(4).says(&[HAS_SERVED]);
+    shell(&site.path(""), "rm -rf state");
+    site.run("deploy").exits(4).says(&[HAS_SERVED, "--new-cluster"]);
+    assert_eq!(site.pid(1), 0);
+    site.run("deploy --new-cluster").exits(0).is_healthy(1);
+
+    site.run("destroy --yes-destroy lab").exits(0);
+    site.lab.read("node01", "rm -rf /var/lib/etcd/* /etc/etcd");
+    site.run("deploy").exits(4).says(&["new, empty cluster"]);
+    site.run("deploy --new-cluster").exits(0);
+    site.run("destroy --data --yes-destroy lab").exits(0);
+    reinstall();
+    shell(&site.path(""), "rm -rf state");
+    site.run("deploy").exits(0).is_healthy(1);
+}
+
+pub fn a_recovery_does_not_take_an_unreadable_target_for_an_empty_one() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put key kept");
+    let target =
+        format!("backup: {{ targets: [{{ to: 'ssh://root@{}:1/srv/backups' }}] }}\nhosts:\n", site.lab.address(1));
+    crate::adoption::edit(&site, "hosts:\n", &target);
+    for host in ["node02", "node03"] {
+        site.lab.read(host, "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
+    }
+    let pid = site.pid(1);
+    let refused = site.run(crate::restore::RECOVER).exits(4).says(&["/srv/backups", "--from node01"]);
+    assert_eq!(site.pid(1), pid);
+    let recover = crate::ended_access::printed_command(&refused, "--from node01");
+    site.run_printed_line(&format!("{recover} --yes-restore lab")).exits(0).says(&["/srv/backups"]);
+    assert_eq!(members.etcdctl(2, "get key --print-value-only"), "kept");
+}

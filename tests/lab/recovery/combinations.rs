@@ -48,7 +48,8 @@ const DIMENSIONS: [&[&str]; 7] = [
 ];
 
 /// The faults that need the certificates or the files of a plain cluster with TLS, or are half-done work themselves.
-const LEFT_OUT: [&str; 8] = [
+const LEFT_OUT: [&str; 9] = [
+    "peer-revoked",
     "certificates-deleted",
     "certificates-expired",
     "alarm-nospace",

@@ -11,6 +11,7 @@ pub mod outvoted;
 pub mod power;
 pub mod processes;
 pub mod repair;
+pub mod returning_hosts;
 pub mod silent_hosts;
 pub mod sources_of_data;
 pub mod stand_ins;

@@ -42,7 +42,7 @@ pub enum Fault {
 
 use Fault::{Data, Killed, Lab, Other, Outside, Script};
 
-pub const FAULTS: [(&str, Fault); 33] = [
+pub const FAULTS: [(&str, Fault); 34] = [
     ("stopped", Script("systemctl stop etcd")),
     ("killed", Script("systemctl kill -s KILL etcd")),
     ("frozen", Script("systemctl kill -s STOP etcd")),
@@ -54,6 +54,7 @@ pub const FAULTS: [(&str, Fault); 33] = [
     ("release-deleted", Script("systemctl stop etcd; rm -r /opt/etcd/releases/*; systemctl start --no-block etcd")),
     ("certificates-deleted", Script("rm /etc/etcd/active/ssl/*; systemctl restart --no-block etcd")),
     ("certificates-expired", Other(expire_certificates)),
+    ("peer-revoked", Other(revoke_next_peer)),
     (
         "option-appended",
         Script("echo ETCD_HEARTBEAT_INTERVAL=abc >>/etc/etcd/active/etcd.conf; systemctl restart --no-block etcd"),
@@ -138,6 +139,22 @@ pub const FAULTS: [(&str, Fault); 33] = [
     ("restart-killed", Killed("restart", "restart: changed")),
     ("restore-killed", Killed("restore latest --again --yes-restore lab", "stop_for_swap: changed")),
 ];
+
+/// Gives the host a revocation list with the serial number of the next member's peer certificate.
+fn revoke_next_peer(site: &Site, host: usize) {
+    let script = format!(
+        "set -e; printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\ndefault_crl_days=9\\n' >ca.conf
+        serial=$(openssl x509 -in lab.pki/{}-peer.pem -noout -serial | cut -d= -f2)
+        printf 'R\\t400101000000Z\\t200101000000Z\\t%s\\tunknown\\t/CN=peer\\n' $serial >index
+        openssl ca -gencrl -config ca.conf -cert lab.pki/ca.pem -keyfile lab.pki/ca-key.pem | openssl crl -outform DER | base64",
+        node(host % 3 + 1)
+    );
+    let list = shell(&site.path(""), &script);
+    site.lab.exec(
+        &node(host),
+        &format!("echo '{list}' | base64 -d >/etc/etcd/ssl/crl.der; systemctl restart --no-block etcd"),
+    );
+}
 
 /// Lets the admin's and all members' certificates expire.
 fn expire_certificates(site: &Site, _: usize) {

@@ -4,6 +4,7 @@ pub mod certs;
 pub mod client_networks;
 pub mod copies;
 pub mod declared_rights;
+pub mod ended_access;
 pub mod peer_port;
 pub mod restored_revocations;
 pub mod rights;

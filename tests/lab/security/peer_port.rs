@@ -203,7 +203,7 @@ pub fn one_deploy_closes_the_peer_ports_after_the_users_own_names() {
 }
 
 /// Has a company's CA issue a certificate for each host, and puts it there as `/srv/member.pem`.
-fn hand_out_certificates(site: &Site, common_name: impl Fn(usize) -> String) {
+pub fn hand_out_certificates(site: &Site, common_name: impl Fn(usize) -> String) {
     let mut script = "set -e; mkdir -p corp; cd corp
         new() { to=$1 name=$2; shift 2; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 \
           -subj /CN=$name -keyout $to-key.pem -out $to.pem \"$@\"; }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests read their examples")]
 
+mod boot_check;
 mod editor_schema;
 mod expected;
 mod inventory;

@@ -9,6 +9,7 @@ mod external;
 mod folder;
 mod found;
 mod life;
+mod presented;
 mod recorded_clients;
 
 use common::error::{ExitStatus, Explain as _};

@@ -321,7 +321,8 @@ fn play(text: &str) -> usize {
 fn random_plays(rounds: usize, seed: u64) -> Vec<String> {
     let mut chance = StdRng::seed_from_u64(seed);
     let of_repair = FAULTS.iter().filter(|(_, fault)| !matches!(fault, Fault::Killed(..))).map(|(name, _)| *name);
-    let faults: Vec<&str> = of_repair.chain(FURTHER).collect();
+    // That fault changes the revocation list of a member that etcd-ha has set up.
+    let faults: Vec<&str> = of_repair.filter(|name| *name != "peer-revoked").chain(FURTHER).collect();
     let mut next = || {
         let words = DIMENSIONS.map(|values| values[chance.random_range(0..values.len())]).join(",");
         format!("{words},{}@{}", faults[chance.random_range(0..faults.len())], chance.random_range(1..=3))
