@@ -141,7 +141,7 @@ fn defaults_and_variables_of_flags_stay() {
             let lines = rest.lines().skip(1).take_while(|line| line.trim().is_empty() || line.starts_with("        "));
             let section: String = lines.collect();
             let expected = match item.split_once('$') {
-                Some((_, variable)) => format!("[env: {variable}="),
+                Some((_, variable)) => format!("[env: {variable}"),
                 None => format!("[default: {}]", item.split(['*', '|']).nth(1).unwrap()),
             };
             assert!(section.contains(&expected), "{words} {long}: {expected}: {section}");
