@@ -148,15 +148,15 @@ pub fn the_mark_of_a_retired_member_lasts_as_long_as_its_data() {
     site.run(RESTORE).exits(0).is_healthy(1);
 
     site.write(&site.inventory(2..=3));
-    let mark = || site.lab.read("node02", "cat /etc/systemd/system/etcd.service.d/* 2>/dev/null || :");
-    let written = mark();
+    let drop_ins = || site.lab.read("node02", "cat /etc/systemd/system/etcd.service.d/* 2>/dev/null || :");
+    let written = site.lab.read("node02", "cat /etc/systemd/system/etcd.service.d/etcd-ha-retired.conf");
     assert!(written.contains("Retired by"), "{written}");
     // As a package would have it.
     site.lab.read("node02", "printf '[Service]\\nExecStart=/bin/true\\n' >/lib/systemd/system/etcd.service");
     site.run("destroy --yes-destroy lab --no-snapshot").exits(0);
-    assert_eq!(mark(), written);
+    assert_eq!(drop_ins(), written);
     site.run("destroy --yes-destroy lab --data --no-snapshot").exits(0);
-    assert_eq!(mark(), "");
+    assert_eq!(drop_ins(), "");
 }
 
 pub fn a_recovery_asks_the_hosts_that_it_leaves_out_by_every_route() {
