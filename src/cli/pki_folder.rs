@@ -106,20 +106,25 @@ fn require_record(context: &Context, inventory: &Inventory, outcome: RecordOutco
     let reason = match outcome {
         RecordOutcome::Recorded => None,
         RecordOutcome::Failed(reason) => Some(reason),
-        RecordOutcome::NoMemberReached if is_deployed => Some("no member's host has answered".to_owned()),
+        RecordOutcome::NoMemberReached if is_deployed => Some("the members' hosts are unreachable".to_owned()),
         RecordOutcome::NoMemberReached | RecordOutcome::NoHostKeepsRecord => {
             context.output.warn(&format!("{UNRECORDED} until its next deploy"));
             None
         }
     };
-    if !context.global.frozen_pki {
-        Mark::Unrecorded.update(&inventory.pki, reason.is_some())?;
+    let may_change_folder = !context.global.frozen_pki;
+    let Some(reason) = reason else {
+        if may_change_folder {
+            Mark::Unrecorded.clear(&inventory.pki)?;
+        }
+        return Ok(());
+    };
+    if may_change_folder {
+        Mark::Unrecorded.set(&inventory.pki)?;
     }
-    let Some(reason) = reason else { return Ok(()) };
     let file = inventory.shell_path();
-    let hint =
-        format!("the certificate is issued and works; once the hosts answer, `etcd-ha deploy -i {file}` records it");
-    Err(TaskError::problem(ExitStatus::Unhealthy, format!("{UNRECORDED}: {reason}"), hint).into())
+    let hint = format!("the certificate works; once the hosts answer, `etcd-ha deploy -i {file}` records it");
+    Err(TaskError::problem(ExitStatus::Unhealthy, format!("{reason}; {UNRECORDED}"), hint).into())
 }
 
 /// The line that ends a run which has changed the folder.

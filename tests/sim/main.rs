@@ -82,6 +82,9 @@ fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name} is not a number: {value}")))
 }
 
+/// The program runs on its main thread, whose stack is four times that of other threads.
+const STACK_OF_PROGRAM: usize = 8 << 20;
+
 /// Runs histories on all cores. Returns the first seed whose history violates an invariant.
 fn search(play: Play, from: u64, histories: u64, runner: impl Fn() -> Runner + Sync) -> Option<(u64, Violation)> {
     let next = AtomicU64::new(0);
@@ -89,7 +92,8 @@ fn search(play: Play, from: u64, histories: u64, runner: impl Fn() -> Runner + S
     let cores = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
     std::thread::scope(|scope| {
         for _ in 0..cores {
-            scope.spawn(|| {
+            let thread = std::thread::Builder::new().stack_size(STACK_OF_PROGRAM);
+            let spawned = thread.spawn_scoped(scope, || {
                 let runner = runner();
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);
@@ -109,6 +113,7 @@ fn search(play: Play, from: u64, histories: u64, runner: impl Fn() -> Runner + S
                     }
                 }
             });
+            spawned.unwrap();
         }
     });
     found.into_inner().unwrap()

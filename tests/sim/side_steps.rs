@@ -43,7 +43,7 @@ impl Sim<'_> {
         // The simulation has no state folder, no client certificates and no check after a boot, so these steps take no time.
         if matches!(
             step,
-            SideStep::RecordService
+            SideStep::RecordService { .. }
                 | SideStep::RecordDestruction
                 | SideStep::RecordClients
                 | SideStep::UpdateBootChecks { .. }
@@ -68,7 +68,7 @@ impl Sim<'_> {
             SideStep::StartBackupJob => self.start_backup_job(),
             // These only read, and the simulation prints no summary.
             SideStep::UpdatePkiFolder
-            | SideStep::RecordService
+            | SideStep::RecordService { .. }
             | SideStep::RecordDestruction
             | SideStep::RecordClients
             | SideStep::UpdateBootChecks { .. }

@@ -5,7 +5,7 @@ use std::ops::Range;
 /// A URL in which the end of the login is unclear. A parser would take a part of the password for the host, the port or the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "it has an `@` after the host name; in a password or a path, write `@` as `%40`, `/` as `%2F`, `?` as `%3F` and `#` as `%23`"
+    "it is unclear where its password ends and its host name begins; in a password or a path, write `@` as `%40`, `/` as `%2F`, `?` as `%3F` and `#` as `%23`"
 )]
 pub struct UnclearLogin;
 

@@ -252,7 +252,7 @@ pub enum Cause {
     #[error("the member still accepts a certificate that other members refuse as revoked")]
     HalfRevoked,
     #[error(
-        "its revocation list has the serial number {serial}, which a member presents, so it refuses new connections of that member"
+        "etcd refuses new connections from a member, since that member's certificate chain has the revoked serial number {serial}"
     )]
     MemberRevoked { serial: String },
     #[error("a run has ended before it closed the clients' connections, so open watches may have their old rights")]

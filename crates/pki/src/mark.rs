@@ -25,16 +25,26 @@ impl Mark {
         settings.dir.join(self.file_name()).exists()
     }
 
-    /// Sets or removes the mark. Does nothing if there is no PKI folder.
+    /// Sets the mark. Does nothing if there is no PKI folder.
     ///
     /// # Errors
     /// If the folder cannot be written.
-    pub fn update(self, settings: &Settings, is_wanted: bool) -> Result<(), PkiError> {
-        if !settings.dir.exists() || self.is_set(settings) == is_wanted {
+    pub fn set(self, settings: &Settings) -> Result<(), PkiError> {
+        if !settings.dir.exists() {
             return Ok(());
         }
-        let folder = Folder::open(&settings.dir)?;
-        if is_wanted { self.write_into(&folder) } else { folder.remove(self.file_name()) }
+        self.write_into(&Folder::open(&settings.dir)?)
+    }
+
+    /// Removes the mark, if it is set.
+    ///
+    /// # Errors
+    /// If the folder cannot be written.
+    pub fn clear(self, settings: &Settings) -> Result<(), PkiError> {
+        if !self.is_set(settings) {
+            return Ok(());
+        }
+        Folder::open(&settings.dir)?.remove(self.file_name())
     }
 
     pub(super) fn write_into(self, folder: &Folder) -> Result<(), PkiError> {

@@ -11,11 +11,16 @@ fn a_url_whose_password_could_be_taken_for_the_host_is_refused_without_a_trace()
         "release: {{ url: 'https://{LOGIN}127.0.0.1:1/v{{version}}/etcd-v{{version}}-linux-{{arch}}.tar.gz' }}\n"
     );
     let good_mirror = mirror.replace(LOGIN, "");
+    let bucket = "backup: { targets: [{ to: 's3://bucket/a', endpoint: 'https://bucket.invalid' }] }\n";
     let proxy = format!("http://{LOGIN}127.0.0.1:1");
     for (sections, command, variables) in [
-        (mirror.clone(), "fetch --arch amd64".to_owned(), vec![]),
+        (good_mirror.clone(), format!("deploy --release https://{LOGIN}127.0.0.1:1/etcd.tar.gz"), vec![]),
         (mirror, "status".to_owned(), vec![]),
-        (good_mirror.clone(), "fetch --arch amd64".to_owned(), vec![("HTTPS_PROXY", proxy.as_str())]),
+        (
+            bucket.to_owned(),
+            "backup list".to_owned(),
+            vec![("HTTPS_PROXY", proxy.as_str()), ("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")],
+        ),
         (
             format!("backup: {{ targets: [{{ to: 'ssh://{LOGIN}127.0.0.1:1/srv' }}] }}\n"),
             "backup list".to_owned(),

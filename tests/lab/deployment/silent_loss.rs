@@ -267,9 +267,8 @@ pub fn a_recovery_does_not_take_an_unreadable_target_for_an_empty_one() {
         site.lab.read(host, "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member");
     }
     let pid = site.pid(1);
-    let refused = site.run(crate::restore::RECOVER).exits(4).says(&["/srv/backups", "--from node01"]);
+    site.run(crate::restore::RECOVER).exits(4).says(&["/srv/backups", "--from node01"]);
     assert_eq!(site.pid(1), pid);
-    let recover = crate::ended_access::printed_command(&refused, "--from node01");
-    site.run_printed_line(&format!("{recover} --yes-restore lab")).exits(0).says(&["/srv/backups"]);
+    site.run(&format!("{} --from node01", crate::restore::RECOVER)).exits(0).says(&["/srv/backups"]);
     assert_eq!(members.etcdctl(2, "get key --print-value-only"), "kept");
 }

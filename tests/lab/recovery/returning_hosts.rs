@@ -8,7 +8,7 @@ use crate::waiting::eventually;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(90);
-const REPLACED: &str = "etcd is not started: a newer cluster has replaced this member's";
+const REPLACED: &str = "etcd is not started: a newer cluster has replaced";
 
 fn deploy_with_password(site: &Site) -> Members<'_> {
     site.write_file("root", "secret");

@@ -19,7 +19,7 @@ fn may_read(site: &Site, host: usize, login: &str, key: &str) -> bool {
 }
 
 fn read_job_login(site: &Site, host: usize) -> String {
-    site.lab.read(&node(host), "cat /etc/etcd/backup-job/login")
+    site.lab.read(&node(host), "cat /etc/etcd/backup-job/.own-login")
 }
 
 pub fn a_restore_keeps_removed_users_and_old_passwords_out() {
@@ -45,6 +45,7 @@ pub fn a_restore_keeps_removed_users_and_old_passwords_out() {
     // One user is removed as the manual says, one by mistake, and the backup job gets another.
     as_root("user delete by-hand");
     as_root(&format!("user delete {}", old_job.split_once(':').unwrap().0));
+    run_round(&site, 1);
     write(1, "  gone: { absent: true }\n");
     site.run("deploy").exits(0);
     write(1, "");
@@ -54,7 +55,7 @@ pub fn a_restore_keeps_removed_users_and_old_passwords_out() {
     // The colleague who restores has the password file from before the change.
     site.write_file("shop", "first");
     site.run(&format!("{restore} --dry-run")).exits(0).says(&["stay deleted", "`gone`"]);
-    site.run(&restore).exits(0).says(&["does not accept this machine's password for `shop`"]);
+    site.run(&restore).exits(0).says(&["this machine's password for `shop` is not set"]);
     for (login, key, is_allowed) in [
         ("gone:first", "/gone/a", false),
         (&old_job, "/shop/a", false),
@@ -106,8 +107,8 @@ pub fn a_colleague_can_revoke_every_issued_certificate() {
 
     site.lab.read("node01", "systemctl stop ssh");
     let failed = site.run("certs issue --name app").exits(3).says(&[UNRECORDED, "lab.pki/clients/app.pem"]);
-    site.run("connect client --name web").exits(3).says(&[UNRECORDED]);
-    site.run("connect client --name web").exits(3).says(&[UNRECORDED]);
+    site.run("connect client --name web --all-keys").exits(3).says(&[UNRECORDED]);
+    site.run("connect client --name web --all-keys").exits(3).says(&[UNRECORDED]);
     site.lab.read("node01", "systemctl start ssh");
     site.run("status --strict").exits(3).says(&["a certificate of `app`", "a certificate of `web`"]);
     site.run_printed_line(&printed_command(&failed, "records it")).exits(0);
@@ -158,7 +159,7 @@ pub fn heal_lockout(site: &Site) {
     });
     let explained = site.run("explain").exits(3).says(&["serial number 1000", "etcd-ha repair -i lab.yaml"]);
     explained.never_says(&["cause is unknown", "etcd-ha recover"]);
-    site.run("repair --yes").exits(0).says(&["leaves out the serial number 1000"]);
+    site.run("repair --yes").exits(0).says(&["serial number 1000 is not revoked"]);
     restart_all(site);
     site.wait_until_healthy();
     Members::of(site, 3).assert_healthy();
@@ -171,8 +172,16 @@ pub fn a_revocation_never_locks_members_out() {
     for name in ["app", "thief"] {
         site.run(&format!("certs issue --name {name}")).exits(0);
     }
-    shell(&site.path(""), "cp old.crt lab.pki/clients/old.pem; cp lab.pki/clients/thief*.pem .");
-    let thief = (site.path("thief.pem"), site.path("thief-key.pem"));
+    shell(
+        &site.path(""),
+        "cp old.crt old.pem; cp old.key old-key.pem; cp lab.pki/clients/*.pem .; cp old.pem lab.pki/clients",
+    );
+    let etcdctl = local_etcdctl(&site);
+    let can_write = |name: &str| {
+        let tls = format!("--cacert lab.pki/ca.pem --cert {name}.pem --key {name}-key.pem");
+        let line = format!("{} --endpoints {} {tls} put a 1", etcdctl.display(), Members::of(&site, 3).endpoint(1));
+        shell(&site.path(""), &format!("{line} --command-timeout 3s 2>&1 || :")).trim() == "OK"
+    };
     let before = site.host_states(1..=3);
     for flags in ["--dry-run", "--yes", "--yes --allow-outage"] {
         site.run(&format!("certs revoke old {flags}"))
@@ -192,8 +201,8 @@ pub fn a_revocation_never_locks_members_out() {
         openssl ca -gencrl -config ca.conf -cert ca.crt -keyfile ca.key | openssl crl -outform DER -out locking.der
         cp locking.der lab.pki/crl.der",
     );
-    site.run("deploy").exits(0).says(&["leaves out the serial number 1000"]);
-    assert!(answers(&site, 1, 2379, &files_of_client(&site, "app")) && !answers(&site, 1, 2379, &thief));
+    site.run("deploy").exits(0).says(&["serial number 1000 is not revoked"]);
+    assert_eq!(["app", "thief"].map(can_write), [true, false]);
     site.run("deploy").exits(0).is_unchanged(3).never_says(&["1000"]);
 
     // The list reaches the hosts, too.
@@ -209,27 +218,20 @@ pub fn a_revocation_never_locks_members_out() {
         site.lab.read(&node(host), "cat /srv/locking.der >/etc/etcd/active/ssl/crl.der");
     }
     heal_lockout(&site);
-    assert!(answers(&site, 1, 2379, &files_of_client(&site, "app")) && !answers(&site, 1, 2379, &thief));
+    assert_eq!(["app", "thief"].map(can_write), [true, false]);
 
     // The way out that the refusal names.
-    let old = (site.path("old.crt"), site.path("old.key"));
-    let etcdctl = local_etcdctl(&site);
-    let can_old_client_read = || {
-        let tls = format!("--cacert lab.pki/ca.pem --cert {} --key {}", old.0.display(), old.1.display());
-        let line = format!("{} --endpoints {} {tls} put a 1", etcdctl.display(), Members::of(&site, 3).endpoint(1));
-        shell(&site.path(""), &format!("{line} --command-timeout 3s 2>&1 || :")).trim() == "OK"
-    };
-    assert!(can_old_client_read());
+    assert!(can_write("old"));
     site.write(&site.inventory(1..=3));
     for words in ["certs rotate-ca", "certs rotate-ca --finish", "certs revoke old"] {
         site.run(&format!("{words} --yes")).exits(0);
     }
-    assert!(!can_old_client_read());
+    assert!(!can_write("old"));
     Members::of(&site, 3).assert_healthy();
 }
 
 pub fn the_gateway_gives_no_more_than_the_declared_permissions() {
-    const COLLISION: &str = "has the common name `etcd`, so clients of the HTTP gateway can act as that user";
+    const COLLISION: &str = "has the common name `etcd`, which is also a user of etcd";
     const WEB: &str = "clients: { web: { write: [/web/], gateway: true, password: { file: pw } } }\n";
     let site = Site::up(3).with_release();
     site.write_file("pw", "secret");
@@ -277,6 +279,8 @@ pub fn the_gateway_gives_no_more_than_the_declared_permissions() {
 
     // The way out that the refusal names.
     hand_out_certificates(&site, |_| "member".to_owned());
+    site.run("deploy").exits(4).says(&["accept_open_peer_port: true"]).never_says(&[COLLISION]);
+    write("ops", &format!("{WEB}tls: {{ accept_open_peer_port: true }}\n"));
     site.run("deploy").exits(0).is_healthy(3).never_says(&[COLLISION]);
     assert!(as_admin("user list").contains("web") && !does_gateway_leak());
 

@@ -35,8 +35,8 @@ pub enum CertificateObstacle {
     #[error("`{name}` has left with certificates that no record may know, and those still work")]
     UnknownKeysOfMember { name: String },
     #[error(
-        "a certificate of `{name}` has the serial number {}, and so has {} at {}; etcd ignores the issuer, so the revocation would lock \
-         that member out",
+        "`{name}` cannot be revoked: its serial number {} is also that of {} at {}. etcd compares only the numbers, so it would refuse \
+         that member, too",
         presented.serial,
         if presented.is_of_ca { "a CA in the chain of the member" } else { "the certificate of the member" },
         presented.address
@@ -111,7 +111,7 @@ impl From<CertificateObstacle> for Refusal {
             CertificateObstacle::SerialOfMember { name, names_own_ca, .. } => {
                 let edit = if names_own_ca { "change or delete `pki.ca_cert` and `pki.ca_key`, then " } else { "" };
                 let advice = format!(
-                    "a new CA locks the certificate out: {edit}run `etcd-ha certs rotate-ca`, `etcd-ha certs rotate-ca --finish` and \
+                    "replace the CA first: {edit}run `etcd-ha certs rotate-ca`, `etcd-ha certs rotate-ca --finish` and \
                      `etcd-ha certs revoke {name}`"
                 );
                 refusal.text(Also, advice)

@@ -13,6 +13,7 @@ use etcd::signature::Message;
 use model::cluster::HostNode;
 use model::cluster::firewall::{has_rules, keeps_member_out};
 use model::cluster::health::MemberHealth;
+use model::cluster::presented::find_lockouts;
 use model::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
 
 /// The state of the unit, as evidence.
@@ -194,7 +195,7 @@ pub(super) fn before_next_start(observation: &Observation<'_>, node: &HostNode<'
     }
     let lacks_revocations = cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other));
     // A list that locks members out must not spread.
-    if lacks_revocations && cluster.find_lockouts().is_empty() {
+    if lacks_revocations && find_lockouts(cluster).is_empty() {
         let again = "run `etcd-ha certs revoke` again, with the PKI folder that has the revocation";
         findings.push(Finding::of(host, Cause::HalfRevoked).run([Fix::Revoke]).if_fix_fails(again));
     }

@@ -4,10 +4,11 @@ use crate::cause::Cause;
 use crate::finding::Finding;
 use crate::remedy::Fix;
 use model::cluster::Cluster;
+use model::cluster::presented::find_lockouts;
 
 /// Returns a finding for each member whose list has a serial number that a member presents.
 pub(super) fn diagnose_lockouts(cluster: &Cluster<'_>) -> Vec<Finding> {
-    let lockouts = cluster.find_lockouts();
+    let lockouts = find_lockouts(cluster);
     let mut findings = Vec::new();
     for (host, facts) in cluster.observed() {
         let Some(serial) = facts.tls.revoked.intersection(&lockouts).next() else { continue };

@@ -79,7 +79,7 @@ fn choose_endpoint(client_urls: &[String]) -> Option<&str> {
     remote_urls.into_iter().min().map(|(_is_plain, text)| text)
 }
 
-/// A server certificate from elsewhere may not be valid for clients.
+/// Returns the stem of the certificate with which the member asks: `server`, or `peer` if the server certificate lacks clientAuth.
 fn choose_certificate(facts: &HostFacts) -> &'static str {
     let server = facts.tls.certificates.get("server").and_then(|text| Profile::of(text));
     if server.is_some_and(|server| !server.client_auth) { "peer" } else { "server" }

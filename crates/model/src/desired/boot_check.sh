@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: ACCOUNT CERTIFICATE CONFIG DATABASE ENDPOINTS MEMBER STATE WAL
+# inputs: ACCOUNT CERTIFICATE CONFIG ENDPOINTS MEMBER STATE WAL
 # Exits with REPLACED if a peer proves that a restore or a recovery has replaced this member's cluster. After any other end, the
 # member starts. Root runs this script, which calls itself as etcd's user for all that reads that user's files or the network.
 # Needs as_user.sh and database.sh.
@@ -65,8 +65,8 @@ for endpoint in $ENDPOINTS; do
   # A peer's last answer holds while that peer restarts.
   if [ -s "$STATE/asked-$number" ]; then mv "$STATE/asked-$number" "$STATE/answer-$number"; fi
   if [ -s "$STATE/answer-$number" ] && read -r cluster revision <"$STATE/answer-$number" && is_replaced_by "$cluster" "$revision"; then
-    echo "etcd is not started: a newer cluster has replaced this member's, and answers at $endpoint." \
-      "\`etcd-ha start --limit $MEMBER\` starts it all the same" >&2
+    echo "etcd is not started: a newer cluster has replaced the one that this member belonged to, and answers at $endpoint." \
+      "To start it anyway, run \`etcd-ha start --limit $MEMBER\`" >&2
     exit "$REPLACED"
   fi
 done

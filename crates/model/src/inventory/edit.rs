@@ -64,14 +64,15 @@ pub(super) fn edit_within(
 ) -> Option<(Range<usize>, String)> {
     let Node::Map(entries) = &mapping.value else { return None };
     let is_in_braces = text.get(mapping.span.start..)?.starts_with('{');
-    // The first key of an item shares its line with the dash, so a new line goes before the second one.
+    // In the item of a list (`- name: a`), the first key shares its line with the dash. So a new line goes before the second key.
     if let [_, (second, _), ..] = &entries[..]
         && !is_in_braces
         && entry(entries, keys.first()?).is_none()
     {
-        let line = text[..second.span.start].rfind('\n')? + 1;
-        let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-        return Some((line..line, format!("{}{}{end}", &text[line..second.span.start], in_braces(keys, value))));
+        let line_start = text[..second.span.start].rfind('\n')? + 1;
+        let indent = &text[line_start..second.span.start];
+        let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        return Some((line_start..line_start, format!("{indent}{}{newline}", in_braces(keys, value))));
     }
     let is_top_level = false;
     edit(text, mapping, keys, value, is_top_level)

@@ -82,21 +82,25 @@ pub fn states_data_path(text: &str, name: &str) -> bool {
 /// is written in a way that this does not know.
 #[must_use]
 pub fn with_data_path(text: &str, name: &str, address: &str, folder: &str) -> Option<String> {
-    let (mark, text) = text.split_at(text.len() - without_byte_order_mark(text).len());
+    let (byte_order_mark, text) = text.split_at(text.len() - without_byte_order_mark(text).len());
     let hosts = hosts(text)?;
     let is_meant =
         |host: &&Written| host.name == name && canonical_address(&host.address) == canonical_address(address);
-    let Some(host) = hosts.iter().find(is_meant) else { return Some(format!("{mark}{text}")) };
+    let Some(host) = hosts.iter().find(is_meant) else { return Some(format!("{byte_order_mark}{text}")) };
     let paths = format!("paths: {{ data: {folder} }}");
-    let address = scalar(&host.address);
+    let address_as_yaml = scalar(&host.address);
     let (span, replacement) = match host.settings() {
+        // `- { name: a, address: 10.0.0.1 }`, or the same on lines of its own
         (_, settings @ At { value: Node::Map(_), .. }) => edit_within(text, settings, &["paths", "data"], folder)?,
+        // `a: 10.0.0.1`
         (Some(_name), At { value: Node::Scalar(_), span }) => {
-            (span.clone(), format!("{{ address: {address}, {paths} }}"))
+            (span.clone(), format!("{{ address: {address_as_yaml}, {paths} }}"))
         }
+        // `- 10.0.0.1` or `- a=10.0.0.1`
         (None, At { value: Node::Scalar(_), span }) => {
-            (span.clone(), format!("{{ name: {name}, address: {address}, {paths} }}"))
+            (span.clone(), format!("{{ name: {name}, address: {address_as_yaml}, {paths} }}"))
         }
+        // `a:`, whose name is its address
         (Some(key), At { value: Node::Null, .. }) => {
             let after_colon = key.span.end + text.get(key.span.end..)?.find(':')? + 1;
             (after_colon..after_colon, format!(" {{ {paths} }}"))
@@ -105,7 +109,7 @@ pub fn with_data_path(text: &str, name: &str, address: &str, folder: &str) -> Op
     };
     let mut new = text.to_owned();
     new.replace_range(span, &replacement);
-    Some(format!("{mark}{}", checked(new, hosts.iter().map(Written::pair))?))
+    Some(format!("{byte_order_mark}{}", checked(new, hosts.iter().map(Written::pair))?))
 }
 
 /// Replaces a host in a list by these lines, which begin with a dash. `None` if it has no lines of its own.

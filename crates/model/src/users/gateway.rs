@@ -36,8 +36,8 @@ impl fmt::Display for GatewayCollision {
         let user = quoted(&self.user);
         write!(
             formatter,
-            "the server certificate of {hosts} has the common name {user}, so clients of the HTTP gateway can act as that user \
-             without a password"
+            "the server certificate of {hosts} has the common name {user}, which is also a user of etcd; clients of the HTTP \
+             gateway can act as that user without a password"
         )
     }
 }
@@ -51,6 +51,14 @@ fn find_gateway_name(host: &Host, server: Profile) -> Option<String> {
     if logs_in { Some(server.common_name) } else { None }
 }
 
+/// Returns what matters of the server certificate that etcd-ha gives the host. `None` if its certificates come from elsewhere.
+fn predict_issued_certificate(host: &Host) -> Option<Profile> {
+    if !host.tls.is_issued() {
+        return None;
+    }
+    Some(Profile { common_name: host.name.clone(), client_auth: true, ..Profile::default() })
+}
+
 /// Lists the names with which the gateways of these hosts' members log in now.
 #[must_use]
 pub fn list_present_gateway_names<'a>(hosts: impl Iterator<Item = (&'a Host, &'a HostFacts)>) -> GatewayNames {
@@ -58,9 +66,9 @@ pub fn list_present_gateway_names<'a>(hosts: impl Iterator<Item = (&'a Host, &'a
     for (host, facts) in hosts.filter(|(_, facts)| facts.has_wal()) {
         let adopted_certificate = facts.tls.sources.get("server.pem").map(|source| &source.certificates);
         let certificate = facts.tls.certificates.get("server").or(adopted_certificate);
-        if let Some(server) = certificate.and_then(|text| Profile::of(text))
-            && let Some(name) = find_gateway_name(host, server)
-        {
+        // A member whose files are lost gets the same name again.
+        let server = certificate.and_then(|text| Profile::of(text)).or_else(|| predict_issued_certificate(host));
+        if let Some(name) = server.and_then(|server| find_gateway_name(host, server)) {
             names.entry(name).or_default().push(host.name.clone());
         }
     }
@@ -72,11 +80,8 @@ pub fn list_present_gateway_names<'a>(hosts: impl Iterator<Item = (&'a Host, &'a
 pub fn list_next_gateway_names(cluster: &Cluster<'_>) -> GatewayNames {
     let mut names = GatewayNames::new();
     for (host, facts) in cluster.observed() {
-        let server = if host.tls.is_issued() {
-            Some(Profile { common_name: host.name.clone(), client_auth: true, ..Profile::default() })
-        } else {
-            facts.tls.sources.get("server.pem").and_then(|source| Profile::of(&source.certificates))
-        };
+        let from_elsewhere = facts.tls.sources.get("server.pem").and_then(|source| Profile::of(&source.certificates));
+        let server = predict_issued_certificate(host).or(from_elsewhere);
         if let Some(name) = server.and_then(|server| find_gateway_name(host, server)) {
             names.entry(name).or_default().push(host.name.clone());
         }
@@ -115,12 +120,14 @@ pub fn is_collision_new(cluster: &Cluster<'_>, collision: &GatewayCollision, tab
     if !list_present_gateway_names(cluster.observed()).contains_key(&collision.user) {
         return true;
     }
+    // If etcd's users are unknown, none counts as new.
     let Some(table) = table else { return false };
     let users = &cluster.inventory.users;
     let recorded_passwords = list_recorded_passwords(cluster);
-    let mut gateway_clients = users.present_clients().filter(|client| client.uses_gateway);
-    let adds_gateway_client = gateway_clients
-        .any(|client| !table.users.contains_key(&client.user) || !recorded_passwords.contains(&client.user));
+    // A client of the gateway needs a password, so one that had none has not used the gateway yet.
+    let gets_first_login = |user: &String| !table.users.contains_key(user) || !recorded_passwords.contains(user);
+    let adds_gateway_client =
+        users.present_clients().any(|client| client.uses_gateway && gets_first_login(&client.user));
     let adds_colliding_user = !table.users.contains_key(&collision.user);
     adds_gateway_client || (adds_colliding_user && users.needs_gateway())
 }

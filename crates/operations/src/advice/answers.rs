@@ -54,8 +54,7 @@ pub(super) fn answer_need(
         | Need::Databases
         | Need::UnusedData
         | Need::Backup
-        | Need::FailedDeploys
-        | Need::PastService => {
+        | Need::FailedDeploys => {
             return Err(Gap::Ask(need));
         }
 
@@ -63,6 +62,8 @@ pub(super) fn answer_need(
         Need::Clients => answers.clients = Some(Vec::new()),
         Need::Connections(_) => answers.cluster.connections = Some(Default::default()),
         Need::IssuedCertificates => answers.issued_certificates = Some(Default::default()),
+        // Advice that creates a cluster says so, and the deploy itself then names the signs of an earlier one.
+        Need::PastService => answers.cluster.past_service = Some(Default::default()),
         Need::CaKey => answers.ca_key = Some(Ok(())),
         Need::Firewalls => answers.cluster.firewalls = Some(Default::default()),
         Need::UnresolvedNames => answers.cluster.unresolved_names = Some(Vec::new()),

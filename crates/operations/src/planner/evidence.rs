@@ -11,7 +11,6 @@ pub use need::Need;
 pub use snapshot::{Origin, Snapshot};
 
 use super::pass::Step;
-use crate::run::past_service::PastService;
 use crate::tasks::{ChangePki, Inspections};
 use backup::restore::NewerBackupSearch;
 use backup::{PutBack, Wanted};
@@ -106,6 +105,15 @@ pub struct ClusterEvidence {
     pub firewalls: Option<Inspections>,
     pub unresolved_names: Option<Vec<diagnosis::probes::UnresolvedName>>,
     pub members: MemberEvidence,
+}
+
+/// What is known of the cluster from before its hosts were empty.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PastService {
+    /// Whether the cluster has served clients at some time.
+    pub has_served: bool,
+    /// When the user has destroyed the cluster with its data, if no run has created it again since.
+    pub destroyed_at: Option<time::OffsetDateTime>,
 }
 
 /// Which members answer. It holds until the next fix of a repair.

@@ -3,9 +3,11 @@
 //! The hosts' logs tell that to every controller. The PKI folder and files on this machine tell it after a reinstallation, too.
 
 use super::attempts::digest_of_path;
+use crate::planner::evidence::PastService;
 use common::error::ExitStatus;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use hosts::fleet::{Fleet, Note, TaskError, read_past_runs};
+use model::cluster::bootstrap::Found;
 use model::inventory::Inventory;
 use pki::Mark;
 use report::{cluster_folder, state_folder};
@@ -20,15 +22,6 @@ const SERVING_COMMANDS: [&str; 4] = ["deploy", "upgrade", "restore", "recover"];
 const SERVED: &str = "served";
 const DESTROYED: &str = "destroyed";
 
-/// What is known of the cluster from before its hosts were empty.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct PastService {
-    /// Whether the cluster has served clients at some time.
-    pub has_served: bool,
-    /// When the user has destroyed the cluster with its data, if no run has created it again since.
-    pub destroyed_at: Option<OffsetDateTime>,
-}
-
 /// The path of an empty file in the state folder. Each inventory has its own, since a rehearsal on spare hosts has the real cluster's
 /// name. `None` without a state folder.
 fn find_path_of_mark(inventory: &Inventory, name: &str) -> Option<PathBuf> {
@@ -38,23 +31,37 @@ fn find_path_of_mark(inventory: &Inventory, name: &str) -> Option<PathBuf> {
 }
 
 /// Notes on this machine that the cluster serves, if the run has seen a member do so.
-pub(super) async fn record_service(fleet: &Fleet) -> Result<(), TaskError> {
-    let facts_of_hosts = join_all(fleet.inventory.hosts.iter().map(|host| fleet.last_facts(host))).await;
-    if !facts_of_hosts.iter().flatten().any(|facts| facts.has_wal() && facts.unit.ready()) {
+pub(super) async fn record_that_cluster_has_served(
+    fleet: &Fleet,
+    may_change_pki_folder: bool,
+) -> Result<(), TaskError> {
+    if !has_seen_member_serve(fleet).await {
         return Ok(());
     }
     replace_mark(&fleet.inventory, DESTROYED, SERVED)?;
-    if !fleet.options.frozen_pki {
-        Mark::Founding.update(&fleet.inventory.pki, false)?;
+    if may_change_pki_folder && !fleet.options.frozen_pki {
+        Mark::Founding.clear(&fleet.inventory.pki)?;
     }
     Ok(())
+}
+
+/// Whether a member of this cluster was ready at the last look. A refused first deploy may have met another cluster's.
+async fn has_seen_member_serve(fleet: &Fleet) -> bool {
+    for host in &fleet.inventory.hosts {
+        let Some(facts) = fleet.last_facts(host).await else { continue };
+        let is_of_this_cluster = Found::on(host, &facts).cluster_name() == Some(&fleet.inventory.cluster);
+        if is_of_this_cluster && facts.has_wal() && facts.unit.ready() {
+            return true;
+        }
+    }
+    false
 }
 
 /// Notes on this machine that the user has deleted the cluster's data.
 pub(super) fn record_destruction(fleet: &Fleet) -> Result<(), TaskError> {
     replace_mark(&fleet.inventory, SERVED, DESTROYED)?;
     if !fleet.options.frozen_pki {
-        Mark::Founding.update(&fleet.inventory.pki, true)?;
+        Mark::Founding.set(&fleet.inventory.pki)?;
     }
     Ok(())
 }
@@ -114,14 +121,14 @@ fn has_left_cluster_serving(run: &Note) -> bool {
     SERVING_COMMANDS.contains(&run.command.as_str()) && run.exit == Some(ExitStatus::Done.code())
 }
 
-/// Whether the run was a `destroy --data`. A plain `destroy` keeps the data for the next deploy.
-fn has_destroyed_data(run: &Note) -> bool {
+/// Whether the run was a `destroy --data`, even one that did not end. A plain `destroy` keeps the data for the next deploy.
+fn was_asked_to_destroy_data(run: &Note) -> bool {
     let command_line = run.invocation.command_line.as_deref().unwrap_or_default();
     run.command == "destroy" && command_line.split(' ').any(|argument| argument == "--data")
 }
 
 fn find_lasting_destruction(runs: &[Note], marked_at: Option<OffsetDateTime>) -> Option<OffsetDateTime> {
-    let destructions = runs.iter().filter(|run| has_destroyed_data(run)).map(|run| run.time);
+    let destructions = runs.iter().filter(|run| was_asked_to_destroy_data(run)).map(|run| run.time);
     let destroyed_at = destructions.chain(marked_at).max()?;
     // The user's own playbook may deploy, too.
     let has_created_cluster = |run: &Note| {

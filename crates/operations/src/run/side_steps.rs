@@ -23,7 +23,9 @@ pub enum SideStep {
     /// Writes what this machine's copy of the PKI folder lacks.
     UpdatePkiFolder,
     /// Notes on this machine that the cluster has served, so that no later deploy replaces it with an empty one.
-    RecordService,
+    RecordService {
+        may_change_pki_folder: bool,
+    },
     /// Notes on this machine that the cluster's data is deleted on purpose.
     RecordDestruction,
     /// Has the hosts record the PKI folder's client certificates, in a run that has found nothing else to do and holds no lock.
@@ -70,10 +72,10 @@ impl SideStep {
         match self {
             Self::SaveLog(_) => Some("the log from before the upgrade is not saved"),
             Self::UpdatePkiFolder => Some("the PKI folder was not brought up to date"),
-            Self::RecordService => Some("this machine has not noted that the cluster has served"),
-            Self::UpdateBootChecks { .. } => {
-                Some("a host that misses a recovery may form a second cluster after its next boot")
-            }
+            Self::RecordService { .. } => Some("this machine has not noted that the cluster has served"),
+            Self::UpdateBootChecks { .. } => Some(
+                "not all hosts have the check after a boot, which keeps replaced members from forming a second cluster",
+            ),
             Self::RecordDestruction => Some("the next deploy may need `--new-cluster`"),
             Self::RecordPki(_) | Self::RecordClients | Self::RecordLeaving(_) => {
                 Some("not all hosts have recorded the certificates")
@@ -197,7 +199,8 @@ fn choose_record_of_service(request: &Request, outcome: &Outcome) -> Option<Side
     if matches!(request.intent, Intent::Destroy { data: true }) && outcome.run.exit() == ExitStatus::Done {
         return Some(SideStep::RecordDestruction);
     }
-    Some(SideStep::RecordService)
+    let may_change_pki_folder = outcome.passes.iter().any(|planned| planned.pass.playbook.issues_certificates());
+    Some(SideStep::RecordService { may_change_pki_folder })
 }
 
 fn list_steps_after_success(request: &Request, outcome: &Outcome) -> Vec<SideStep> {

@@ -71,7 +71,7 @@ fn refusal_of_first_deploy(scene: &Scene, endpoints: &[&str], answering: &str, i
             Err(Halt::Needs(Need::PastService)) => {
                 let destroyed_at = is_destroyed.then_some(time::OffsetDateTime::UNIX_EPOCH);
                 evidence.cluster.past_service =
-                    Some(crate::past_service::PastService { has_served: false, destroyed_at });
+                    Some(crate::planner::evidence::PastService { has_served: false, destroyed_at });
             }
             Err(Halt::Refused(error)) => {
                 let overridden = Request { new_cluster: true, ..request(scene, deploy(false)) };

@@ -24,8 +24,8 @@ impl Pki {
         }
     }
 
-    /// Finds a signed list with the wanted revocations. That needs the CA key only if neither the folder's `own` list nor one of the
-    /// `lists` from elsewhere has exactly those.
+    /// Replaces the wanted revocations with a signed list of them. That needs the CA key only if neither the folder's `own` list nor one
+    /// of the `lists` from elsewhere has exactly those.
     pub(super) fn choose_list(
         &mut self,
         own: Revocations,
@@ -34,46 +34,52 @@ impl Pki {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<(), PkiError> {
-        for serial in &self.left_out {
-            self.warnings.push(format!(
-                "the revocation list leaves out the serial number {serial}, since a member presents it; only a new CA locks out a \
-                 client with that number"
-            ));
-        }
-        let wanted = std::mem::replace(&mut self.revocations, own).serials;
-        let is_own_list_right = self.revocations.serials == wanted;
-        let has_own_list = !self.revocations.der.is_empty();
-        if is_own_list_right && (has_own_list || lists.is_empty()) {
-            return Ok(());
-        }
-        let added_count = wanted.difference(&self.revocations.serials).count();
-        if let Some(list) = lists.iter().find(|list| list.serials == wanted) {
+        let wanted = self.revocations.serials.clone();
+        let added_count = wanted.difference(&own.serials).count();
+        let fitting_list = lists.iter().find(|list| list.serials == wanted);
+        if own.serials == wanted {
+            // If nothing is revoked, the folder may have no list, and the hosts an empty one.
+            let has_own_list = !own.der.is_empty();
+            self.revocations = if has_own_list { own } else { fitting_list.cloned().unwrap_or_default() };
+        } else if let Some(list) = fitting_list {
             self.revocations = list.clone();
-            if !is_own_list_right {
+            self.note_merge(added_count);
+        } else if self.sign_wanted_list(&settings.issuing()?, passphrase, now) {
+            if added_count > 0 {
                 self.note_merge(added_count);
             }
-            return Ok(());
+            if !self.left_out.is_empty() {
+                self.changes.push(Change::LeaveOut(self.left_out.clone()));
+            }
+        } else {
+            self.revocations = self.choose_harmless_list(own, lists);
         }
-        match Revocations::signed(wanted.clone(), &settings.issuing()?, passphrase, now) {
+        for serial in self.left_out.difference(&self.revocations.serials) {
+            self.warnings.push(format!(
+                "the serial number {serial} is not revoked, since a member's certificate chain has it, too; only a new CA locks out \
+                 the client with that number"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Signs the wanted revocations, or asks for the passphrase for that. Returns false if this machine cannot sign. That is no error,
+    /// since many runs work without the CA key, and no host gets a list that lacks one of its revocations.
+    fn sign_wanted_list(&mut self, issuer: &Settings, passphrase: Option<&Passphrase>, now: OffsetDateTime) -> bool {
+        match Revocations::signed(self.revocations.serials.clone(), issuer, passphrase, now) {
             Ok(list) => self.revocations = list,
             Err(PkiError::NoPassphrase(request)) => {
                 self.members_await_signature = true;
                 self.passphrase_request = Some(request);
-                self.revocations.serials = wanted;
             }
-            // A run that could do without the CA key must not fail here. No host gets a list that lacks one of its revocations.
-            Err(_no_key) => {
-                self.fall_back_on_harmless_list(lists);
-                return Ok(());
+            Err(error) => {
+                if !self.left_out.is_empty() {
+                    self.warnings.push(format!("a revocation list that lets all members in cannot be signed: {error}"));
+                }
+                return false;
             }
         }
-        if added_count > 0 {
-            self.note_merge(added_count);
-        }
-        if !self.left_out.is_empty() {
-            self.changes.push(Change::LeaveOut(self.left_out.clone()));
-        }
-        Ok(())
+        true
     }
 
     fn note_merge(&mut self, added_count: usize) {
@@ -83,14 +89,12 @@ impl Pki {
         self.changes.push(Change::Merge(added_count));
     }
 
-    /// If the folder's list locks a member out, takes the longest of the `lists` that does not.
-    fn fall_back_on_harmless_list(&mut self, lists: &[Revocations]) {
-        let is_harmless = |list: &&Revocations| list.serials.is_disjoint(&self.left_out);
-        if is_harmless(&&self.revocations) {
-            return;
+    /// Returns the folder's `own` list or, if that locks a member out, the longest of the `lists` that does not.
+    fn choose_harmless_list(&self, own: Revocations, lists: &[Revocations]) -> Revocations {
+        if own.serials.is_disjoint(&self.left_out) {
+            return own;
         }
-        if let Some(longest) = lists.iter().filter(is_harmless).max_by_key(|list| list.serials.len()) {
-            self.revocations = longest.clone();
-        }
+        let harmless_lists = lists.iter().filter(|list| list.serials.is_disjoint(&self.left_out));
+        harmless_lists.max_by_key(|list| list.serials.len()).cloned().unwrap_or(own)
     }
 }

@@ -19,7 +19,7 @@ fn a_second_run_changes_nothing() {
     assert_eq!(pki.warnings(), [""; 0]);
     pki.persist().unwrap();
     assert_eq!(controller.files(), before);
-    assert_eq!(before.len(), 2 + 2 + 3 * 4 + 3, "{:?}", before.keys());
+    assert_eq!(before.len(), 2 + 2 + 3 * 4 + 4, "{:?}", before.keys());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_run_completes_the_work_of_a_killed_one() {
     model.run();
     let files = model.files();
     let mut order = vec![".gitignore".to_owned(), "format".to_owned(), "ca-key.pem".to_owned(), "ca.pem".to_owned()];
-    order.push("crl.der".to_owned());
+    order.extend([".founding", "crl.der"].map(str::to_owned));
     for stem in
         ["admin", "node01-server", "node01-peer", "node02-server", "node02-peer", "node03-server", "node03-peer"]
     {

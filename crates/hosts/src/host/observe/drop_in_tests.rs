@@ -34,7 +34,7 @@ fn a_drop_in_overrides_an_option_as_in_systemd() {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text.replace("TOP", top)).unwrap();
         }
-        let inputs = format!("UNIT=etcd-test.service UNIT_FILE={top}/etcd-test.service CONFIG={top}");
+        let inputs = format!("UNIT=etcd-test.service UNIT_FILE={top}/etcd-test.service CONFIG={top} BOOT_DROP_IN=none");
         let script = format!("set -eu\n{inputs}\n{UNTRUSTED}{}report_drop_ins", include_str!("../drop_ins.sh"));
         for shell in shells(&SHELLS) {
             let ran = common::testing::command(shell).args(["-c", &script]).output().unwrap();

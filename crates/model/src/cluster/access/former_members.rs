@@ -1,6 +1,7 @@
 //! The members that have left the cluster, and whose keys still work.
 
 use crate::cluster::Cluster;
+use crate::cluster::presented::find_presented;
 use crate::host::HostFacts;
 use etcd::api::MemberUrl;
 use pki::{LeavingCertificate, Record};
@@ -30,7 +31,7 @@ pub fn list_working_keys(cluster: &Cluster<'_>) -> BTreeMap<String, WorkingKeys>
             continue;
         }
         let serials = BTreeSet::from_iter(certificate.serial.clone());
-        if !cluster.find_presented(&serials).is_empty() {
+        if !find_presented(cluster, &serials).is_empty() {
             keys_by_member.entry(certificate.member).or_default().presented_serials.extend(serials);
             continue;
         }

@@ -27,22 +27,20 @@ pub fn describe_member_chains(host: &Host, facts: &HostFacts) -> MemberChains {
     member
 }
 
-impl Cluster<'_> {
-    /// Finds those of the `serials` that an observed member presents.
-    #[must_use]
-    pub fn find_presented(&self, serials: &BTreeSet<String>) -> Vec<PresentedSerial> {
-        if serials.is_empty() {
-            return Vec::new();
-        }
-        let members: Vec<MemberChains> =
-            self.observed().map(|(host, facts)| describe_member_chains(host, facts)).collect();
-        find_presented_serials(&members, serials)
+/// Finds those of the `serials` that an observed member presents.
+#[must_use]
+pub fn find_presented(cluster: &Cluster<'_>, serials: &BTreeSet<String>) -> Vec<PresentedSerial> {
+    if serials.is_empty() {
+        return Vec::new();
     }
+    let members: Vec<MemberChains> =
+        cluster.observed().map(|(host, facts)| describe_member_chains(host, facts)).collect();
+    find_presented_serials(&members, serials)
+}
 
-    /// Finds the serial numbers that some member refuses, and some member presents.
-    #[must_use]
-    pub fn find_lockouts(&self) -> BTreeSet<String> {
-        let revoked = self.observed().flat_map(|(_, facts)| facts.tls.revoked.iter().cloned()).collect();
-        self.find_presented(&revoked).into_iter().map(|presented| presented.serial).collect()
-    }
+/// Finds the serial numbers that some member refuses, and some member presents.
+#[must_use]
+pub fn find_lockouts(cluster: &Cluster<'_>) -> BTreeSet<String> {
+    let revoked = cluster.observed().flat_map(|(_, facts)| facts.tls.revoked.iter().cloned()).collect();
+    find_presented(cluster, &revoked).into_iter().map(|presented| presented.serial).collect()
 }

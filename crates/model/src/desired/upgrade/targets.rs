@@ -83,9 +83,9 @@ mod tests {
                 &["3.4.45"],
                 &[],
                 vec![
-                    "3.5.37: 3.4 gets no fixes after June 2026".to_owned(),
-                    "3.5.37 3.6.18: 3.4 gets no fixes after June 2026".to_owned(),
-                    format!("3.5.37 3.6.18 3.7.5: 3.4 gets no fixes after June 2026, {last}"),
+                    "3.5.37: fixes 3 known defects, 3.4 gets no fixes after June 2026".to_owned(),
+                    "3.5.37 3.6.18: fixes 3 known defects, 3.4 gets no fixes after June 2026".to_owned(),
+                    format!("3.5.37 3.6.18 3.7.5: fixes 3 known defects, 3.4 gets no fixes after June 2026, {last}"),
                 ],
             ),
             (

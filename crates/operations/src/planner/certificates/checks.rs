@@ -12,6 +12,7 @@ use diagnosis::rules::expired_certificates_hide_quorum;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::DataProblem;
 use model::cluster::former_members::list_working_keys;
+use model::cluster::presented::find_presented;
 use model::cluster::{Cluster, Fact, HostNode, LocalPki};
 use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
@@ -115,7 +116,7 @@ pub(super) fn refuse_revocation_of_presented_serial(
     if let Some(keys) = list_working_keys(cluster).remove(&name.to_string()) {
         serials.extend(keys.presented_serials);
     }
-    let Some(presented) = cluster.find_presented(&serials).into_iter().next() else { return Ok(()) };
+    let Some(presented) = find_presented(cluster, &serials).into_iter().next() else { return Ok(()) };
     let names_own_ca = cluster.inventory.pki.external_ca.is_some();
     Err(refused(CertificateObstacle::SerialOfMember { name: name.to_string(), presented, names_own_ca }))
 }

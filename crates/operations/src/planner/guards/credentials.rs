@@ -11,6 +11,7 @@ use crate::tasks::require_unfrozen;
 use diagnosis::refusal::{CertificateObstacle, RestoreObstacle};
 use hosts::fleet::TaskError;
 use model::cluster::health::AccessDenial;
+use model::cluster::presented::find_lockouts;
 use model::cluster::{Cluster, Fact, LocalPki};
 use model::desired::{CertificateFile, have_expired};
 use model::host::Installation;
@@ -201,7 +202,7 @@ fn describe_unfit_pki(inventory: &Inventory, unfit_pki: &LocalPki) -> String {
 /// member out. Empty if no member has data.
 fn find_longest_revocation_list(cluster: &Cluster<'_>) -> Vec<u8> {
     let members_with_data = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
-    let lockouts = cluster.find_lockouts();
+    let lockouts = find_lockouts(cluster);
     let best_informed_member = members_with_data.max_by_key(|facts| {
         let lets_members_in = facts.tls.revoked.is_disjoint(&lockouts);
         (lets_members_in, facts.tls.revoked.len(), facts.tls.revocation_list.len())

@@ -99,7 +99,7 @@ fn plan_revocation(planning: &mut Planning<'_>, passes: &mut Vec<Pass>) -> Resul
         }
         for serial in &keys.presented_serials {
             planning.remarks.push(Remark::Warning(format!(
-                "the revocation list leaves out the serial number {serial} of `{name}`, since a member presents it; that key works until `etcd-ha certs rotate-ca -i {file}` has finished"
+                "the serial number {serial} of `{name}` is not revoked, since a member's certificate chain has it, too; that key works until `etcd-ha certs rotate-ca -i {file}` has finished"
             )));
         }
         if !keys.serials.is_empty() {

@@ -64,7 +64,7 @@ pub(super) fn describe_outdated_passwords(users: &RestoredUsers, backup: &Auth) 
     for user in users.outdated_passwords.iter().filter(|user| backup.users.contains_key(*user)) {
         let user = quoted(user);
         warnings.push(format!(
-            "the cluster does not accept this machine's password for {user}, so that user keeps the password from the backup"
+            "this machine's password for {user} is not set, since the cluster refuses it now; {user} gets the password from the backup"
         ));
     }
     warnings

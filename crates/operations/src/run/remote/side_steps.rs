@@ -7,7 +7,7 @@ use super::pki_folder::update_pki_folder;
 use crate::advice::search::advise;
 use crate::engine::unless_stopped;
 use crate::planner::evidence::Evidence;
-use crate::run::past_service::{record_destruction, record_service};
+use crate::run::past_service::{record_destruction, record_that_cluster_has_served};
 use crate::run::side_steps::SideStep;
 use crate::run::site::Site as _;
 use backup::{Catalog, Workspace};
@@ -28,7 +28,9 @@ impl Remote<'_> {
         match step {
             SideStep::SaveLog(running) => self.save_log(running).await?,
             SideStep::UpdatePkiFolder => self.finished.folder_changes = Box::pin(update_pki_folder(&fleet)).await?,
-            SideStep::RecordService => record_service(&fleet).await?,
+            SideStep::RecordService { may_change_pki_folder } => {
+                record_that_cluster_has_served(&fleet, *may_change_pki_folder).await?
+            }
             SideStep::RecordDestruction => record_destruction(&fleet)?,
             SideStep::RecordClients => {
                 update_pki_records(&fleet.inventory, &fleet.connections, &fleet.facts_cache, PkiRecordScope::Clients)
