@@ -220,6 +220,7 @@ pub(crate) fn cause(error: object_store::Error) -> StorageError {
         Some(StorageError::Status { status, code }) => StorageError::Status { status: *status, code: code.clone() },
         Some(StorageError::WrongRegion(region)) => StorageError::WrongRegion(region.clone()),
         Some(StorageError::NoRole(why)) => StorageError::NoRole(why.clone()),
+        Some(StorageError::Settings(why)) => StorageError::Settings(why.clone()),
         Some(StorageError::Timeout) => StorageError::Timeout,
         _ => StorageError::NotS3,
     }

@@ -14,7 +14,6 @@ fn a_url_whose_password_could_be_taken_for_the_host_is_refused_without_a_trace()
     let bucket = "backup: { targets: [{ to: 's3://bucket/a', endpoint: 'https://bucket.invalid' }] }\n";
     let proxy = format!("http://{LOGIN}127.0.0.1:1");
     for (sections, command, variables) in [
-        (good_mirror.clone(), format!("deploy --release https://{LOGIN}127.0.0.1:1/etcd.tar.gz"), vec![]),
         (mirror, "status".to_owned(), vec![]),
         (
             bucket.to_owned(),

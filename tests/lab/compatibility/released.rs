@@ -118,6 +118,22 @@ pub fn a_cluster_of_706a41e1_is_managed() {
     manage_after_a_restore_by("706a41e1");
 }
 
+pub fn a_deploy_over_706a41e1_adds_the_check_after_a_boot_without_a_restart() {
+    let site = deployed_by("706a41e1");
+    let pids = site.pids();
+    site.run("deploy").exits(0).is_healthy(3);
+    assert_eq!(site.pids(), pids);
+    site.run("deploy").exits(0).is_unchanged(3);
+    for host in ["node02", "node03"] {
+        site.lab.run(&["kill", host]);
+    }
+    site.run("recover --without node02,node03 --yes-restore lab").exits(0);
+    for host in ["node02", "node03"] {
+        site.lab.run(&["start", host]);
+    }
+    crate::returning_hosts::assert_stay_down(&Members::of(&site, 3), [2, 3]);
+}
+
 pub fn a_lockout_by_706a41e1_is_repaired() {
     let site = Site::up(3).with_release();
     use_ca_with_counted_serials(&site);

@@ -143,7 +143,7 @@ pub const FAULTS: [(&str, Fault); 34] = [
 /// Gives the host a revocation list with the serial number of the next member's peer certificate.
 fn revoke_next_peer(site: &Site, host: usize) {
     let script = format!(
-        "set -e; printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\ndefault_crl_days=9\\n' >ca.conf
+        "set -e; printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\ndefault_crl_days=9\\ncrlnumber=number\\n' >ca.conf; echo 01 >number
         serial=$(openssl x509 -in lab.pki/{}-peer.pem -noout -serial | cut -d= -f2)
         printf 'R\\t400101000000Z\\t200101000000Z\\t%s\\tunknown\\t/CN=peer\\n' $serial >index
         openssl ca -gencrl -config ca.conf -cert lab.pki/ca.pem -keyfile lab.pki/ca-key.pem | openssl crl -outform DER | base64",

@@ -29,7 +29,7 @@ fn count_refused_starts(site: &Site, host: usize) -> usize {
 
 /// Waits until systemd has tried to start the members on these hosts twice more, in vain.
 #[track_caller]
-fn assert_stay_down(members: &Members<'_>, hosts: [usize; 2]) {
+pub fn assert_stay_down(members: &Members<'_>, hosts: [usize; 2]) {
     let site = members.site;
     let before = hosts.map(|host| count_refused_starts(site, host));
     for (host, count) in hosts.into_iter().zip(before) {
@@ -56,6 +56,7 @@ fn assert_comes_back_after_power_cut(members: &Members<'_>, value: &str) {
 pub fn hosts_that_missed_a_recovery_form_no_second_cluster() {
     let site = Site::up(3).with_release();
     let members = deploy_with_password(&site);
+    let all_hosts = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
     members.etcdctl(1, "put key before");
     for host in ["node02", "node03"] {
         site.lab.run(&["kill", host]);
@@ -67,18 +68,16 @@ pub fn hosts_that_missed_a_recovery_form_no_second_cluster() {
     }
     assert_stay_down(&members, [2, 3]);
 
-    // The newer cluster is silent for a while.
-    site.lab.read("node01", "systemctl stop etcd");
+    // A restart of the newer cluster opens no gap.
+    site.lab.read("node01", "systemctl stop etcd; sleep 4; systemctl start etcd");
     assert_stay_down(&members, [2, 3]);
-    site.lab.read("node01", "systemctl start etcd");
 
     // The old inventory tells why, and the printed command overrides the check.
     let current = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
-    let sections = "auth: { enabled: true, password: { file: root } }\n".to_owned();
-    site.write(&Inventory { sections, ..site.inventory(2..=3) });
+    site.write_file("lab.yaml", &all_hosts);
     let journal = site.run("logs node02").exits(0).says(&[REPLACED]);
     site.run("explain").exits(3).says(&["has replaced"]);
-    site.run(&format!("{},node03", printed_command(&journal, REPLACED)));
+    site.run(&format!("{},node03", printed_command(&journal, REPLACED))).says(&["although a newer cluster"]);
     eventually("the old cluster serves", LIMIT, || takes_writes(&members, 2));
     assert_eq!(members.etcdctl(3, "get key --print-value-only"), "before");
 
@@ -90,8 +89,11 @@ pub fn hosts_that_missed_a_recovery_form_no_second_cluster() {
     }
     assert_stay_down(&members, [2, 3]);
     site.write_file("lab.yaml", &current);
-    site.run("remove node02 --yes").exits(0);
     assert_eq!(members.etcdctl(1, "get key --print-value-only"), "after");
+
+    // Without the newer cluster, nothing keeps them down.
+    site.run("stop --yes").exits(0);
+    eventually("the old cluster serves", LIMIT, || takes_writes(&members, 2));
 }
 
 pub fn a_cluster_comes_back_by_itself_after_a_power_cut_a_restore_and_an_undo() {

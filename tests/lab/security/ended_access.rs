@@ -107,8 +107,8 @@ pub fn a_colleague_can_revoke_every_issued_certificate() {
 
     site.lab.read("node01", "systemctl stop ssh");
     let failed = site.run("certs issue --name app").exits(3).says(&[UNRECORDED, "lab.pki/clients/app.pem"]);
-    site.run("connect client --name web --all-keys").exits(3).says(&[UNRECORDED]);
-    site.run("connect client --name web --all-keys").exits(3).says(&[UNRECORDED]);
+    site.run("connect prometheus --name web --all-keys").exits(3).says(&[UNRECORDED]);
+    site.run("connect prometheus --name web --all-keys").exits(3).says(&[UNRECORDED]);
     site.lab.read("node01", "systemctl start ssh");
     site.run("status --strict").exits(3).says(&["a certificate of `app`", "a certificate of `web`"]);
     site.run_printed_line(&printed_command(&failed, "records it")).exits(0);
@@ -174,11 +174,11 @@ pub fn a_revocation_never_locks_members_out() {
     }
     shell(
         &site.path(""),
-        "cp old.crt old.pem; cp old.key old-key.pem; cp lab.pki/clients/*.pem .; cp old.pem lab.pki/clients",
+        "cp old.crt old.pem; cp old.key old-key.pem; cp lab.pki/clients/*.pem .; cp old.pem lab.pki/clients; cp ca.crt trusted.pem",
     );
     let etcdctl = local_etcdctl(&site);
     let can_write = |name: &str| {
-        let tls = format!("--cacert lab.pki/ca.pem --cert {name}.pem --key {name}-key.pem");
+        let tls = format!("--cacert trusted.pem --cert {name}.pem --key {name}-key.pem");
         let line = format!("{} --endpoints {} {tls} put a 1", etcdctl.display(), Members::of(&site, 3).endpoint(1));
         shell(&site.path(""), &format!("{line} --command-timeout 3s 2>&1 || :")).trim() == "OK"
     };
@@ -194,7 +194,7 @@ pub fn a_revocation_never_locks_members_out() {
     // A list with that number reaches the folder. A deploy leaves the number out, and keeps the other revocation.
     shell(
         &site.path(""),
-        "set -e; printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\ndefault_crl_days=9\\n' >ca.conf
+        "set -e; printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\ndefault_crl_days=9\\ncrlnumber=number\\n' >ca.conf; echo 01 >number
         for name in old.crt thief.pem; do
           printf 'R\\t400101000000Z\\t200101000000Z\\t%s\\tunknown\\t/CN=%s\\n' $(openssl x509 -in $name -noout -serial | cut -d= -f2) $name
         done >index
@@ -226,7 +226,8 @@ pub fn a_revocation_never_locks_members_out() {
     for words in ["certs rotate-ca", "certs rotate-ca --finish", "certs revoke old"] {
         site.run(&format!("{words} --yes")).exits(0);
     }
-    assert!(!can_write("old"));
+    shell(&site.path(""), "cp lab.pki/ca.pem trusted.pem; cp lab.pki/clients/app*.pem .");
+    assert_eq!(["app", "old"].map(can_write), [true, false]);
     Members::of(&site, 3).assert_healthy();
 }
 

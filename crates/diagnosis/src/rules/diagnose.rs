@@ -113,6 +113,13 @@ fn of_host(observation: &Observation<'_>, host: &Host) -> Vec<Finding> {
     if findings.iter().all(|finding| !finding.is_fault() || matches!(finding.cause, Cause::NotServing(_))) {
         findings.extend(ports::wrong_certificate(observation, host));
     }
+    if facts.service.is_kept_down
+        && let Some(first) = findings.first_mut()
+    {
+        first
+            .evidence
+            .push("etcd stays down since the host's boot, because a newer cluster has replaced its own".to_owned());
+    }
     let has_fault = findings.iter().any(Finding::is_fault);
     findings.extend(host::closed_ports(node, has_fault));
     findings

@@ -19,7 +19,7 @@ use model::desired::Membership;
 use model::host::HostFacts;
 
 /// Hosts that have lost everything look like new ones, so a deploy is a choice.
-const STARTS_EMPTY: &str = "creates a new, empty cluster";
+const STARTS_EMPTY: &str = "creates a new, empty cluster; add `--new-cluster` if it has served before";
 
 /// Empty if the members have to be examined one by one.
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {

@@ -40,5 +40,6 @@ skip_boot_check() { if [ -e "$BOOT_DROP_IN" ]; then mkdir -p "$BOOT_STATE"; : >"
 note_undone_cluster() {
   if grep -qsxF "$1" undone-clusters; then return; fi
   echo "$1" >>undone-clusters
+  if [ -e "$BOOT_STATE/proof" ]; then rm -f "$BOOT_STATE/proof"; fi
   sync undone-clusters .
 }

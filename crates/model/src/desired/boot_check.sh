@@ -6,6 +6,8 @@
 REPLACED=75
 # A restore raises the revision by the clock, to far above this number. No cluster gets there by its writes.
 LOWEST_RESTORED_REVISION=100000000000000
+# For so many seconds, a proof outlasts the silence of its peer, which may only be restarting.
+LIFE_OF_PROOF=15
 export LC_ALL=C
 
 # Prints the cluster ID in the write-ahead log. It is the tenth varint of the second record of each file.
@@ -44,11 +46,12 @@ case ${1:-} in
 esac
 
 as_member() { as_user "$ACCOUNT" env -i PATH="$PATH" timeout 2.4 sh "$0" "$@" 2>/dev/null; }
+umask 022
 mkdir -p "$STATE"
 number=0
 for endpoint in $ENDPOINTS; do
   number=$((number + 1))
-  as_member peer "$endpoint" >"$STATE/asked-$number" &
+  as_member peer "$endpoint" >"$STATE/answer-$number" &
 done
 own_data=$(as_member own) || own_data=
 wait
@@ -59,15 +62,18 @@ is_replaced_by() {
     [ "$2" -ge "$LOWEST_RESTORED_REVISION" ] && [ "$2" -gt "${own_data#* }" ]
 }
 
+read -r now _ </proc/uptime
+now=${now%.*}
 number=0
 for endpoint in $ENDPOINTS; do
   number=$((number + 1))
-  # A peer's last answer holds while that peer restarts.
-  if [ -s "$STATE/asked-$number" ]; then mv "$STATE/asked-$number" "$STATE/answer-$number"; fi
-  if [ -s "$STATE/answer-$number" ] && read -r cluster revision <"$STATE/answer-$number" && is_replaced_by "$cluster" "$revision"; then
-    echo "etcd is not started: a newer cluster has replaced the one that this member belonged to, and answers at $endpoint." \
-      "To start it anyway, run \`etcd-ha start --limit $MEMBER\`" >&2
-    exit "$REPLACED"
+  if read -r cluster revision <"$STATE/answer-$number" && is_replaced_by "$cluster" "$revision"; then
+    echo "$now $endpoint" >"$STATE/proof"
   fi
 done
+if [ -s "$STATE/proof" ] && read -r proven_at endpoint <"$STATE/proof" && [ $((now - proven_at)) -le "$LIFE_OF_PROOF" ]; then
+  echo "etcd is not started: a newer cluster has replaced the one that this member belonged to, and answers at $endpoint." \
+    "To start it anyway, run \`etcd-ha start --limit $MEMBER\`" >&2
+  exit "$REPLACED"
+fi
 : >"$STATE/passed"

@@ -99,12 +99,12 @@ fn a_peer_that_hides_its_status_is_asked_for_a_lease() {
 }
 
 #[test]
-fn a_proof_holds_while_the_peer_is_silent_and_ends_with_its_next_answer() {
+fn a_proof_outlasts_a_restart_of_the_peer_but_no_long_silence() {
     let host = Host::new();
     host.let_peer_answer(7, RESTORED);
     assert!(!host.starts());
     host.write("answer", "");
     assert!(!host.starts());
-    host.let_peer_answer(OWN_CLUSTER, 5);
+    host.write("etcd-ha-etcd.service.boot/proof", "-99 https://10.0.0.2:2379\n");
     assert!(host.starts());
 }

@@ -72,6 +72,7 @@ report_running_services() {
 # Reports the drop-ins that give the unit another command.
 report_replaced_command() {
   for drop_in in "$UNIT_FILE".d/*.conf /run/systemd/system/"$UNIT".d/*.conf /usr/lib/systemd/system/"$UNIT".d/*.conf; do
+    if [ "$drop_in" = "$BOOT_DROP_IN" ]; then continue; fi
     if [ -f "$drop_in" ] && grep -q '^ExecStart=.' "$drop_in"; then v replaces "$drop_in"; fi
   done
 }
@@ -138,6 +139,7 @@ report_units() {
     queue_file file marks-unit "$marks_unit_file"
   fi
   if [ -e "$BOOT_DROP_IN" ] && [ -r "$BOOT_SCRIPT" ]; then report_first_line boot-check "$BOOT_SCRIPT"; fi
+  if [ -e "$BOOT_STATE/proof" ] && [ ! -e "$BOOT_STATE/passed" ]; then v kept-down yes; fi
   read_units "$@"
   backup_timer_properties=${other_properties%%"$NEWLINE$NEWLINE"*}
   if [ -f "$marks_unit_file" ]; then

@@ -92,9 +92,9 @@ mod tests {
                 &["3.5.37", "3.5.35"],
                 &["3.6.20"],
                 vec![
-                    "3.5.37: fixes a known defect".to_owned(),
-                    "3.6.20: fixes a known defect".to_owned(),
-                    format!("3.6.18 3.7.5: fixes a known defect, {last}"),
+                    "3.5.37: fixes 2 known defects".to_owned(),
+                    "3.6.20: fixes 2 known defects".to_owned(),
+                    format!("3.6.18 3.7.5: fixes 2 known defects, {last}"),
                 ],
             ),
         ] {

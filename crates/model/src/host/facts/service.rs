@@ -26,6 +26,8 @@ pub struct Service {
     pub start_blocks: BTreeSet<StartBlock>,
     /// The first line of the script that checks a start after a boot, if the unit has that check.
     pub boot_check: Option<String>,
+    /// Whether that check keeps the member down, since a newer cluster has replaced its own.
+    pub is_kept_down: bool,
     /// Whether the unit's process has ended while systemd kept the unit frozen. Only a reboot lets that unit start again.
     pub stays_frozen: bool,
     /// How much the process has worked, if it is still starting: CPU time in hundredths of a second, plus pages read

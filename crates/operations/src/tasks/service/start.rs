@@ -54,6 +54,11 @@ impl HostTask for Start {
         if self.new && node.is_to_be_added() {
             return Ok(Decision::Nothing);
         }
+        // The other checks would refuse the data of a replaced cluster, too.
+        if self.skips_boot_check && node.facts.service.is_kept_down {
+            require_not_retired(node)?;
+            return Ok(Decision::one(Change::Start, "start etcd, although a newer cluster has replaced its own"));
+        }
         let (unit, member, later) = (&node.facts.unit, has_member(node.facts), self.leaves_to_turn(node));
         if !later {
             fit(node)?;

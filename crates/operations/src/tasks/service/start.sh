@@ -4,8 +4,6 @@
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 unblock_start
 if [ -n "$SKIPS_BOOT_CHECK" ]; then skip_boot_check; fi
-# The cluster that has kept the member down since its boot may be gone.
-for answer in "$BOOT_STATE"/answer-*; do if [ -e "$answer" ]; then rm -f "$answer"; fi; done
 # Before its takeover, a unit stays as it is.
 if [ -L active ] && [ "$(systemctl is-enabled "$UNIT" 2>/dev/null)" != enabled ]; then
   systemctl enable --quiet "$UNIT"

@@ -14,6 +14,7 @@ pub(super) fn read_service(facts: &mut HostFacts, key: &str, value: &str) {
         "connection-mark" => facts.service.connection_marks.own = Some(value.to_owned()),
         "unmarked-host" => facts.service.connection_marks.has_unmarked_host = true,
         "boot-check" => facts.service.boot_check = Some(value.to_owned()),
+        "kept-down" => facts.service.is_kept_down = true,
         "stays-frozen" => facts.service.stays_frozen = true,
         "start-block" => facts.service.start_blocks.extend(StartBlock::from_word(value)),
         _ => read_part_of_service(facts, key, value),
