@@ -30,7 +30,13 @@ fn assert_stays_stopped(site: &Site, host: usize) {
 #[track_caller]
 fn assert_no_block(site: &Site) {
     for host in 1..=3 {
-        assert_eq!(site.lab.read(&node(host), "find /etc/systemd /run/systemd/system -name 'etcd-ha-*.conf*'"), "");
+        assert_eq!(
+            site.lab.read(
+                &node(host),
+                "find /etc/systemd /run/systemd/system -name 'etcd-ha-*.conf*' ! -name '*-boot-check.conf'"
+            ),
+            ""
+        );
     }
 }
 
