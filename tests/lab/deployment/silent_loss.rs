@@ -203,10 +203,11 @@ pub fn a_rescue_chooses_a_folder_that_kubeadm_does_not_empty() {
 
     let replace = format!("replace node01 --with node02={}", site.lab.name(2));
     let inventory = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
-    site.run(&format!("{replace} --dry-run")).exits(0).says(&["`paths.data: /var/lib/etcd-ha` for node02"]);
+    site.run(&format!("{replace} --dry-run")).exits(0);
     assert_eq!(std::fs::read_to_string(site.path("lab.yaml")).unwrap(), inventory);
-    site.run(&format!("{replace} --yes")).exits(0).is_healthy(1);
+    let replaced = site.run(&format!("{replace} --yes")).exits(0).is_healthy(1);
     assert!(survives_kubeadm_reset(2));
+    replaced.says(&["`paths.data: /var/lib/etcd-ha` for node02"]);
     site.run("deploy").exits(0).is_unchanged(1);
 
     // A disk at that folder is meant for the data.

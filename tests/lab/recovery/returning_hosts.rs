@@ -33,8 +33,10 @@ pub fn assert_stay_down(members: &Members<'_>, hosts: [usize; 2]) {
     let site = members.site;
     let before = hosts.map(|host| count_refused_starts(site, host));
     for (host, count) in hosts.into_iter().zip(before) {
-        eventually("the start is refused again", LIMIT, || count_refused_starts(site, host) >= count + 2);
-        assert!(!takes_writes(members, host), "{} serves", node(host));
+        eventually("the start is refused again", LIMIT, || {
+            assert!(!takes_writes(members, host), "{} serves", node(host));
+            count_refused_starts(site, host) >= count + 2
+        });
     }
 }
 
