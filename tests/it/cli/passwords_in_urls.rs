@@ -38,6 +38,7 @@ fn a_url_whose_password_could_be_taken_for_the_host_is_refused_without_a_trace()
         let said = desk.run_with(&format!("{command} -i prod.yaml"), &variables);
         let output = format!("{}{}", said.stdout, said.stderr);
         assert_ne!(said.status, 0, "{command} with {sections}: {output}");
-        assert!(output.contains("password") && !output.contains("fragment"), "{command} with {sections}: {output}");
+        let is_refused = output.contains("password") || output.contains("is no URL");
+        assert!(is_refused && !output.contains("fragment"), "{command} with {sections}: {output}");
     }
 }

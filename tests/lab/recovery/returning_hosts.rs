@@ -78,7 +78,7 @@ pub fn hosts_that_missed_a_recovery_form_no_second_cluster() {
     let current = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
     site.write_file("lab.yaml", &all_hosts);
     let journal = site.run("logs node02").exits(0).says(&[REPLACED]);
-    site.run("explain").exits(3).says(&["has replaced"]);
+    site.run("explain").exits(3).says(&["etcd stays down since the host's boot"]);
     site.run(&format!("{},node03", printed_command(&journal, REPLACED))).says(&["although a newer cluster"]);
     eventually("the old cluster serves", LIMIT, || takes_writes(&members, 2));
     assert_eq!(members.etcdctl(3, "get key --print-value-only"), "before");
