@@ -1,5 +1,7 @@
 //! The script that decides whether a member starts after a boot, with real files of etcd and a stand-in for etcdctl.
 
+#![allow(clippy::unwrap_used)]
+
 use common::testing::sh;
 use model::desired::BootCheck;
 use model::inventory::Inventory;
