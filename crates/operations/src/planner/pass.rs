@@ -39,8 +39,6 @@ pub struct Pass {
     pub loss: Option<String>,
     /// Whether it restores a backup onto hosts that have neither data nor a member.
     pub restores_onto_empty_hosts: bool,
-    /// Whether it deletes users of etcd for good.
-    pub removes_users: bool,
     /// One sentence each.
     pub warnings: Vec<String>,
     /// What the user is told at the end of the run, or of its preview.
@@ -149,7 +147,6 @@ impl Pass {
             edit: None,
             loss: None,
             restores_onto_empty_hosts: false,
-            removes_users: false,
             warnings,
             closing_notes: Vec::new(),
             shortfall: None,

@@ -149,7 +149,6 @@ fn review_changes(
             record_deploy_on_hosts(earlier_passes);
         }
     }
-    own_pass.removes_users = !plan.list_removed_users().is_empty();
     task.closes_connections = plan.needs_connections_closed();
     Ok(true)
 }

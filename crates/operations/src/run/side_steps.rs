@@ -62,7 +62,7 @@ pub enum SideStep {
     ShareHistory,
     /// Takes the backup from which later rewinds start.
     TakeBase,
-    /// Has the members take a scheduled backup now, so that a restore onto new hosts keeps a revocation or a user's removal.
+    /// Has the members take a scheduled backup now, so that a restore onto new hosts keeps a revocation.
     StartBackupJob,
 }
 
@@ -85,9 +85,7 @@ impl SideStep {
             Self::CompleteSnapshot => Some("the snapshot from before may lack the last writes, which the old data has"),
             Self::ShareHistory => Some("not all hosts have the earlier history"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
-            Self::StartBackupJob => {
-                Some("run `etcd-ha backup`, since a restore onto new hosts may give the removed access back")
-            }
+            Self::StartBackupJob => Some("run `etcd-ha backup`, since the backups may lack the revocation"),
             Self::AwaitStartingMembers
             | Self::CheckHealth
             | Self::FindUncompared
@@ -174,11 +172,6 @@ fn is_backup_of_revocation_due(request: &Request, outcome: &Outcome) -> bool {
     !outcome.dry && (outcome.has_added_revocations || (revokes && outcome.run.exit() == ExitStatus::Done))
 }
 
-/// Whether the backups, which may outlive the hosts, lack the record of a removed user.
-fn is_backup_of_removal_due(request: &Request, outcome: &Outcome) -> bool {
-    request.inventory.backup.has_own_schedule() && outcome.passes.iter().any(|planned| planned.pass.removes_users)
-}
-
 /// Lists the steps after the last pass.
 pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<SideStep> {
     let exit = outcome.run.exit();
@@ -252,7 +245,7 @@ fn list_steps_after_success(request: &Request, outcome: &Outcome) -> Vec<SideSte
     if outcome.needs_base {
         steps.push(SideStep::TakeBase);
     }
-    if is_backup_of_revocation_due(request, outcome) || is_backup_of_removal_due(request, outcome) {
+    if is_backup_of_revocation_due(request, outcome) {
         steps.push(SideStep::StartBackupJob);
     }
     steps
