@@ -274,8 +274,9 @@ pub fn inventory_text(hosts: usize, variant: Variant) -> String {
         _ => "",
     };
     // Only the hosts in histories of edits have backup jobs.
-    let mut text =
-        format!("cluster: prod\nbackup: {{ schedule: never }}\netcd:\n  version: {version}\n{settings}hosts:\n");
+    let mut text = format!(
+        "cluster: prod\nauto_maintain: false\nbackup: {{ schedule: never }}\netcd:\n  version: {version}\n{settings}hosts:\n"
+    );
     for place in 0..hosts {
         let own = if variant == Variant::Own(place) { ", etcd: { settings: { snapshot-count: 5000 } }" } else { "" };
         text += &format!("  - {{ name: {}, address: {}{own} }}\n", name(place), address(place));

@@ -40,13 +40,14 @@ enum Interruption {
 
 impl Sim<'_> {
     pub async fn carry_out_side_step(&self, step: &SideStep) -> Result<(), TaskError> {
-        // The simulation has no state folder, no client certificates and no check after a boot, so these steps take no time.
+        // The simulation has no state folder, no client certificates, no check after a boot and no files of backups, so these steps take no time.
         if matches!(
             step,
             SideStep::RecordService { .. }
                 | SideStep::RecordDestruction
                 | SideStep::RecordClients
                 | SideStep::UpdateBootChecks { .. }
+                | SideStep::MoveBackups
         ) {
             return Ok(());
         }
@@ -72,6 +73,7 @@ impl Sim<'_> {
             | SideStep::RecordDestruction
             | SideStep::RecordClients
             | SideStep::UpdateBootChecks { .. }
+            | SideStep::MoveBackups
             | SideStep::AwaitStartingMembers
             | SideStep::CheckHealth
             | SideStep::FindUncompared

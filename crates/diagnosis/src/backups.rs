@@ -1,11 +1,16 @@
 //! The state of the backups that the members take.
 
 use common::text::{some_of, whole_seconds};
-use model::cluster::{Cluster, Fact};
-use model::host::{BackupTimer, FailureKind};
+use model::cluster::{Cluster, Fact, NewestAtTarget, StoredBackups};
+use model::host::{BackupTimer, FailureKind, HostFacts};
+use time::OffsetDateTime;
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;
+
+fn find_timer(facts: &HostFacts) -> Option<&BackupTimer> {
+    facts.backups.timer.as_ref().filter(|timer| !timer.maintains_only)
+}
 
 /// Where backups are scheduled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +26,7 @@ impl Schedule {
     pub fn of(cluster: &Cluster<'_>) -> Self {
         if cluster.inventory.backup.schedule.is_some() {
             Self::InInventory
-        } else if cluster.observed().any(|(_, facts)| facts.backups.timer.is_some()) {
+        } else if cluster.observed().any(|(_, facts)| find_timer(facts).is_some()) {
             Self::OnlyOnHosts
         } else {
             Self::NotSet
@@ -73,7 +78,7 @@ impl BackupStatus {
                 Fact::Known(facts) if facts.service.unit_text.is_none() && !facts.has_wal() => {}
                 // Only root can read the job's folder.
                 Fact::Known(facts) if facts.login.uid == Some(0) => {
-                    timers.push((host.name.as_str(), facts.backups.timer.as_ref()))
+                    timers.push((host.name.as_str(), find_timer(facts)))
                 }
                 _ => unread.push(host.name.clone()),
             }
@@ -174,6 +179,30 @@ impl BackupStatus {
             None => format!("last good backup: {age}{overdue}"),
         }
     }
+}
+
+/// The lines of `status` about each remote target, and about backups that are not encrypted.
+pub(crate) fn describe_stored_backups(stored: &StoredBackups, now: OffsetDateTime) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (target, newest) in &stored.targets {
+        let age = match newest {
+            NewestAtTarget::Taken(taken) => format!("{} ago", whole_seconds((now - *taken).as_seconds_f64().max(0.0))),
+            NewestAtTarget::None => {
+                "NONE; `etcd-ha backup` stores one, and the members do so only with a `backup.schedule`".to_owned()
+            }
+            NewestAtTarget::Unknown(reason) => format!("unknown: {reason}"),
+        };
+        lines.push(format!("newest backup in `{target}`: {age}"));
+    }
+    if !stored.plain.is_empty() {
+        lines.push(format!(
+            "these backups are not encrypted. The members delete those of the default job after \
+             `etcd-ha backup verify latest` has decrypted a later one, except the last before a loss of data; \
+             `etcd-ha backup delete NAME` deletes any:\n{}",
+            stored.plain.join("\n")
+        ));
+    }
+    lines
 }
 
 #[cfg(test)]

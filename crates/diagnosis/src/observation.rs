@@ -65,6 +65,7 @@ pub struct Upkeep {
     pub reach: Option<Reach>,
     /// When `etcd-ha backup` last stored a backup at a target, in seconds since the epoch.
     pub manual_backup: Option<i64>,
+    pub stored_backups: model::cluster::StoredBackups,
     /// The hosts that were down when their members were removed, and still start them.
     pub returned: Vec<model::host::OtherHost>,
     pub users: UserComparison,

@@ -12,6 +12,7 @@
 #   defects      each with the first release that does not have it
 #   never_fixed  defects that the last release still has, since the minor version has reached its end of life
 #   safe_defrag  earlier releases are not defragmented, since a crash during that can corrupt data
+#   safe_unattended_defrag  earlier releases do not defragment themselves, since a snapshot that arrives meanwhile can corrupt data
 
 # The month of the newest entry.
 as_of: { year: 2026, month: 12 }
@@ -24,6 +25,7 @@ series:
   - newest: 3.4.45
     end_of_life: June 2026
     safe_defrag: 3.4.22
+    safe_unattended_defrag: 3.4.38
     defects:
       3.4.22: a crash during defragmentation can corrupt data
       3.4.38: defragmenting a member that receives a snapshot can corrupt its data
@@ -40,6 +42,7 @@ series:
     # 3.5.26 writes the members into the store from which 3.6 reads them, and 3.5.32 can verify that.
     before_next: { least: 3.5.26, advised: 3.5.32 }
     safe_defrag: 3.5.6
+    safe_unattended_defrag: 3.5.23
     defects:
       3.5.6: a crash during defragmentation can corrupt data
       3.5.14: a crash during compaction can decrease the revision
@@ -55,6 +58,7 @@ series:
       3.5.37: a permission for one key also opens all later keys, and a power cut after a defragmentation can lose writes
 
   - newest: 3.6.18
+    safe_unattended_defrag: 3.6.5
     before_next: { least: 3.6.11, advised: 3.6.11 }
     defects:
       3.6.5: defragmenting a member that receives a snapshot can corrupt its data

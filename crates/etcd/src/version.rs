@@ -38,6 +38,7 @@ pub struct Series {
     why_first: String,
     pub before_next: Option<BeforeNext>,
     safe_defrag: Option<Version>,
+    safe_unattended_defrag: Option<Version>,
     #[serde(default)]
     defects: BTreeMap<Version, String>,
     #[serde(default)]
@@ -234,6 +235,11 @@ fn find_release_without_defects(version: &Version) -> Option<&'static Version> {
 pub fn defragments_unsafely(version: &Version) -> bool {
     let first_safe = series(version).and_then(|series| series.safe_defrag.as_ref());
     is_old(version) || first_safe.is_some_and(|first_safe| version < first_safe)
+}
+
+/// For each minor version that has such a limit, the first release whose members may defragment themselves.
+pub fn list_first_with_safe_unattended_defrag() -> impl Iterator<Item = &'static Version> {
+    all_series().iter().filter_map(|series| series.safe_unattended_defrag.as_ref().max(series.safe_defrag.as_ref()))
 }
 
 /// The known defects of a supported version: a heading, and a line for each.

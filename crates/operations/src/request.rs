@@ -171,6 +171,11 @@ impl Intent {
         )
     }
 
+    /// Whether the run brings back data or service, and so waits for no routine work.
+    pub(crate) fn is_rescue(&self) -> bool {
+        matches!(self, Self::Restore { .. } | Self::Repair | Self::Replace { .. } | Self::PutBack(_))
+    }
+
     /// Whether members may go down a minor version.
     pub(crate) fn allows_downgrade(&self) -> bool {
         match self {

@@ -83,6 +83,21 @@ impl<'a> BackupCommands<'a> {
         }
     }
 
+    /// Tells the hosts that answer soon if one of these verified copies proves that their encrypted backups can be decrypted.
+    pub async fn note_decryption(&self, good_copies: &[Stored]) {
+        let inventory = &self.fleet.inventory;
+        let decrypted = good_copies.iter().filter(|copy| copy.is_decrypted_backup_of(&inventory.cluster));
+        let Some(taken) = decrypted.filter_map(Stored::taken).max() else { return };
+        if inventory.backup.recipients.is_empty() {
+            return;
+        }
+        crate::queries::observe_briefly(self.fleet).await;
+        if let Err(error) = self.fleet.record_decryption(taken).await {
+            let reason = common::error::line(&error);
+            self.workspace.notifier.warn(format!("a member may keep its plain backups: {reason}"));
+        }
+    }
+
     pub async fn find_expired(&self, updates: ManifestUpdates) -> Vec<ExpiredBackups> {
         retention::find_expired(self.fleet, self.workspace, updates).await
     }

@@ -6,6 +6,7 @@ use crate::observe::{examine, survey, upkeep};
 use crate::other_data::{OtherData, find_other_data};
 use crate::start_inputs::add_inputs_of_named_hosts;
 use crate::timeline::Period;
+use backup::{Catalog, Workspace};
 use common::boxed;
 use diagnosis::cause::Cause;
 use diagnosis::command::Command;
@@ -17,7 +18,7 @@ use diagnosis::status::shows_commands;
 use diagnosis::{ClusterStatus, Observation, diagnose};
 use hosts::fleet::{Depth, SearchFor, TaskError};
 use model::cluster::health::ClusterHealth;
-use model::cluster::{Cluster, Reach};
+use model::cluster::{Cluster, Reach, StoredBackups};
 use operations::{Remote, advise, evidence_of, existing, verify};
 use report::without_host;
 use std::sync::Arc;
@@ -56,9 +57,15 @@ impl Hosts {
             survey(&self.fleet, Depth::Quick, limit),
             Box::pin(operations::tasks::unretired::returned(&self.fleet))
         );
-        let (reach, manual_backup) = tokio::join!(self.reach(limit), self.manual_backup());
-        details.upkeep =
-            Some(Upkeep { reach, manual_backup, returned, ..upkeep(&self.fleet, &cluster, is_strict).await });
+        let (reach, manual_backup, stored_backups) =
+            tokio::join!(self.reach(limit), self.manual_backup(), self.survey_stored_backups(is_strict));
+        details.upkeep = Some(Upkeep {
+            reach,
+            manual_backup,
+            stored_backups,
+            returned,
+            ..upkeep(&self.fleet, &cluster, is_strict).await
+        });
         let observation = Observation::new(&cluster, &details);
         let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
             diagnose(&observation).into_iter().partition(shows_commands);
@@ -127,6 +134,13 @@ impl Hosts {
             Ok(backup::choose::find_time_of_last_manual_backup(&backups.catalog).await)
         });
         Some(taken.await.ok()??.unix_timestamp())
+    }
+
+    /// A target that does not answer delays the table, so only `--strict` waits long for one.
+    async fn survey_stored_backups(&self, is_strict: bool) -> StoredBackups {
+        let limit = Duration::from_secs(if is_strict { 10 } else { 2 });
+        let workspace = Workspace::for_listings();
+        Catalog::new(&self.fleet, &workspace).survey_stored_backups(limit).await
     }
 
     /// How far back a rewind reaches, if the inventory has `backup.rewind`.

@@ -133,6 +133,7 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>, is_thorough: bool) -> 
         connected,
         reach: None,
         manual_backup: None,
+        stored_backups: Default::default(),
         returned: Vec::new(),
         clients_without_user: Vec::new(),
         users: compare_users(cluster, table),

@@ -222,10 +222,14 @@ impl Verify {
         with_backups(self.query, context, inventory, async |backups| {
             let (mut exit, mut good) = (ExitStatus::Done, None);
             let mut good_copies = Vec::new();
+            let mut opened_copies = Vec::new();
             for mut copy in backups.find_copies(&self.file).await? {
                 match backups.verify_copy(&mut copy).await {
                     Ok(Verification { proof, opened }) => {
                         print(context, &copy, &proof)?;
+                        if proof.is_good() && opened.is_some() {
+                            opened_copies.push(copy.clone());
+                        }
                         if proof.is_good() {
                             good_copies.push(copy.clone());
                             _ = good.get_or_insert((copy.to_string(), opened.filter(|_| self.drill)))
@@ -241,6 +245,7 @@ impl Verify {
                     exit = exit.max(report(context, TaskError::problem(ExitStatus::Refused, problem, hint)));
                 }
             }
+            backups.note_decryption(&opened_copies).await;
             if let Some((name, opened)) = good.filter(|_| self.drill) {
                 let keys = backups.run_drill(&name, opened).await?;
                 backups.note_passed_drill(good_copies).await;

@@ -176,9 +176,10 @@ impl Execution<'_> {
         if !finished.uncompared.is_empty() {
             message += &format!("; the data of {} could not be compared", finished.uncompared.join(", "));
         }
+        notes.extend(finished.moved_backups.iter().cloned());
         if exit == ExitStatus::Done && !outcome.dry {
             if run.founded && health.is_some() {
-                notes.extend(notes_on_new_cluster(inventory));
+                notes.extend(notes_on_new_cluster(inventory, finished.has_working_backup_job));
             }
             let more =
                 outcome.not_recorded.is_none().then(|| (self.options.on_success)(&self.summary(outcome, finished)));

@@ -96,20 +96,22 @@ fn turns(run: &Run) -> Vec<String> {
 }
 
 /// What the user of a new cluster needs next.
-pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
+pub(crate) fn notes_on_new_cluster(inventory: &Inventory, has_working_backup_job: bool) -> Vec<String> {
     let file = inventory.shell_path();
     let key = if inventory.pki.external_ca.is_some() {
         "it holds the administrator's key"
     } else {
         "it holds the only CA key"
     };
+    let default_backups = if has_working_backup_job {
+        format!("hourly, only in {} on the members", inventory.backup.member_folder)
+    } else {
+        format!("NONE, since the members' job does not work; `etcd-ha status -i {file}` says why")
+    };
     let notes = [
         Some(format!("endpoints  {}", endpoints(&inventory.hosts))),
         (!inventory.pki.is_without_ca_key()).then(|| format!("back up    {} ({key})", inventory.pki.dir.display())),
-        inventory
-            .backup
-            .is_default_job
-            .then(|| format!("backups    hourly, only in {} on the members", inventory.backup.member_folder)),
+        inventory.backup.is_default_job.then(|| format!("backups    {default_backups}")),
         Some(format!("next       `etcd-ha status -i {file}`, `etcd-ha connect --help`")),
     ];
     notes.into_iter().flatten().collect()

@@ -71,7 +71,9 @@ impl Workplace {
     }
 
     pub fn backup_job(&self, inventory: &Inventory) -> Option<&'static BackupJob> {
-        inventory.backup.schedule.as_ref()?;
+        if !inventory.has_job_on_members() {
+            return None;
+        }
         let has_password = model::users::gives_job_its_password(inventory);
         let user = if has_password { inventory.auth.as_ref().map(|(user, _)| user) } else { None };
         let load = || -> &'static BackupJob {

@@ -287,11 +287,14 @@ async fn attach_manifests(
 }
 
 /// Notes in each manifest whether its backup is the last one before a break in the cluster's history, such as a loss of keys.
-/// The scheduled job on the hosts records this with a marker file, which does not say what kind of break it was.
+/// The scheduled job on the hosts records this with a marker file: one for a mere fall of the key count, and one for the rest.
 fn apply_marker_files(manifests: &mut Manifests, files: &FileSizes) {
     for (backup_file, manifest) in &mut manifests.by_backup_file {
         if files.contains_key(&format!(".{backup_file}.before-break")) {
             manifest.before_break.get_or_insert(Break::Unknown);
+        }
+        if files.contains_key(&format!(".{backup_file}.before-fall")) {
+            manifest.before_break.get_or_insert(Break::Keys);
         }
     }
 }

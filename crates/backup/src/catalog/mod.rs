@@ -5,14 +5,17 @@ pub mod member_folders;
 pub(crate) mod name;
 pub(crate) mod open;
 pub(crate) mod order;
+mod overview;
 pub(crate) mod places;
 mod readable;
+mod relocate;
 pub(crate) mod sample;
 pub(crate) mod store;
 mod stored;
 pub(crate) mod write;
 
 pub use places::BackupPlaces;
+pub use relocate::move_backups_of_former_member;
 pub use stored::{Listing, ListingFailure, Stored};
 
 use crate::workspace::Workspace;

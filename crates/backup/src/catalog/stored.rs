@@ -5,7 +5,7 @@ use crate::workspace::Notifier;
 use common::error::NewerFormat;
 use common::error::line;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
-use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof};
+use etcd::snapshot::manifest::{ENCRYPTED, Manifest, Proof, plain_name};
 use hosts::fleet::TaskError;
 use model::cluster::DataCopy;
 use model::inventory::Place;
@@ -72,8 +72,27 @@ impl Stored {
         Some(BackupName::parse(&self.file)?.kind)
     }
 
+    /// Whether the members' job took it. The job puts its member's name between the time and the extension.
+    pub(crate) fn is_of_job(&self) -> bool {
+        let Some(manifest) = &self.manifest else { return false };
+        plain_name(&self.file).ends_with(&format!("Z-{}.db", manifest.member))
+    }
+
+    /// Whether the members' job took it at a time of its schedule.
+    pub(crate) fn is_scheduled(&self) -> bool {
+        self.is_of_job() && self.manifest.as_ref().is_some_and(|manifest| !manifest.is_extra)
+    }
+
     pub(crate) fn is_encrypted(&self) -> bool {
         self.file.ends_with(ENCRYPTED)
+    }
+
+    /// Whether it is an encrypted backup of that cluster, which a verification has decrypted and found intact.
+    #[must_use]
+    pub fn is_decrypted_backup_of(&self, cluster: &str) -> bool {
+        let Some(manifest) = &self.manifest else { return false };
+        let is_verified = matches!(manifest.proof, Proof::Verified { .. });
+        self.is_encrypted() && is_verified && manifest.cluster == cluster && !self.is_misdated()
     }
 
     fn content(&self) -> Option<String> {

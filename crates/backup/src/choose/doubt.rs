@@ -4,9 +4,14 @@ use crate::catalog::Stored;
 use crate::live::identity::Live;
 use etcd::snapshot::history::{Break, Entry, Point, breaks};
 use std::cmp::Reverse;
+use time::{Duration, OffsetDateTime};
 
 /// A restore raises the revision by at least this much, if the release can do that.
 const BUMP: i64 = 10_000_000;
+
+/// A fall of the key count is a clean-up once so many later backups with new writes span [`CLEAN_UP_SPAN`].
+const CLEAN_UP_BACKUPS: usize = 3;
+const CLEAN_UP_SPAN: Duration = Duration::hours(24);
 
 /// What speaks against the newest backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,13 +27,18 @@ pub(crate) enum Doubt {
     Lost(Break),
     /// There was a break, but it was a restore, or the data is back.
     Settled(Break),
+    /// Most keys were deleted, but the clients have written on for so long that this was no accident.
+    CleanedUp,
 }
 
 /// Looks for a reason to distrust the newest backup. Returns it with the position of the best alternative, if there is one.
 /// `backups` has one copy of each backup, the newest first. `live` is the cluster that runs now, if known.
 pub(crate) fn find_doubt_about_newest(backups: &[Stored], live: Option<Live>) -> Option<(Doubt, Option<usize>)> {
     let newest = backups.first()?;
-    let series = BackupSeries { entries: backups.iter().map(Stored::entry).collect() };
+    let series = BackupSeries {
+        entries: backups.iter().map(Stored::entry).collect(),
+        times: backups.iter().map(Stored::taken).collect(),
+    };
     if !newest.entry().is_usable() {
         let doubt = if newest.manifest.is_some() { Doubt::Damaged } else { Doubt::Undescribed };
         return Some((doubt, series.usable_older_positions().next()));
@@ -57,6 +67,10 @@ pub(crate) fn find_doubt_about_newest(backups: &[Stored], live: Option<Live>) ->
         return Some((Doubt::Lost(Break::Cluster), Some(position)));
     }
     let settled = series.find_newest_break()?;
+    let lacks_keys = series.newest().keys < series.entries[settled.position].point.keys;
+    if settled.kind == Break::Keys && lacks_keys && series.is_before_clean_up(settled.position) {
+        return Some((Doubt::CleanedUp, Some(settled.position)));
+    }
     Some((Doubt::Settled(settled.kind), Some(settled.position)))
 }
 
@@ -69,6 +83,7 @@ fn was_taken_after_restore(backup: &Stored, live: Live) -> bool {
 /// What the manifests say about one or more backups. Position 0 is the newest backup.
 struct BackupSeries {
     entries: Vec<Entry>,
+    times: Vec<Option<OffsetDateTime>>,
 }
 
 /// A break in the history of the data, and the position of a backup from before it.
@@ -122,7 +137,10 @@ impl BackupSeries {
             if self.was_discarded_by_restore(position, last_before_restore) {
                 continue;
             }
-            if let Some(kind) = classify_lasting_loss(self.entries[position].point, break_after, self.newest()) {
+            let Some(kind) = classify_lasting_loss(self.entries[position].point, break_after, self.newest()) else {
+                continue;
+            };
+            if kind != Break::Keys || !self.is_before_clean_up(position) {
                 losses.push(BreakAfterBackup { kind, position });
             }
         }
@@ -130,6 +148,37 @@ impl BackupSeries {
         losses
             .into_iter()
             .min_by_key(|loss| Reverse((self.entries[loss.position].is_usable(), loss.kind == Break::Keys)))
+    }
+
+    /// Whether the keys that the later backups lack were deleted on purpose, after the backup at `position`.
+    fn is_before_clean_up(&self, position: usize) -> bool {
+        if !self.has_one_history_since(position) {
+            return false;
+        }
+        let before = self.entries[position].point;
+        let shows_fall = |later: &usize| before.break_to(self.entries[*later].point) == Some(Break::Keys);
+        // Retention may have deleted all backups that show the fall. Otherwise the time counts from the first of them.
+        let first_after_fall = (0..position).rfind(shows_fall).unwrap_or(position - 1);
+        let mut times_of_new_writes = Vec::new();
+        let mut highest_revision = before.revision;
+        for later in (0..=first_after_fall).rev() {
+            let entry = self.entries[later];
+            if entry.is_usable() && entry.point.revision > highest_revision {
+                highest_revision = entry.point.revision;
+                times_of_new_writes.extend(self.times[later]);
+            }
+        }
+        let [first, .., last] = times_of_new_writes[..] else { return false };
+        times_of_new_writes.len() >= CLEAN_UP_BACKUPS && last - first >= CLEAN_UP_SPAN
+    }
+
+    /// Whether the cluster ID has stayed, and the revision has never gone back, since the backup at `position`.
+    fn has_one_history_since(&self, position: usize) -> bool {
+        self.entries[..=position].array_windows().all(|[newer, older]| {
+            let break_without_keys = Point { keys: None, ..older.point }.break_to(newer.point);
+            // The job of an earlier release has one mark for all kinds, so only the numbers can tell there.
+            break_without_keys.is_none() && !matches!(older.mark, Some(Break::Revision | Break::Cluster))
+        })
     }
 
     /// Whether the user has decided against the data of the backup at `position`, by replacing its cluster with a restore.
@@ -200,6 +249,31 @@ mod tests {
     use super::*;
     use crate::testing::{history, minute};
     use {Break::*, Doubt::*};
+
+    #[test]
+    fn an_old_clean_up_is_no_accident() {
+        // Each word is the hour and the backup.
+        for (what, text, want) in [
+            ("a day of new writes", "0/a:5:90 1/a:6:9 9/a:7:9 25/a:8:9", CleanedUp),
+            ("less than a day", "0/a:5:90 1/a:6:9 9/a:7:9 24/a:8:9", Lost(Keys)),
+            ("two backups", "0/a:5:90 1/a:6:9 99/a:8:9", Lost(Keys)),
+            ("nobody writes", "0/a:5:90 1/a:6:9 9/a:6:9 25/a:6:9 50/a:6:9", Lost(Keys)),
+            ("the writes end early", "0/a:5:90 1/a:6:9 2/a:7:9 3/a:8:9 50/a:8:9", Lost(Keys)),
+            ("a damaged backup does not count", "0/a:5:90 1/a:6:9 9/a:7:9:damaged 25/a:8:9", Lost(Keys)),
+            ("a slow fall that has just ended", "0/a:5:90 1/a:6:60 9/a:7:60 25/a:8:40", Lost(Keys)),
+            ("a new accident", "0/a:5:90 1/a:6:9 9/a:7:9 25/a:8:9 26/a:9:1", Lost(Keys)),
+            ("a new cluster ID", "0/a:5:90 1/b:6:9 9/b:7:9 25/b:8:9", Lost(Keys)),
+            ("a lower revision", "0/a:5:90 1/a:2:9 2/a:6:9 9/a:7:9 29/a:8:9", Lost(Keys)),
+            ("the keys are back", "0/a:5:90 1/a:6:9 9/a:7:9 25/a:8:90", Settled(Keys)),
+        ] {
+            let parse = |word: &str| {
+                let (hour, content) = word.split_once('/').unwrap();
+                crate::testing::backup(content, 60 * hour.parse::<i64>().unwrap())
+            };
+            let newest_first: Vec<Stored> = text.rsplit(' ').map(parse).collect();
+            assert_eq!(find_doubt_about_newest(&newest_first, None).unwrap().0, want, "{what}");
+        }
+    }
 
     #[test]
     fn doubts() {

@@ -149,7 +149,10 @@ fn check_newest(
     let Some((objection, alternative)) = find_doubt_about_newest(backups, live) else { return Ok(()) };
     let problem = format!("the newest backup {}; the candidates are:", describe_doubt(objection));
     let candidates = append_candidate_list(&problem, backups, alternative);
-    let message = format!("{candidates}\n    `latest` takes the first one");
+    let mut message = format!("{candidates}\n    `latest` takes the first one");
+    if let (Doubt::CleanedUp, Some(position)) = (objection, alternative) {
+        message += &format!("; {}", backups[position].describe().offer_put_back());
+    }
     match choose_reaction(objection, purpose) {
         DoubtReaction::Refuse => return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates })),
         DoubtReaction::Warn => notifier.warn(message),
@@ -174,8 +177,8 @@ fn choose_reaction(doubt: Doubt, purpose: Purpose) -> DoubtReaction {
             Purpose::Restore => DoubtReaction::Refuse,
             Purpose::Read => DoubtReaction::Warn,
         },
-        // Older backups show a loss of data, but a restore has caused it, or the data is back.
-        Doubt::Settled(_) => match purpose {
+        // Older backups show a loss of data, but a restore has caused it, or it was no accident, or the data is back.
+        Doubt::Settled(_) | Doubt::CleanedUp => match purpose {
             Purpose::Restore => DoubtReaction::Warn,
             Purpose::Read => DoubtReaction::Mention,
         },
@@ -189,6 +192,7 @@ pub(super) fn describe_doubt(doubt: Doubt) -> String {
         Doubt::Damaged => "is marked as damaged".to_owned(),
         Doubt::Undescribed => "has no readable manifest".to_owned(),
         Doubt::Empty => "has no keys".to_owned(),
+        Doubt::CleanedUp => "was taken over a day after most keys were deleted".to_owned(),
         Doubt::Lost(event) | Doubt::Settled(event) => format!("was taken after {event}"),
     }
 }

@@ -74,15 +74,21 @@ fn rank_copies(backups: &[Stored], snapshot_places: &[Place]) -> BackupSearch {
     let mut since_last_backup = newest_first.iter().take_while(|copy| is_left_out(copy));
     let replaced = since_last_backup.find(|copy| copy.entry().point.cluster != newest_cluster).cloned();
     let mut best: Vec<DataCopy> = Vec::new();
-    if let Some((alternative, doubt)) = find_alternative_to_newest(&newest_first) {
-        best.push(DataCopy { doubt_about_newer: Some(describe_doubt(doubt)), ..describe(alternative) });
+    let mut before_clean_up = None;
+    match find_alternative_to_newest(&newest_first) {
+        // A restore has caused the loss, or the data is back.
+        None | Some((_, Doubt::Settled(_))) => {}
+        Some((older, Doubt::CleanedUp)) => before_clean_up = Some(describe(older)),
+        Some((alternative, doubt)) => {
+            best.push(DataCopy { doubt_about_newer: Some(describe_doubt(doubt)), ..describe(alternative) });
+        }
     }
     for copy in [newest, replaced, latest].iter().flatten().map(describe) {
         if best.iter().all(|known| known.name != copy.name) {
             best.push(copy);
         }
     }
-    BackupSearch { best, left_out, problem: None }
+    BackupSearch { best, left_out, before_clean_up, problem: None }
 }
 
 /// Whether `backup` was taken before `time`, or at an unknown time.
@@ -113,10 +119,6 @@ fn drop_backups_before_adoption(backups: &mut Vec<Stored>, inventory: &Inventory
 fn find_alternative_to_newest(newest_first: &[Stored]) -> Option<(&Stored, Doubt)> {
     let unknown_live_cluster = None;
     let (doubt, position) = find_doubt_about_newest(newest_first, unknown_live_cluster)?;
-    // A settled doubt does not count: a restore has caused the loss, or the data is back.
-    if matches!(doubt, Doubt::Settled(_)) {
-        return None;
-    }
     Some((newest_first.get(position?)?, doubt))
 }
 

@@ -95,16 +95,11 @@ fn estimate_growth(backups: &[Stored], keep_last: u32, now: OffsetDateTime) -> O
 /// Returns the backups that the members' timers have taken or, with fewer than two of those, the ones of `etcd-ha backup`.
 fn choose_regular_series(backups: &[Stored]) -> Vec<&Stored> {
     let intact = || backups.iter().filter(|backup| backup.entry().is_usable());
-    let scheduled: Vec<&Stored> = intact().filter(|backup| is_scheduled(backup)).collect();
+    let scheduled: Vec<&Stored> = intact().filter(|backup| backup.is_of_job()).collect();
     if scheduled.len() >= 2 {
         return scheduled;
     }
     intact().filter(|backup| backup.kind() == Some(BackupKind::Manual)).collect()
-}
-
-/// A timer puts its member's name between the time and the extension.
-fn is_scheduled(backup: &Stored) -> bool {
-    backup.manifest.as_ref().is_some_and(|manifest| backup.file.contains(&format!("Z-{}.db", manifest.member)))
 }
 
 #[cfg(test)]

@@ -55,10 +55,15 @@ pub(crate) fn next(backups: &[Stored], entries: &[Entry], rules: Option<Retentio
     let keep = rules.unwrap_or(Retention { last: 1, ..Retention::default() });
     let usable = (0..backups.len()).filter(|index| entries[*index].is_usable());
     let timed = usable.clone().filter_map(|index| Some((index, backups[index].taken()?)));
-    let mut wanted = kept(timed.clone(), keep);
+    // The rules apply again to the scheduled backups alone, so that a burst of others displaces none.
+    let keep_of = |series: Vec<(usize, OffsetDateTime)>| {
+        let scheduled = series.iter().copied().filter(|(index, _)| backups[*index].is_scheduled());
+        &kept(series.iter().copied(), keep) | &kept(scheduled, keep)
+    };
+    let mut wanted = keep_of(timed.clone().collect());
     let clusters: BTreeSet<_> = entries.iter().map(|entry| live.or(entry.point.cluster)).collect();
     for cluster in clusters {
-        wanted.extend(kept(timed.clone().filter(|(index, _)| entries[*index].point.cluster == cluster), keep));
+        wanted.extend(keep_of(timed.clone().filter(|(index, _)| entries[*index].point.cluster == cluster).collect()));
     }
     // Later ones may all come from a member with wrong data.
     wanted.extend(usable.clone().find(|index| backups[*index].proof().is_confirmed()));

@@ -61,7 +61,9 @@ async fn check_target(
     if surplus == 0 {
         return None;
     }
-    if surplus > CERTAIN_SURPLUS {
+    // The rules may keep as many scheduled backups again, which the names do not tell from the others.
+    let kept_by_names = backup_times.len() - surplus;
+    if surplus > kept_by_names + CERTAIN_SURPLUS {
         return Some(advise_pruning(inventory, place, backup_times.len()));
     }
     // A few more may be there on purpose, such as the last backup before a restore. Only the manifests tell.

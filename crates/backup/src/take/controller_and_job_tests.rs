@@ -69,7 +69,7 @@ fn run_job(shell: &str, home: &Path, script: &str) {
     let (_main_part, functions) = BackupJobScript::DEFINITION.parts.split_last().unwrap();
     let set_up = format!(
         r#"CLUSTER={CLUSTER} MEMBER=a FOLDER=$PWD/backups JOB=$PWD ACTIVE=$PWD PKI_RECORD=$PWD/pki-record DATABASE='{SNAPSHOT}' TARGETS=
-        HISTORY=$PWD/runs.log IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' cluster_id=c1 own= same=1 endpoints= voters=
+        HISTORY=$PWD/runs.log IS_DEFAULT=false KEEP_PERIODS='0 0 0 0' cluster_id=c1 own= same=1 is_extra=false endpoints= voters=
         fail() {{ echo "$1" >&2; exit 1; }}; sync() {{ :; }}; compare() {{ :; }}; plan_space() {{ surplus=; }}
         note() {{ :; }}; is_as_surveyed() {{ :; }}
         count_keys() {{ printf '"Revision" : 7\n"Count" : 3\n'; }}
@@ -161,7 +161,8 @@ async fn both_carry_all_revocations_and_the_record() {
         for shell in shells(&SHELLS) {
             fs::remove_dir_all(home.join("backups")).unwrap();
             // The rotation reads the long manifest again.
-            let script = "COMPRESS=true KEEP=1; take; rotate; is_intact \"$(backups)\"; cp \"$name.json\" ../of-job";
+            let script =
+                "COMPRESS=true KEEP=1; take; rotate; read_row \"$(list_rows)\"; is_intact; cp \"$name.json\" ../of-job";
             run_job(shell, home, script);
             texts.push(fs::read_to_string(home.join("of-job")).unwrap());
         }

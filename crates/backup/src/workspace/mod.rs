@@ -24,6 +24,12 @@ impl<'a> Workspace<'a> {
         Self { folder: StateFolder { path: path.to_owned() }, notifier: Notifier { tell: &drop } }
     }
 
+    /// For work that only lists the names of backups, and so needs no state folder.
+    #[must_use]
+    pub fn for_listings() -> Self {
+        Self { folder: StateFolder { path: std::path::PathBuf::new() }, notifier: Notifier { tell: &drop } }
+    }
+
     /// The workspace of the cluster with this name. `None` if the environment names no state folder and no home.
     pub fn from_environment(cluster: &str, tell: &'a dyn Fn(Notice)) -> Option<Self> {
         let root = report::state_folder(|name| std::env::var_os(name))?;

@@ -7,6 +7,7 @@ use crate::observation::Quorum;
 use crate::{ClusterStatus, MemberStatus};
 use model::cluster::Reach;
 use model::cluster::health::Verdict;
+use model::cluster::{NewestAtTarget, StoredBackups};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -19,7 +20,7 @@ pub fn of(status: &ClusterStatus) -> Value {
         Verdict::Degraded => "degraded",
         Verdict::Unhealthy => "unhealthy",
     });
-    json!({
+    let mut data = json!({
         "v": 1,
         "time": rfc3339(status.at),
         "cluster": status.cluster,
@@ -40,7 +41,25 @@ pub fn of(status: &ClusterStatus) -> Value {
         "data_compared_age_seconds": status.comparison.and_then(LastComparison::age),
         "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
-    })
+    });
+    let StoredBackups { targets, plain } = &status.stored_backups;
+    if !targets.is_empty() {
+        data["backup_targets"] =
+            targets.iter().map(|(name, newest)| describe_target(name, newest, status.at)).collect();
+    }
+    if !plain.is_empty() {
+        data["plain_backups"] = json!(plain);
+    }
+    data
+}
+
+fn describe_target(name: &str, newest: &NewestAtTarget, now: OffsetDateTime) -> Value {
+    let (age, error) = match newest {
+        NewestAtTarget::Taken(taken) => (Some((now - *taken).whole_seconds().max(0)), None),
+        NewestAtTarget::None => (None, None),
+        NewestAtTarget::Unknown(reason) => (None, Some(reason)),
+    };
+    json!({ "name": name, "age_seconds": age, "error": error })
 }
 
 /// The differences from the inventory that belong to no host, in the form of a member's `drift`.

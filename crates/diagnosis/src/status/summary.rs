@@ -10,6 +10,7 @@ use crate::remedy::Remedy;
 use common::error::Explain as _;
 use common::text::{one_line, whole_seconds};
 use model::cluster::Reach;
+use model::cluster::StoredBackups;
 use model::cluster::health::{ClusterHealth, Verdict, quorum};
 use model::host::{HostFailure, PassedDrill};
 use std::collections::BTreeMap;
@@ -48,6 +49,7 @@ pub struct ClusterStatus {
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
     pub schedule: Schedule,
+    pub stored_backups: StoredBackups,
     pub comparison: Option<LastComparison>,
     /// The last trial restore of a backup that has passed.
     pub drill: Option<PassedDrill>,
@@ -160,6 +162,12 @@ impl ClusterStatus {
                 backups.with_manual(taken, cluster.local.begun.unix_timestamp())
             }),
             schedule: Schedule::of(cluster),
+            stored_backups: observation
+                .details
+                .upkeep
+                .as_ref()
+                .map(|upkeep| upkeep.stored_backups.clone())
+                .unwrap_or_default(),
             comparison: LastComparison::of(cluster),
             drill: PassedDrill::find_newest(&cluster.inventory.cluster, cluster.observed().map(|(_, facts)| facts))
                 .cloned(),

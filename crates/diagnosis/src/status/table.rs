@@ -1,10 +1,12 @@
 //! The status as a table, followed by a line for each problem.
 
 use super::comparison::LastComparison;
+use crate::backups::describe_stored_backups;
 use crate::certificates::EXPIRES_SOON;
 use crate::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use common::text::{Style, fold, human_seconds, table_within, visible, without_host, wrap};
 use etcd::api::Status;
+use model::cluster::NewestAtTarget;
 use model::cluster::health::{HealthIssue, Verdict};
 use time::OffsetDateTime;
 
@@ -86,6 +88,7 @@ pub fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> S
     notes.extend(status.backups.as_ref().map(BackupStatus::line));
     if status.verdict.is_some() && !status.is_not_deployed() {
         notes.extend(status.schedule.advice().map(str::to_owned));
+        notes.extend(describe_stored_backups(&status.stored_backups, status.at));
     }
     if let Some(drill) = &status.drill {
         let age = (status.at - drill.time).as_seconds_f64().max(0.0);
@@ -214,7 +217,10 @@ fn reported<T: ToString>(member: &MemberStatus, value: impl Fn(&Status) -> T) ->
 /// Whether the table highlights anything, or has a line about a problem.
 #[must_use]
 pub fn has_warnings(status: &ClusterStatus) -> bool {
-    !notes(status).is_empty() || status.backups.as_ref().is_some_and(|backups| backups.overdue != Some(false))
+    let has_empty_target = status.stored_backups.targets.iter().any(|(_, newest)| *newest == NewestAtTarget::None);
+    has_empty_target
+        || !notes(status).is_empty()
+        || status.backups.as_ref().is_some_and(|backups| backups.overdue != Some(false))
 }
 
 /// One line per problem.
@@ -288,6 +294,7 @@ mod tests {
 
     fn healthy() -> ClusterStatus {
         ClusterStatus {
+            stored_backups: Default::default(),
             drill: None,
             backups: None,
             schedule: crate::backups::Schedule::NotSet,

@@ -80,6 +80,9 @@ pub struct Manifest {
     /// Whether `taken` was once found to lie in the future, so that a wrong clock has given it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_misdated: bool,
+    /// Whether the members' job took it outside of its schedule, as after a revocation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_extra: bool,
     /// The size in bytes and the SHA-256 of the file as it is stored, so after any compression and encryption.
     pub size: u64,
     pub sha256: String,
@@ -158,6 +161,7 @@ impl Manifest {
             taken: OffsetDateTime::now_utc(),
             finished: None,
             is_misdated: false,
+            is_extra: false,
             size: contents.size,
             sha256: contents.sha256.clone(),
             plain_size: None,

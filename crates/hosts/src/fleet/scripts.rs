@@ -1,7 +1,7 @@
 //! The scripts that the fleet runs on its hosts, with their inputs.
 
 use crate::host::{AS_USER, MARK_CONNECTIONS, ORIGIN, SUDO_LOG, UNTRUSTED, WAL_HEAD};
-use model::host::{ENTER, RECEIVE};
+use model::host::{APPEND_TO_LOG, ENTER, RECEIVE};
 
 common::scripts! {
     /// Prints the member's CA, and a client certificate with its key.
@@ -9,6 +9,8 @@ common::scripts! {
         [ENTER, SUDO_LOG, include_str!("certificates/access.sh")];
     /// Stores a backup that a member sends over SSH. It is a file of the backup job, so its text must not change.
     ReceiveFromMemberScript { folder, replace } = ["# provided: NAME SHA256\nset -eu\nread -r NAME SHA256\n", RECEIVE];
+    /// Tells the backup job that its encrypted backups can be decrypted.
+    NoteDecryptionScript { job, taken } = [ENTER, include_str!("records/decryption.sh")];
     /// Stores the login of the backup job's own user.
     StoreJobLoginScript { job } = [ENTER, include_str!("users/job_login.sh")];
     /// Notes that the member's client connections have to be closed.
@@ -44,7 +46,7 @@ common::scripts! {
     ReadPeerCertificateScript { certificate, key } =
         [ENTER, "read_file \"$CERTIFICATE\"; printf '\\0'; read_file \"$KEY\"\n"];
     /// Appends a record to the host's log of runs.
-    AppendNoteScript { file, folder, note, copies, size_limit } = [ORIGIN, ENTER, include_str!("records/note.sh")];
+    AppendNoteScript { file, folder, note, copies, size_limit } = [ORIGIN, ENTER, APPEND_TO_LOG, include_str!("records/note.sh")];
     /// Prints the login of the backup job.
     ReadJobLoginScript { job } = [ENTER, include_str!("users/read_job_login.sh")];
     /// Notes the last trial restore that has passed.

@@ -1,9 +1,10 @@
 //! A connection to a host.
 
 use super::error::HostError;
-use super::lock_script::{self, FOLDER};
+use super::lock_script;
 use super::privilege::{Access, ElevationFailure, Password};
 use common::boxed;
+use model::host::LOCK_FOLDER;
 use model::inventory::{Become, Host};
 use ssh::{Connector, ErrorKind, Peer, Session, SshError, Watch};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -111,7 +112,7 @@ impl Connection {
 
     /// Adds the check for the lock to a script. The next run waits for the end of scripts that `works` marks.
     pub(super) fn guarded(&self, text: &str, works: bool) -> String {
-        let guard = self.guard.get().map(|run| lock_script::guard(FOLDER, run, works));
+        let guard = self.guard.get().map(|run| lock_script::guard(LOCK_FOLDER, run, works));
         guard.unwrap_or_default() + text
     }
 

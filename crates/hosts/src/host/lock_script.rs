@@ -5,8 +5,6 @@ use model::host::RunName;
 use serde_json::json;
 use std::time::Duration;
 
-/// The folder of the lock. It is gone after a reboot, like the holder.
-pub(super) const FOLDER: &str = "/run/etcd-ha";
 /// After this time without input, the host releases the lock.
 pub(super) const SILENCE: Duration = Duration::from_secs(60);
 /// How long a script of the previous run may continue before it is killed.

@@ -79,5 +79,5 @@ if [ -z "$AGAIN" ] && ! flock -w "$AFTERMATH" 7; then
   fi
 fi
 exec 7>&-
-echo taken
+if [ -e "$LOCK/maintenance" ] && ! flock -n -s "$LOCK/maintenance" true; then echo taken during maintenance; else echo taken; fi
 while byte=$(exec 9>&-; timeout "$SILENCE" head -c 1) && [ "$byte" = . ]; do :; done

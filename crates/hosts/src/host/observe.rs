@@ -122,6 +122,7 @@ impl Observer<'_> {
             restore_data: &RESTORE_DATA,
             backup_job: &layout.backup_folder(),
             backup_unit: &layout.backup_unit(),
+            maintenance_unit: &layout.maintenance_unit(),
             marks_unit: &layout.marks_unit(),
             firewall: &layout.firewall_record(),
             spec_file: &layout.spec_record(),

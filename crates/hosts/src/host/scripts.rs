@@ -42,7 +42,7 @@ common::scripts! {
     /// Prints the facts about a host.
     ObserveScript {
         delimiter, again, checked, adopted, is_pod, sources, logs, setting_files, mark, layout1_mark, unit, unit_file, account,
-        installers, install, config, data, wal, bin, trash, old_data, restore_data, backup_job, backup_unit, marks_unit,
+        installers, install, config, data, wal, bin, trash, old_data, restore_data, backup_job, backup_unit, maintenance_unit, marks_unit,
         firewall, spec_file, connection_mark, ports, port_filter, routes, former_routes, properties, watch_seconds,
     } = [
         WORK,

@@ -21,7 +21,7 @@ pub use changes::change::{Change, Risk};
 pub use changes::foreseen::Foreseen;
 pub use changes::last_deploy;
 pub use changes::outdated::Outdated;
-pub use data::backup_search::{BackupSearch, DataCopy};
+pub use data::backup_search::{BackupSearch, DataCopy, NewestAtTarget, StoredBackups};
 pub use data::reach::Reach;
 pub use data::survivor::Survivor;
 pub use data::unused_data::{UnusedData, UnusedDatabase, UnusedLog, identify_cluster};

@@ -80,7 +80,7 @@ impl Scene {
     /// Three hosts without etcd.
     pub fn fresh() -> Self {
         // The hosts of a scene have no backup job, unless a test gives them one.
-        let inventory = inventory(&format!("{INVENTORY}backup: {{ schedule: never }}\n"));
+        let inventory = inventory(&format!("{INVENTORY}auto_maintain: false\nbackup: {{ schedule: never }}\n"));
         let facts = (1..).zip(&inventory.hosts).map(|(n, host)| (host.name.clone(), Arc::new(untouched(host, n))));
         let founding = Founding::of(&inventory, "prod-0123456789abcdef".into());
         let scene = Self {

@@ -1,13 +1,10 @@
 # shellcheck shell=sh disable=SC2164,SC2154,SC2317,SC2034
-# inputs: ACTIVE FENCE IS_DEFAULT JOB SCHEDULE TARGETS
+# inputs: ACTIVE BACKUP_UNIT FENCE IS_DEFAULT JOB SCHEDULE TARGETS
 # Takes a backup if it is this member's turn, and copies it to the targets. A timer runs this on all members at the same time.
 # The functions of the scripts in `backup_job/` come before it. The last line of the output says why a run failed.
 set -eu
 umask 077
 export LC_ALL=C
-
-# fail MESSAGE [KIND]
-fail() { complain "$@"; exit 1; }
 
 # The job works on its open folder, whose path another user may be able to replace.
 enter "$JOB"
@@ -29,13 +26,30 @@ second_round() { due_time --iterations=2; }
 
 note_due() { due=$(second_round); if [ -n "$due" ]; then note due "$due"; fi; }
 
+# Sets `is_extra` to true unless the timer has started this round. A revocation starts one, too, and so can a user.
+note_trigger() {
+  is_extra=false
+  trigger=$(systemctl show "$BACKUP_UNIT.timer" -p LastTriggerUSecMonotonic --value) || return 0
+  if [ "$trigger" = 0 ] || [ "$trigger" = "$(cat "$JOB/.trigger" 2>/dev/null)" ]; then is_extra=true; else note trigger "$trigger"; fi
+}
+
 # Takes a backup, unless a member before this one does.
 take_in_turn() {
   survey
-  if another_took_it; then echo "another member has taken the backup of this round" >&2; else take; fi
+  if another_took_it; then
+    echo "another member has taken the backup of this round" >&2
+    move_up_in_queue
+    # A member that could not take the next one has to say so now.
+    require_age
+    plan_space
+  else
+    take
+    go_to_end_of_queue
+  fi
 }
 
 round() {
+  note_trigger
   open_folder round
   trap 'end_turn; close_folder' EXIT
   failed=0
@@ -60,6 +74,9 @@ round() {
       if [ "$(job_files)" = "$started_with" ]; then rm -f "$JOB/.untried"; fi
     fi
     rotate
+    yield_space
+  elif has_replaced_backups; then
+    rotate
   fi
   return "$failed"
 }
@@ -79,11 +96,13 @@ trial() {
 
 # Checks what a backup needs, without a snapshot.
 check() {
-  open_folder trial
-  trap close_folder EXIT
   if is_denied; then fail "etcdserver: permission denied"; fi
-  require_age
-  plan_space
+  if [ -n "$SCHEDULE" ]; then
+    open_folder trial
+    trap close_folder EXIT
+    require_age
+    plan_space
+  fi
   rm -f "$JOB/.untried"
 }
 
@@ -92,6 +111,7 @@ job_files() { cat "$JOB"/* | sha256sum; }
 case ${1:-} in
   installed) note_due; reset_deadlines; exit;;
   denied) is_denied; exit;;
+  maintain) maintain_forever; exit;;
   trial|check) work=$1;;
   *) work=round;;
 esac

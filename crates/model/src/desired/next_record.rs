@@ -63,7 +63,7 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
     // The releases that stored no spec had no keys for users.
     spec.shared.clients.clear();
     spec.shared.auth_enabled = None;
-    if facts.backups.timer.is_none() {
+    if facts.backups.timer.as_ref().is_none_or(|timer| timer.maintains_only) {
         spec.shared.backup.job = None;
     }
     if !spec.is_valid() {

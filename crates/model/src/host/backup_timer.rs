@@ -13,6 +13,8 @@ pub struct BackupTimer {
     pub digest: String,
     /// Whether it is enabled, but stopped.
     pub paused: bool,
+    /// Whether the job has no schedule for backups, and only maintains the database.
+    pub maintains_only: bool,
     /// When the member took its last backup that reached all targets.
     pub good: Option<i64>,
     /// When the second backup after that one is due, or the second after the timer's installation.
@@ -64,6 +66,12 @@ impl BackupTimer {
     #[must_use]
     pub fn digest_of(files: impl Iterator<Item = impl AsRef<[u8]>>) -> String {
         data_encoding::HEXLOWER.encode(&files.fold(Sha256::new(), Sha256::chain_update).finalize())
+    }
+
+    /// Whether the member takes part in the rounds of backups.
+    #[must_use]
+    pub fn takes_backups(&self) -> bool {
+        !self.digest.is_empty() && !self.maintains_only
     }
 
     /// Why the job's last attempt has failed, or why it has not worked yet.
@@ -122,6 +130,7 @@ impl BackupTimer {
             }
             Some(("compared", text)) => self.comparison = JobComparison::parse(text),
             Some(("user", name)) => self.user = Some(name.to_owned()),
+            Some(("maintains-only", _)) => self.maintains_only = true,
             Some(("paused", _)) => self.paused = true,
             _ => {}
         }

@@ -195,6 +195,12 @@ impl HostLayout {
         format!("{}-ha-backup", self.stem())
     }
 
+    /// The name of the service with which the member keeps its database below the quota, without `.service`.
+    #[must_use]
+    pub fn maintenance_unit(&self) -> String {
+        format!("{}-ha-maintain", self.stem())
+    }
+
     /// The list of the ports that were opened. It is there before the config folder, and outlasts that.
     #[must_use]
     pub fn firewall_record(&self) -> String {

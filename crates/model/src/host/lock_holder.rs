@@ -4,6 +4,8 @@ use serde::Deserialize;
 use std::fmt;
 use std::time::Duration;
 
+/// The folder of the lock. It is gone after a reboot, like the holder.
+pub const LOCK_FOLDER: &str = "/run/etcd-ha";
 /// The maximum length of a name that a host reports.
 const WIDEST: usize = 64;
 

@@ -50,7 +50,7 @@ pub use layout::{
     BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, OLD_DATA, SettingFile, TRASH_DIR, UNIT, USER,
     is_ours, log_files,
 };
-pub use lock_holder::{LockHolder, RunName};
+pub use lock_holder::{LOCK_FOLDER, LockHolder, RunName};
 pub use other_host::OtherHost;
 pub use passed_drill::PassedDrill;
 pub use pod::{API_SERVER, ApiServer, Manifest, StaticPod, build_pod_program_functions};
@@ -58,7 +58,9 @@ pub use record_gap::{RecordGap, find_record_gap};
 pub use remembered::{LeftV2Keys, Logins, Remembered, has_lost_certificates};
 pub use resources::{Mount, Resources};
 pub use restore::{ComparedBy, Former, HostRestore, RESTORE_DATA, RestoreRecord, RestoredUsers, Stage, UnreadRestore};
-pub use script::{AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, RECEIVE, SYNC, enter_own, run_own};
+pub use script::{
+    APPEND_TO_LOG, AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, POD_FILES, POD_PROGRAMS, RECEIVE, SYNC, enter_own, run_own,
+};
 pub use spec_record::{Deploy, Deployed, FormerNames, SPEC_RECORD, SpecRecord, SpecState, Undo};
 pub use start_block::{BOOT_CHECK_DROP_IN, StartBlock};
 pub use started::{CertificateSource, Started, decode};

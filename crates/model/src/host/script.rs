@@ -4,6 +4,8 @@ use crate::host::GENERATION;
 
 /// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
+/// `append_to_log FOLDER FILE LINES`: adds records to the history of runs.
+pub const APPEND_TO_LOG: &str = include_str!("append_to_log.sh");
 /// `as_user USER COMMAND...`: runs a command with the rights of that user.
 pub const AS_USER: &str = include_str!("as_user.sh");
 /// `open_etcdctl FOLDER`: before root runs an etcdctl that etcd-ha has installed.

@@ -39,6 +39,9 @@ pub const DEFAULT_SCHEDULE: &str = "hourly";
 /// The schedule that turns the members' backups off.
 pub const NO_SCHEDULE: &str = "never";
 
+/// What the members keep with a schedule of the user's, and without `keep`.
+const DEFAULT_ON_MEMBERS: Retention = Retention { last: 7, hourly: 5, daily: 5, weekly: 0, monthly: 0 };
+
 impl BackupSettings {
     /// Whether the user has written a schedule. Only then does the members' job use the targets and the user's credentials.
     #[must_use]
@@ -55,7 +58,7 @@ impl BackupSettings {
     /// The targets to which the members' job may copy its backups.
     #[must_use]
     pub fn targets_of_job(&self) -> &[BackupTarget] {
-        if self.is_default_job { &[] } else { &self.targets }
+        if self.has_own_schedule() { &self.targets } else { &[] }
     }
 
     /// Which backups stay in each member's folder.
@@ -63,9 +66,17 @@ impl BackupSettings {
     pub fn keep_on_members(&self) -> Retention {
         match self.keep {
             Some(keep) => keep,
-            None if self.is_default_job => Retention { last: 5, daily: 5, ..Retention::default() },
-            None => Retention::default(),
+            None if self.is_default_job => Retention { last: 1, ..DEFAULT_ON_MEMBERS },
+            None => DEFAULT_ON_MEMBERS,
         }
+    }
+
+    /// Whether a member deletes its oldest backups if the next one does not fit. The user's own `keep` counts more than the next
+    /// backup, unless targets have copies.
+    #[must_use]
+    pub fn may_delete_for_room(&self) -> bool {
+        let has_remote_target = self.targets.iter().any(|target| target.member_credentials.is_some());
+        self.is_default_job || has_remote_target || self.keep_on_members() == DEFAULT_ON_MEMBERS
     }
 }
 

@@ -24,6 +24,8 @@ pub struct Inventory {
     pub digests: BTreeMap<semver::Version, BTreeMap<common::release::Arch, String>>,
     pub pki: pki::Settings,
     pub confirm: Confirm,
+    /// The value of the key. [`Inventory::do_members_maintain_themselves`] has its effect.
+    pub auto_maintain: bool,
     /// Whether the user accepts that the peer port admits clients, with certificates that etcd-ha does not issue.
     pub accepts_open_peer_port: bool,
     pub firewall: Firewall,
@@ -171,6 +173,18 @@ impl Inventory {
     #[must_use]
     pub fn adopted(&self) -> Option<Adopted> {
         self.hosts.first()?.adopted
+    }
+
+    /// Whether the members compact and defragment by themselves near the quota. Adopted ones are left to their owner's routine.
+    #[must_use]
+    pub fn do_members_maintain_themselves(&self) -> bool {
+        self.auto_maintain && self.adopted().is_none()
+    }
+
+    /// Whether the members get a job, for backups or for their maintenance.
+    #[must_use]
+    pub fn has_job_on_members(&self) -> bool {
+        self.backup.schedule.is_some() || self.do_members_maintain_themselves()
     }
 
     /// Whether the members are static pods of kubeadm, also if etcd-ha only reads them.

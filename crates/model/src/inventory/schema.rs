@@ -76,6 +76,8 @@ pub(super) struct Inventory {
     pub(super) client_networks: Field<Texts>,
     /// When backups are taken, where they go, and how long they stay.
     pub(super) backup: Field<Backup>,
+    /// Near the quota, the members compact and defragment by themselves, and disarm the alarm NOSPACE. Adopted members never do. Default: true.
+    pub(super) auto_maintain: Field<bool>,
     /// `always`: every command that restarts, removes or deletes shows its plan and asks, if stdin is a terminal. The default answer is then No. Default: auto.
     pub(super) confirm: Field<Confirm>,
     /// The members' hosts. An odd number: 3 members tolerate one failure, 5 tolerate two.
@@ -293,7 +295,7 @@ pub(super) struct Backup {
     /// Where backups go. Default for `etcd-ha backup`: the folder `CLUSTER.backups` beside the inventory.
     pub(super) targets: Field<Vec<Field<Target>>>,
     /// Which backups stay on each member, and at each target when `etcd-ha backup prune` runs. Default: all at a target; on a
-    /// member the last 5 and 5 daily ones or, with a `schedule`, the last 7.
+    /// member 5 hourly and 5 daily ones and the last one or, with a `schedule`, the last 7.
     pub(super) keep: Field<Keep>,
     /// Compress backups with gzip, before any encryption. Their names then have `.db.gz`. Default: false.
     pub(super) compress: Field<bool>,

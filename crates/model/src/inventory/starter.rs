@@ -72,9 +72,7 @@ etcd:
     election-timeout: 1000
     # The maximum size of the database. etcd's default is 2GiB, and it recommends 8GiB at most.
     quota-backend-bytes: 8GiB
-    # Deletes old revisions after this time. The default is 24h.
-    auto-compaction-mode: periodic
-    auto-compaction-retention: 1h
+    # The members keep 24 hours of history, and less if the quota is near.
   # client_port: 2379
   # peer_port: 2380
   # local_plaintext: false        # true: also http://127.0.0.1:2379 on the host itself

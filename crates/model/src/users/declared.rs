@@ -27,7 +27,7 @@ pub fn plan_users(cluster: &Cluster<'_>, survey: &UserSurvey, limit: &[String]) 
     if !wants_auth_off {
         let mut logins = JobLogins::after_deploy(cluster, limit);
         let turns_auth_on = wants_auth_on && !survey.table.is_auth_enabled;
-        if inventory.backup.is_default_job && !turns_auth_on {
+        if !inventory.backup.has_own_schedule() && !turns_auth_on {
             // The default job gets its user when it is installed, where a failure does not end the deploy.
             logins.users_by_host.retain(|_, user| user.as_ref().is_some_and(|user| survey.table.has_role(user, ROOT)));
         }

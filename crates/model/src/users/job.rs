@@ -29,7 +29,7 @@ pub fn find_host_of_job_user(user: &str) -> Option<&str> {
 /// Whether a deploy hands etcd-ha's own password to the backup job, which then needs no other user.
 #[must_use]
 pub fn gives_job_its_password(inventory: &Inventory) -> bool {
-    inventory.auth.is_some() && inventory.backup.client.is_none() && !inventory.backup.is_default_job
+    inventory.auth.is_some() && inventory.backup.client.is_none() && inventory.backup.has_own_schedule()
 }
 
 /// Which backup jobs depend on a user of their own.
@@ -63,7 +63,7 @@ impl JobLogins {
         let installed = Self::as_installed(cluster);
         let mut logins =
             Self { users_by_host: BTreeMap::new(), is_complete: installed.is_complete && limit.is_empty() };
-        if cluster.inventory.backup.schedule.is_none() || gives_job_its_password(cluster.inventory) {
+        if !cluster.inventory.has_job_on_members() || gives_job_its_password(cluster.inventory) {
             return logins;
         }
         for (host, _) in cluster.observed() {

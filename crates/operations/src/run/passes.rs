@@ -109,6 +109,9 @@ pub(crate) async fn run_passes(
         runner.site.begin_head_start();
     }
     runner.site.lock().await.map_err(NotStarted::Failed)?;
+    if !request.intent.is_rescue() {
+        runner.site.await_end_of_maintenance().await.map_err(NotStarted::Failed)?;
+    }
     runner.passes(false).await
 }
 

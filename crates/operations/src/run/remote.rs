@@ -63,6 +63,10 @@ pub struct Finished {
     pub findings: Vec<Finding>,
     /// What was done to bring this machine's PKI folder up to date.
     pub folder_changes: Vec<String>,
+    /// Where the backups of members that have left are now.
+    pub moved_backups: Vec<String>,
+    /// Whether any member's backup job runs, and has found nothing that keeps it from working.
+    pub has_working_backup_job: bool,
     /// The clients that `connect` has given endpoints.
     pub clients: Vec<pki::Connected>,
     /// After a restore, the hosts whose members have opened without a comparison.
@@ -106,6 +110,9 @@ impl<'a> Remote<'a> {
             let clients = list_recorded_clients(&fleet.inventory, &fleet.facts_cache).await;
             self.finished.clients = clients.unwrap_or_default();
         }
+        let facts = self.last_facts().await;
+        let mut timers = facts.iter().filter_map(|facts| facts.backups.timer.as_ref());
+        self.finished.has_working_backup_job = timers.any(|timer| timer.takes_backups() && timer.failure().is_none());
         let is_healthy = self.finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
         reboot_controller_if_requested(&fleet.controller, &fleet.connections, &fleet.reporter, is_healthy).await;
         self.end_probe().await;
@@ -165,6 +172,10 @@ impl Site for Remote<'_> {
         self.fleet.lock().await?;
         self.is_locked = true;
         Ok(())
+    }
+
+    async fn await_end_of_maintenance(&self) -> Result<(), TaskError> {
+        self.unless_stopped(backup_job::await_end_of_maintenance(&self.fleet)).await
     }
 
     async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {

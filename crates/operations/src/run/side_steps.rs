@@ -64,6 +64,8 @@ pub enum SideStep {
     TakeBase,
     /// Has the members take a scheduled backup now, so that a restore onto new hosts keeps a revocation.
     StartBackupJob,
+    /// Moves the backups on the hosts whose members have left to a member that stays.
+    MoveBackups,
 }
 
 impl SideStep {
@@ -86,6 +88,7 @@ impl SideStep {
             Self::ShareHistory => Some("not all hosts have the earlier history"),
             Self::TakeBase => Some("run `etcd-ha backup`, since later rewinds have no backup to start from"),
             Self::StartBackupJob => Some("run `etcd-ha backup`, since the backups may lack the revocation"),
+            Self::MoveBackups => Some("backups may stay on the host that has left"),
             Self::AwaitStartingMembers
             | Self::CheckHealth
             | Self::FindUncompared
@@ -181,6 +184,12 @@ pub(super) fn list_steps_at_end(request: &Request, outcome: &Outcome) -> Vec<Sid
     } else {
         steps.extend(list_steps_after_failure(request, outcome, exit));
     }
+    // While another host is down, a member leaves all the same.
+    let has_ended = exit == ExitStatus::Done || (exit == ExitStatus::Unhealthy && outcome.run.plan.changes_endpoints());
+    let has_leaving_member = outcome.passes.iter().any(|planned| planned.pass.scope.leaving.is_some());
+    if has_ended && has_leaving_member && !outcome.dry {
+        steps.push(SideStep::MoveBackups);
+    }
     steps
 }
 
@@ -267,11 +276,11 @@ fn list_steps_after_failure(request: &Request, outcome: &Outcome, exit: ExitStat
     if matches!(request.intent, Intent::Deploy { .. }) && !outcome.dry {
         steps.push(SideStep::RecordFailedDeploy(exit));
     }
-    // Beside a dead host, the member list may have changed all the same.
+    // While a host is down, the member list may have changed all the same.
     if exit == ExitStatus::Unhealthy && !outcome.dry && outcome.run.plan.changes_endpoints() {
         steps.push(SideStep::UpdateBootChecks { only_hosts: request.limit.clone() });
     }
-    // Beside a dead host, the other members have the revocation.
+    // While a host is down, the other members have the revocation.
     if exit == ExitStatus::Unhealthy && is_backup_of_revocation_due(request, outcome) {
         steps.push(SideStep::StartBackupJob);
     }

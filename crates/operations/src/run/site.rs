@@ -27,6 +27,11 @@ pub trait Site {
     /// Locks the hosts, and drops what was observed before.
     fn lock(&mut self) -> impl Future<Output = Result<(), TaskError>>;
 
+    /// Waits for a limited time if a member was defragmenting itself when the hosts were locked.
+    fn await_end_of_maintenance(&self) -> impl Future<Output = Result<(), TaskError>> {
+        std::future::ready(Ok(()))
+    }
+
     /// The inventory of the current scope. One without a version gets that of its cluster.
     fn inventory(&mut self) -> impl Future<Output = Result<Arc<Inventory>, TaskError>>;
 

@@ -8,7 +8,7 @@ const SCHEDULE_RETURN: &str = "if [ -n \"$RETURN_AFTER\" ]; then schedule_return
 
 common::scripts! {
     /// Installs the backup job from its input, or removes the job.
-    ScheduleBackupsScript { job, name, files } = [ENTER, include_str!("backup/schedule_backups.sh")];
+    ScheduleBackupsScript { job, name, maintenance, files } = [ENTER, include_str!("backup/schedule_backups.sh")];
 
     /// Tries the backup job, and prints why it fails.
     TryBackupJobScript { job, run, limit } = [include_str!("backup/try_backup_job.sh")];
@@ -107,7 +107,7 @@ common::scripts! {
     RestorePrerequisitesScript {} = [ENTER, AS_USER, include_str!("restore/prerequisites.sh")];
 
     /// Keeps a member that takes no part in a restore from starting.
-    LeaveOutScript in MemberScript { backup, successors, kind, cause } = [include_str!("restore/leave_out.sh")];
+    LeaveOutScript in MemberScript { backup, maintenance, successors, kind, cause } = [include_str!("restore/leave_out.sh")];
 
     /// Lets a member start again if its retirement mark is of this kind, and although peers may run the undone cluster.
     ReadmitScript in MemberScript { kind, undone_cluster } =

@@ -64,6 +64,12 @@ impl Connections {
         link.lock.lock().await.is_some()
     }
 
+    /// Whether a member on the host was defragmenting itself when this run took the lock.
+    pub async fn has_met_maintenance(&self, host: &Host) -> bool {
+        let Some(link) = self.find_link(host) else { return false };
+        link.lock.lock().await.as_ref().is_some_and(|lock| lock.has_met_maintenance)
+    }
+
     async fn lock_all(&self, required: bool) -> Result<(), Arc<HostError>> {
         let Some(run) = &self.options.run else { return Ok(()) };
         let hosts = in_order(&self.inventory);

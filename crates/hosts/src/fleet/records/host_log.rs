@@ -8,7 +8,7 @@ use crate::fleet::{Connections, TaskError};
 use crate::host::{Script, VISIBLE};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use common::shell::quote;
-use model::history::{Changes, Invocation};
+use model::history::{Changes, Invocation, MAINTENANCE_COMMAND, SIZE_LIMIT};
 use model::host::RunName;
 use model::inventory::Host;
 use report::{cluster_folder, cut, one_line};
@@ -17,8 +17,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};
 
-/// The size in bytes above which a host shortens its file.
-const SIZE_LIMIT: usize = 3 << 20;
 /// The number of bytes that are read from the end of a file. Earlier releases did not shorten it.
 pub(super) const TAIL: usize = 7 << 19;
 /// The maximum width of a text in a record, in columns.
@@ -143,7 +141,7 @@ impl Note {
     #[must_use]
     pub fn is_side_command(&self) -> bool {
         self.command.starts_with("backup")
-            || ["connect", "certs issue", "etcdctl", "exec"].contains(&self.command.as_str())
+            || ["connect", "certs issue", "etcdctl", "exec", MAINTENANCE_COMMAND].contains(&self.command.as_str())
     }
 
     /// The record from the log of `owner`, for the log of another host.

@@ -1,7 +1,7 @@
 //! The records of commands that take no lock, such as `exec`. A record that cannot be written does not stop them.
 
 use super::recorder::{RunKind, RunRecorder};
-use crate::fleet::scripts::NoteDrillScript;
+use crate::fleet::scripts::{NoteDecryptionScript, NoteDrillScript};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
 use common::error::ExitStatus;
@@ -54,6 +54,22 @@ impl Fleet {
         let writes = hosts.iter().map(async |host| {
             let script = NoteDrillScript { unit: &HostLayout::of(host).unit, drill: &drill.to_line() }.text();
             self.connection(host).await?.run(Script::new("note the drill", &script)).await?;
+            Ok(())
+        });
+        join_all(writes).await.into_iter().collect()
+    }
+
+    /// Tells the jobs of the observed hosts that this machine has decrypted the backup of this time. They may then delete the plain
+    /// backups from before it.
+    ///
+    /// # Errors
+    /// A host cannot be reached.
+    pub async fn record_decryption(&self, taken: time::OffsetDateTime) -> Result<(), TaskError> {
+        let digits = etcd::snapshot::timestamp(taken).replace(['T', 'Z'], "");
+        let hosts = self.list_observed_members().await;
+        let writes = hosts.iter().map(async |host| {
+            let script = NoteDecryptionScript { job: &HostLayout::of(host).backup_folder(), taken: &digits }.text();
+            self.connection(host).await?.run(Script::new("note the decrypted backup", &script)).await?;
             Ok(())
         });
         join_all(writes).await.into_iter().collect()

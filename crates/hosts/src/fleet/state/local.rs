@@ -98,13 +98,13 @@ fn list_common_names_of_clients(inventory: &Inventory) -> BTreeSet<String> {
     names
 }
 
-/// Loads the members' backup job. `None` if the inventory schedules no backups, or the job is optional and cannot be loaded.
+/// Loads the members' backup job. `None` if the members get none, or the job is optional and cannot be loaded.
 async fn load_scheduled_backup_job<'a>(
     inventory: &Inventory,
     controller: &'a Controller,
     needs: Needs,
 ) -> Result<Option<&'a BackupJob>, TaskError> {
-    if inventory.backup.schedule.is_none() {
+    if !inventory.has_job_on_members() {
         return Ok(None);
     }
     match controller.backup_job().await {

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# inputs: ADOPTED BACKUP_JOB BACKUP_UNIT CONFIG DATA INSTALL SOURCES SPEC_FILE UNIT UNIT_FILE
+# inputs: ADOPTED BACKUP_JOB BACKUP_UNIT CONFIG DATA INSTALL MAINTENANCE_UNIT SOURCES SPEC_FILE UNIT UNIT_FILE
 # Facts about the member's options, its certificates and its backup job.
 
 # Prints the digests of the unit, of the files of all generations, and of the files of a backup job whose timer runs. The state of
@@ -10,8 +10,12 @@ report_digests_and_backup_job() {
   done
   if [ -d "$BACKUP_JOB" ]; then
     v backup present
-    if backup_timer_has UnitFileState=enabled && backup_timer_has ActiveState=active; then
-      for job_file in "$BACKUP_JOB"/* "${UNIT_FILE%/*}/$BACKUP_UNIT.service" "${UNIT_FILE%/*}/$BACKUP_UNIT.timer"; do
+    if [ ! -e "$BACKUP_JOB/unit.timer" ] && [ -e "$BACKUP_JOB/unit.maintain" ]; then v backup "maintains-only yes"; fi
+    if { backup_timer_has UnitFileState=enabled && backup_timer_has ActiveState=active; } || [ ! -e "$BACKUP_JOB/unit.timer" ]; then
+      units=${UNIT_FILE%/*} running_service=''
+      # systemd deletes that directory when the service ends.
+      if [ -d "/run/$MAINTENANCE_UNIT" ]; then running_service=$units/multi-user.target.wants/$MAINTENANCE_UNIT.service; fi
+      for job_file in "$BACKUP_JOB"/* "$running_service" "$units/$BACKUP_UNIT.service" "$units/$BACKUP_UNIT.timer"; do
         if [ -f "$job_file" ]; then v backup-file "$job_file"; set -- "$@" "$job_file"; fi
       done
     elif backup_timer_has UnitFileState=enabled; then

@@ -10,6 +10,8 @@ pub struct BackupSearch {
     pub best: Vec<DataCopy>,
     /// All usable copies that `latest` leaves out, the newest first.
     pub left_out: Vec<DataCopy>,
+    /// The last backup before most keys were deleted on purpose. A put-back can return those.
+    pub before_clean_up: Option<DataCopy>,
     /// Why there may be more.
     pub problem: Option<String>,
 }
@@ -32,10 +34,36 @@ pub struct DataCopy {
     pub doubt_about_newer: Option<String>,
 }
 
+impl DataCopy {
+    /// Says how keys that were deleted after this copy come back, without the loss of later writes.
+    #[must_use]
+    pub fn offer_put_back(&self) -> String {
+        let name = common::shell::quote(&self.name);
+        format!("`etcd-ha backup put-back {name} --prefix PREFIX` returns keys from before that clean-up")
+    }
+}
+
 /// The name, with what tells it from other copies.
 impl fmt::Display for DataCopy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cluster = self.cluster.map(|id| format!(", cluster {id:x}")).unwrap_or_default();
         write!(f, "{} ({}{cluster})", self.name, self.content)
     }
+}
+
+/// What the names of the stored backups show.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StoredBackups {
+    /// Each bucket and backup host of the inventory.
+    pub targets: Vec<(String, NewestAtTarget)>,
+    /// The backups on the members that are not encrypted, although the inventory has `backup.encrypt`.
+    pub plain: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NewestAtTarget {
+    Taken(OffsetDateTime),
+    None,
+    /// The target could not be listed, for this reason.
+    Unknown(String),
 }

@@ -19,6 +19,18 @@ pub const RETENTION: &str = "auto-compaction-retention";
 /// The number of revisions that stay for watches that lag. etcd does not know the age of a revision.
 pub const KEPT: i64 = 10_000;
 
+// `maintain` and the members' own maintenance share the next four values.
+
+/// With so many percent of the quota in use, history is compacted before its time. That is below [`NEAR_QUOTA`], so that etcd
+/// reuses the freed pages, and the file needs no defragmentation.
+pub const COMPACT_FROM: u64 = 70;
+/// From so many percent of the quota on, a database counts as nearly full.
+pub const NEAR_QUOTA: u64 = 80;
+/// Near the quota, a step is worth its cost if it frees so many percent.
+pub const LEAST_GAIN: u64 = 10;
+/// The disk space in bytes that has to stay free beside the copy that a defragmentation writes: two files of the write-ahead log.
+pub const DEFRAGMENTATION_RESERVE: u64 = 128 << 20;
+
 /// The free space in bytes below which a defragmentation is not worth its pause, unless the quota is near.
 const WORTH: u64 = 100 << 20;
 
@@ -64,6 +76,12 @@ impl Database {
         self.is_full() && !has_room(self.in_use, self.quota)
     }
 
+    /// Whether keys and history take so much of the quota that history has to go before its time.
+    #[must_use]
+    pub fn is_short_of_room_for_history(&self) -> bool {
+        reaches(self.in_use, self.quota, COMPACT_FROM)
+    }
+
     /// Whether a fifth of it is free, and 100 MiB or a tenth of the quota. Near the quota, a tenth of it is enough.
     ///
     /// A full one always needs it, even right after a defragmentation: pages that are half empty count as used, so only a try
@@ -73,7 +91,7 @@ impl Database {
         let least = if has_room(self.size, self.quota) {
             WORTH.min(self.quota / 10).max(self.size / 5)
         } else {
-            self.size / 10
+            self.size / 100 * LEAST_GAIN
         };
         self.is_full() || self.free() >= least
     }
@@ -108,7 +126,11 @@ fn choose_quota_in_gib(database_bytes: u64) -> u64 {
 /// Whether a database of `size` bytes fills less than 80 % of `quota`. With less room, the alarm would soon return.
 #[must_use]
 pub fn has_room(size: u64, quota: u64) -> bool {
-    size / 4 < quota / 5
+    !reaches(size, quota, NEAR_QUOTA)
+}
+
+fn reaches(size: u64, quota: u64, percent: u64) -> bool {
+    u128::from(size) * 100 >= u128::from(quota) * u128::from(percent)
 }
 
 /// The quota for this value of the option or variable. Zero and an empty value mean etcd's default.

@@ -7,6 +7,9 @@ complain() {
   printf '%s\n' "$1" >&2
 }
 
+# fail MESSAGE [KIND]
+fail() { complain "$@"; exit 1; }
+
 # last_kind MESSAGES: the kind of the last line.
 last_kind() { printf '%s\n' "$1" | tail -n 2 | sed -n '1s/^failure-kind=//p' | grep . || echo other; }
 

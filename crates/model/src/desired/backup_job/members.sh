@@ -28,7 +28,8 @@ field() { sed -n "s/^\"$1\" : //p" | tr -d '"'; }
 is_denied() { ctl_at "$ENDPOINT" get health --consistency s 2>&1 >/dev/null | grep -Eq 'etcdserver: (permission denied|user name|authentication failed)'; }
 
 # etcdctl 3.4 has no `--count-only`.
-count_keys() { ctl --command-timeout 2m get '' --from-key --keys-only --limit 1 -w fields; }
+# shellcheck disable=SC2120
+count_keys() { ctl --command-timeout 2m get '' --from-key --keys-only --limit 1 -w fields "$@"; }
 
 # revision_at ENDPOINT: after this linearizable read, the member has all acknowledged writes.
 revision_at() { ctl_at "$1" --command-timeout 15s get health --keys-only -w fields | field Revision | grep .; }

@@ -97,6 +97,7 @@ take() {
   \"member\": \"$MEMBER\",
   \"taken\": \"$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)\",
   \"finished\": \"$(date -u -d "@$((now + $(date +%s) - begun_here))" +%Y-%m-%dT%H:%M:%SZ)\",
+  \"is_extra\": $is_extra,
   \"revision\": $revision,
   \"keys\": $keys,
   \"applied\": $(echo "$own" | field RaftAppliedIndex | grep -x '[0-9][0-9]*' || echo null),

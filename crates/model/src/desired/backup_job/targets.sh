@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2154,SC2034
 # inputs: FOLDER JOB
 # provided: DESTINATION NUMBER PORT
 # Copies backups to the targets. `target_N ACTION ARGUMENT...` calls `ACTION_s3` or `ACTION_ssh` with the settings of that target.
@@ -37,8 +37,9 @@ send() {
 
 # deliver NUMBER: copies all backups that the target lacks, each manifest last. The target has a minute to restart.
 deliver() {
-  for file in $(backups); do
-    if [ ! -e ".$file.to-$1" ] || is_marked_damaged "$file"; then continue; fi
+  for row in $(list_rows); do
+    file=${row%%,*} tags=${row##*,}
+    if [ ! -e ".$file.to-$1" ] || has_tag damaged; then continue; fi
     for pause in 1 2 4 8 15 15 15 never; do
       if errors=$({ send "$1" "$file" && send "$1" "${file%.db*}.json"; } 2>&1); then break; fi
       if [ "$pause" = never ]; then printf '%s\n' "$errors" >&2; return 1; fi

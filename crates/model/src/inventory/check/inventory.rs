@@ -62,6 +62,7 @@ pub(in crate::inventory) fn check(
     let mut pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
     let accepts_open_peer_port = defaults.tls.accept_open_peer_port.clone().value().unwrap_or_default();
     let confirm = written.confirm.value().unwrap_or_default();
+    let auto_maintain = written.auto_maintain.value().unwrap_or(true);
     let firewall = written.firewall.value().unwrap_or_default();
     let client_networks = written.client_networks.at.map(|networks| checker.client_networks(&networks, firewall));
     let backup = written.backup.value().unwrap_or_default();
@@ -101,6 +102,7 @@ pub(in crate::inventory) fn check(
         digests,
         pki,
         confirm,
+        auto_maintain,
         accepts_open_peer_port,
         firewall,
         client_networks,

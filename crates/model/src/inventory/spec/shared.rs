@@ -19,6 +19,9 @@ pub struct SharedSpec {
     /// Empty without the key.
     client_networks: BTreeSet<String>,
     pub backup: BackupSpec,
+    /// `None` stands for the default, true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    auto_maintain: Option<bool>,
     /// The keys for certificates that are issued later. They are only shown.
     pub pki: BTreeMap<String, String>,
     /// A summary of each declared client. It can refuse a deploy, but a host's record never decides a right.
@@ -168,6 +171,7 @@ impl SharedSpec {
             firewall: inventory.firewall,
             client_networks,
             backup,
+            auto_maintain: if inventory.auto_maintain { None } else { Some(false) },
             pki: pki_keys(&inventory.pki),
             clients: inventory.users.clients.iter().map(|client| (client.name.clone(), client.summarize())).collect(),
             auth_enabled: inventory.users.auth_enabled,
@@ -177,6 +181,7 @@ impl SharedSpec {
     /// Gives the inventory these values. Returns the backup targets for which it has no credentials; it keeps its own targets then.
     pub fn apply_to(&self, inventory: &mut Inventory) -> Vec<String> {
         inventory.firewall = self.firewall;
+        inventory.auto_maintain = self.auto_maintain.unwrap_or(true);
         inventory.client_networks = match &self.client_networks {
             networks if networks.is_empty() => None,
             networks if networks.contains(ALL) => Some(ClientNetworks::All),

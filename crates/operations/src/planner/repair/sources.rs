@@ -202,6 +202,12 @@ pub(super) fn list_restores(
             };
             restores.push(Remedy::Choose(Command::Restore(source, without.clone()), loss));
         }
+        if let Some(older) = &ask_for_backup_search(cluster)?.before_clean_up {
+            let offer = older.offer_put_back();
+            restores.push(Remedy::text(format!(
+                "most keys were deleted over a day before the newest backup; afterwards, {offer}"
+            )));
+        }
         return Ok(restores);
     }
     let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());

@@ -10,6 +10,7 @@ use crate::planner::evidence::Evidence;
 use crate::run::past_service::{record_destruction, record_that_cluster_has_served};
 use crate::run::side_steps::SideStep;
 use crate::run::site::Site as _;
+use backup::catalog::move_backups_of_former_member;
 use backup::{Catalog, Workspace};
 use diagnosis::Details;
 use diagnosis::finding::Finding;
@@ -19,8 +20,9 @@ use hosts::fleet::{
 };
 use model::cluster::health::Verdict;
 use model::cluster::restore::LastRestore;
-use model::inventory::Inventory;
+use model::inventory::{Host, Inventory};
 use report::Event;
+use std::collections::BTreeSet;
 
 impl Remote<'_> {
     pub(super) async fn carry_out(&mut self, step: &SideStep) -> Result<(), TaskError> {
@@ -66,6 +68,10 @@ impl Remote<'_> {
             }
             SideStep::ShareHistory => Box::pin(self.share_history()).await?,
             SideStep::StartBackupJob => Box::pin(start_backup_job(&fleet)).await?,
+            SideStep::MoveBackups => {
+                self.end_probe().await;
+                self.finished.moved_backups = self.unless_stopped(self.move_backups_of_former_members()).await?;
+            }
             SideStep::TakeBase => {
                 // The backup's time is no part of what `--probe` measures.
                 self.end_probe().await;
@@ -73,6 +79,26 @@ impl Remote<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the lines for the summary. A host that cannot be reached keeps its backups, and so does one that gets a new member.
+    async fn move_backups_of_former_members(&self) -> Result<Vec<String>, TaskError> {
+        let last = &self.fleet;
+        let stays = |host: &&Host| last.scope.leaving.as_ref() != Some(&host.name);
+        let staying_hosts: Vec<&Host> = last.inventory.hosts.iter().filter(stays).collect();
+        let workspace = self.workspace(self.tell)?;
+        let destination = Catalog::new(last, &workspace);
+        let mut settled_addresses: BTreeSet<String> = staying_hosts.iter().map(|host| host.address.clone()).collect();
+        let mut lines = Vec::new();
+        for fleet in self.fleets() {
+            let Some(host) = fleet.scope.leaving.as_ref().and_then(|name| fleet.inventory.host(name)) else { continue };
+            let is_reachable = fleet.connections.find_open_connection(host).is_some();
+            if is_reachable && settled_addresses.insert(host.address.clone()) {
+                let source = Catalog::new(&fleet, &workspace);
+                lines.extend(move_backups_of_former_member(&source, host, &destination, &staying_hosts).await?);
+            }
+        }
+        Ok(lines)
     }
 
     async fn find_uncompared_members(&self) -> Vec<String> {

@@ -1,5 +1,5 @@
 //! `schedule_backups`: installs the timer with which the member takes backups and tries its job, or removes it. The backups stay.
-//! It does the same with the unit that notes time marks.
+//! The job also maintains the database. The task does the same with the unit that notes time marks.
 
 use super::time_marks::MarksChange;
 use crate::tasks::scripts::{ScheduleBackupsScript, TryBackupJobScript};
@@ -39,7 +39,7 @@ pub struct ScheduleBackups {
 }
 
 impl ScheduleBackups {
-    /// The job to install. `None` without a schedule, if it is to be removed, or if its credentials cannot be read.
+    /// The job to install. `None` if the members get none, if it is to be removed, or if its credentials cannot be read.
     fn job<'a>(&self, node: &HostNode<'a>) -> Result<Option<&'a BackupJob>, Reason> {
         if self.remove { Ok(None) } else { node.cluster.local.backup_job.clone().required() }
     }
@@ -58,20 +58,32 @@ impl ScheduleBackups {
     /// The change to the job's files.
     fn file_change(&self, node: &HostNode<'_>) -> Decision {
         let stays = node.cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
-        let schedule = node.cluster.inventory.backup.schedule.as_ref().filter(|_| !self.remove);
+        let inventory = node.cluster.inventory;
+        let schedule = inventory.backup.schedule.as_ref().filter(|_| !self.remove);
+        let is_wanted = inventory.has_job_on_members() && !self.remove;
         let restores = node.cluster.pass.restore.is_some();
-        match (schedule, &node.facts.backups.timer) {
-            // The user may have stopped it for the restore.
-            (_, Some(timer)) if restores && timer.paused && timer.untried.is_none() => Decision::Nothing,
-            (Some(_), _) if self.optional && is_default_job_undeployed(node, &self.occasion) => Decision::Nothing,
-            (None, Some(_)) if !stays && !restores => {
-                Decision::one(Change::Harmless, "remove the backup timer and its credentials")
-            }
-            (Some(schedule), _) if self.installed(node).is_none() && !self.lacks_credentials(node) => {
-                Decision::one(Change::Harmless, format!("install the backup timer ({schedule})"))
-            }
-            _ => Decision::Nothing,
+        let timer = node.facts.backups.timer.as_ref();
+        // The user may have stopped it for the restore.
+        if restores && timer.is_some_and(|timer| timer.paused && timer.untried.is_none()) {
+            return Decision::Nothing;
         }
+        if schedule.is_none() && timer.is_some() && (stays || restores) {
+            return Decision::Nothing;
+        }
+        if schedule.is_some() && self.optional && is_default_job_undeployed(node, &self.occasion) {
+            return Decision::Nothing;
+        }
+        if self.installed(node).is_some() || self.lacks_credentials(node) {
+            return Decision::Nothing;
+        }
+        let text = match (schedule, timer) {
+            (Some(schedule), _) => format!("install the backup timer ({schedule})"),
+            (None, Some(timer)) if !timer.maintains_only => "remove the backup timer and its credentials".to_owned(),
+            (None, _) if is_wanted => "install the service that keeps the database below its quota".to_owned(),
+            (None, Some(_)) => "remove the service that keeps the database below its quota".to_owned(),
+            (None, None) => return Decision::Nothing,
+        };
+        Decision::one(Change::Harmless, text)
     }
 
     /// The same, or another trial.
@@ -147,7 +159,7 @@ impl ScheduleBackups {
     }
 
     fn lacks_credentials(&self, node: &HostNode<'_>) -> bool {
-        !self.remove && node.cluster.inventory.backup.schedule.is_some() && matches!(self.job(node), Ok(None))
+        !self.remove && node.cluster.inventory.has_job_on_members() && matches!(self.job(node), Ok(None))
     }
 
     async fn install(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
@@ -156,7 +168,12 @@ impl ScheduleBackups {
         let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
         let store = self.record(node).map(|record| record.script(&layout)).unwrap_or_default();
         let note_folders = member_folders::note_script(&node.cluster.inventory.cluster, node.host);
-        let script = ScheduleBackupsScript { job: &layout.backup_folder(), name: &layout.backup_unit(), files: &list };
+        let script = ScheduleBackupsScript {
+            job: &layout.backup_folder(),
+            name: &layout.backup_unit(),
+            maintenance: &layout.maintenance_unit(),
+            files: &list,
+        };
         let text = script.preceded_by(ScriptSection::from_code(note_folders + &store));
         let script = Script::new("set up the backup timer", &text);
         context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await
@@ -180,8 +197,10 @@ fn do_jobs_differ(node: &HostNode<'_>, first: &MemberSpec, second: &MemberSpec) 
     first.shared.backup != second.shared.backup || files_of(first) != files_of(second)
 }
 
+/// Whether the members get a job that the user has not asked for: the hourly backups, or only the maintenance.
 fn is_default_job(node: &HostNode<'_>) -> bool {
-    node.cluster.inventory.backup.is_default_job
+    let inventory = node.cluster.inventory;
+    inventory.has_job_on_members() && !inventory.backup.has_own_schedule()
 }
 
 /// Whether the inventory has the default job, and a member was deployed with another one or with none. Only a deploy changes that.

@@ -1,15 +1,21 @@
 # shellcheck shell=sh disable=SC2164
-# inputs: FILES JOB NAME
+# inputs: FILES JOB MAINTENANCE NAME
 # Installs the backup job from stdin. FILES has `size:name` for each file. Without files, it removes the job.
 units=/etc/systemd/system/$NAME
 # Deletes the metrics of the job in the working folder. Old ones would raise alerts.
 delete_metrics() { (require_own; path=$(cat metrics) && enter "${path%/*}" && rm -f "$NAME.prom") 2>/dev/null || :; }
-if [ -z "$FILES" ]; then
-  systemctl disable --quiet --now "$NAME.timer" 2>/dev/null || :
-  systemctl stop "$NAME.service" 2>/dev/null || :
-  systemctl reset-failed "$NAME.service" 2>/dev/null || :
-  rm -f "$units.service" "$units.timer"
+# remove_units UNIT...: the first one starts the others.
+remove_units() {
+  if [ -n "$FILES" ] && [ ! -e "/etc/systemd/system/$1" ]; then return 0; fi
+  systemctl disable --quiet "$1" 2>/dev/null || :
+  systemctl stop "$@" 2>/dev/null || :
+  systemctl reset-failed "$@" 2>/dev/null || :
+  for unit in "$@"; do rm -f "/etc/systemd/system/$unit"; done
   systemctl daemon-reload
+}
+if [ -z "$FILES" ]; then
+  remove_units "$NAME.timer" "$NAME.service"
+  remove_units "$MAINTENANCE.service"
   (enter "$JOB" && delete_metrics) 2>/dev/null || :
   enter "${JOB%/*}"
   rm -rf "${JOB##*/}"
@@ -31,9 +37,28 @@ if [ "$(cat metrics 2>/dev/null)" != "$(cat .incoming/metrics 2>/dev/null)" ]; t
 for file in *; do if [ ! -e ".incoming/$file" ]; then rm -f "$file"; fi; done
 mv .incoming/* .
 rmdir .incoming
-if [ "$(cat unit.timer)" != "$(cat "$units.timer" 2>/dev/null)" ]; then sh run.sh installed; fi
-install -m 644 unit.service "$units.service"
-install -m 644 unit.timer "$units.timer"
-systemctl enable --quiet "$NAME.timer"
-sync . "$units.service" "$units.timer"
-systemctl restart "$NAME.timer"
+# The arguments become the units to start, and `installed` their files.
+set --
+installed=
+if [ -e unit.timer ]; then
+  if [ "$(cat unit.timer)" != "$(cat "$units.timer" 2>/dev/null)" ]; then sh run.sh installed; fi
+  install -m 644 unit.service "$units.service"
+  install -m 644 unit.timer "$units.timer"
+  set -- "$NAME.timer"
+  installed="$units.service $units.timer"
+else
+  remove_units "$NAME.timer" "$NAME.service"
+  # Only a round of backups would clear these.
+  rm -f .failed .compared
+fi
+if [ -e unit.maintain ]; then
+  install -m 644 unit.maintain "${units%/*}/$MAINTENANCE.service"
+  set -- "$@" "$MAINTENANCE.service"
+  installed="$installed ${units%/*}/$MAINTENANCE.service"
+else
+  remove_units "$MAINTENANCE.service"
+fi
+systemctl enable --quiet "$@"
+# shellcheck disable=SC2086
+sync . $installed
+systemctl restart "$@"

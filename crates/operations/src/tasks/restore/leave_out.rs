@@ -111,8 +111,14 @@ impl ControllerTask for LeaveOut {
         };
         let successors = OtherHost::lines(&fleet.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
         let build_script = |host: &Host| {
-            let backup_unit = HostLayout::of(host).backup_unit();
-            let script = LeaveOutScript { backup: &backup_unit, successors: &successors, kind: &kind, cause: &cause };
+            let layout = HostLayout::of(host);
+            let script = LeaveOutScript {
+                backup: &layout.backup_unit(),
+                maintenance: &layout.maintenance_unit(),
+                successors: &successors,
+                kind: &kind,
+                cause: &cause,
+            };
             member_script_for_kept_disk(host, script.section())
         };
         on_left_out(fleet, self.hosts_to_disable(restore).to_vec(), &build_script).await

@@ -56,15 +56,24 @@ impl History {
 }
 
 /// Whether the host's member compacts by itself when it leads: by the options of its process or, without those, by the inventory.
-/// The default does not count, since a day of history may be far more than the user needs.
-fn compacts_itself(host: &Host, facts: Option<&HostFacts>) -> bool {
+/// The default counts only while there is room, since a day of history may not fit.
+fn compacts_itself(cluster: &Cluster<'_>, host: &Host) -> bool {
+    let facts = cluster.node(host).facts().required().ok();
     let variable = environment_name(RETENTION);
     let retention = match facts.and_then(HostFacts::process_variables) {
         Some(variables) => variables.iter().find_map(|line| line.strip_prefix(&variable)?.strip_prefix('=')),
         None => host.settings.get(RETENTION).map(String::as_str),
     };
     let is_default = retention == Some(DEFAULT_RETENTION) && facts.is_some_and(has_default_compaction);
-    !is_default && retention.is_some_and(enables_auto_compaction)
+    if is_default {
+        return !is_short_of_room(cluster);
+    }
+    retention.is_some_and(enables_auto_compaction)
+}
+
+fn is_short_of_room(cluster: &Cluster<'_>) -> bool {
+    let mut databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
+    databases.any(|database| database.is_short_of_room_for_history())
 }
 
 /// Whether the cluster refuses writes, and free pages alone do not make room.
@@ -115,7 +124,7 @@ impl ControllerTask for Compact {
             return Ok(Decision::one(Change::Compact, text));
         }
         let mut hosts = cluster.inventory.hosts.iter();
-        let is_automatic = hosts.any(|host| compacts_itself(host, cluster.node(host).facts().required().ok()));
+        let is_automatic = hosts.any(|host| compacts_itself(cluster, host));
         if is_automatic || history.has_api_server || !history.is_long {
             return Ok(Decision::Nothing);
         }

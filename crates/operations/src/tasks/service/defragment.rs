@@ -1,17 +1,16 @@
 //! `defragment`: has a member give the free pages of its database back to the file system.
 
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use common::shell::quote;
 use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::health::ClusterHealth;
-use model::cluster::space::Database;
+use model::cluster::space::{DEFRAGMENTATION_RESERVE, Database};
 use model::cluster::{Change, HostNode, Needs};
 use report::human_bytes;
 use semver::Version;
 use serde::Deserialize;
-
-/// The disk space that has to stay free beside the copy, in bytes: the next two files of the write-ahead log.
-const RESERVE: u64 = 128 << 20;
 
 /// Defragment the member if that frees enough, or if the database is full.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -30,7 +29,7 @@ fn require_safe_version(node: &HostNode<'_>) -> Result<(), TaskError> {
 
 /// etcd writes a second file before it deletes the first.
 fn require_disk_space(node: &HostNode<'_>, database: &Database) -> Result<(), TaskError> {
-    let needed = database.in_use.saturating_add(RESERVE);
+    let needed = database.in_use.saturating_add(DEFRAGMENTATION_RESERVE);
     let Some(space) = node.facts.mounts.space.get(&node.host.paths.data).filter(|space| space.free < needed) else {
         return Ok(());
     };
@@ -74,6 +73,9 @@ impl HostTask for Defragment {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("defragmenting");
-        context.fleet.change_member(node.host, async |member| member.defragment().await).await
+        context.fleet.change_member(node.host, async |member| member.defragment().await).await?;
+        // A new file has replaced the database, and older versions of etcd do not sync that.
+        let text = format!("sync {}\n", quote(&format!("{}/member/snap", node.host.paths.data)));
+        context.run(Script::new("sync the database's directory", &text)).await
     }
 }
