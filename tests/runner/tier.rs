@@ -20,6 +20,7 @@ const QUICK: &[&str] = &[
 /// What CI adds: the strict tests of failed writes, and a lab test of each further capability.
 const CI: &[&str] = &[
     "audit::",
+    "auto_maintain::a_full_cluster",
     "buckets::rclone",
     "certs::only_clients",
     "change::members_are_restarted_stopped_started_and_rolled_back",
@@ -80,6 +81,7 @@ const CI: &[&str] = &[
     "sources_of_data::data_",
     "stand_ins::explain_looks",
     "takeover::a_takeover_keeps",
+    "unattended::backups_are_spread",
     "undelete::each_key",
     "usage::",
     "users::declared_rights",

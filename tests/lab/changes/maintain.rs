@@ -9,30 +9,30 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
-const MIB: u64 = 1 << 20;
+pub const MIB: u64 = 1 << 20;
 
 /// A client of each member.
-struct Clients {
-    all: Vec<Client>,
-    runtime: Runtime,
+pub struct Clients {
+    pub all: Vec<Client>,
+    pub runtime: Runtime,
 }
 
 impl Clients {
-    fn of(site: &Site) -> Self {
+    pub fn of(site: &Site) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let client = |host| runtime.block_on(connect(&site.path("lab.pki"), &site.lab.address(host))).unwrap();
         Self { all: (1..=3).map(client).collect(), runtime }
     }
 
     /// Writes 64 KiB to each key, until the database is full. Returns whether it is.
-    fn fill(&self, keys: impl Iterator<Item = String>) -> bool {
+    pub fn fill(&self, keys: impl Iterator<Item = String>) -> bool {
         let mut client = self.all[0].clone();
         let results = keys.map(|key| self.runtime.block_on(client.put(key, vec![b'x'; 64 << 10], None)));
         results.filter_map(Result::err).any(|error| error.to_string().contains("database space exceeded"))
     }
 
     /// Writes keys until every member's file has this size. How many that takes depends on when the members commit.
-    fn grow_to(&self, size: u64, prefix: &str) {
+    pub fn grow_to(&self, size: u64, prefix: &str) {
         let mut keys = keys(prefix, u64::MAX);
         while self.sizes().iter().any(|member| *member < size) {
             assert!(!self.fill(keys.by_ref().take(4)), "the database is full: {:?}", self.sizes());
@@ -40,14 +40,14 @@ impl Clients {
     }
 
     /// Deletes a prefix, and returns the revision.
-    fn delete(&self, prefix: &str) -> i64 {
+    pub fn delete(&self, prefix: &str) -> i64 {
         let mut client = self.all[0].clone();
         let deleted = self.runtime.block_on(client.delete(prefix, Some(DeleteOptions::new().with_prefix())));
         deleted.unwrap().header().unwrap().revision()
     }
 
     /// Turns the keys of a prefix into free pages.
-    fn discard(&self, prefix: &str) {
+    pub fn discard(&self, prefix: &str) {
         let revision = self.delete(prefix);
         // A member counts pages as free some commits later. It refuses the repeated calls, but waits and commits.
         for mut client in self.all.iter().cycle().take(12).cloned() {
@@ -57,13 +57,13 @@ impl Clients {
         }
     }
 
-    fn sizes(&self) -> Vec<u64> {
+    pub fn sizes(&self) -> Vec<u64> {
         let size = |client: &Client| self.runtime.block_on(client.clone().status()).unwrap().db_size().unsigned_abs();
         self.all.iter().map(size).collect()
     }
 }
 
-fn keys(prefix: &str, count: u64) -> impl Iterator<Item = String> {
+pub fn keys(prefix: &str, count: u64) -> impl Iterator<Item = String> {
     (0..count).map(move |number| format!("{prefix}{number:06}"))
 }
 
@@ -75,7 +75,7 @@ fn deploy(quota: u64) -> Site {
 }
 
 /// The number of defragmentations in a member's own log. Panics if one began while the member led.
-fn defragmentations(site: &Site, host: usize) -> usize {
+pub fn defragmentations(site: &Site, host: usize) -> usize {
     let log = site
         .lab
         .read(&node(host), "journalctl --sync; journalctl -u etcd -o cat --no-pager | grep -E 'became|defragment'");

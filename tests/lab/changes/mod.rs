@@ -1,5 +1,6 @@
 //! Changes of a running cluster, and their rollback.
 
+pub mod auto_maintain;
 pub mod change;
 pub mod edits;
 pub mod maintain;

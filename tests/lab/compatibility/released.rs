@@ -134,6 +134,28 @@ pub fn a_deploy_over_706a41e1_adds_the_check_after_a_boot_without_a_restart() {
     crate::returning_hosts::assert_stay_down(&Members::of(&site, 3), [2, 3]);
 }
 
+pub fn a_deploy_over_706a41e1_keeps_the_backups_and_adds_the_maintenance_without_a_restart() {
+    let site = Site::up(3).with_release();
+    site.write_settings("quota-backend-bytes: 32MiB");
+    run_released(&site, "706a41e1", "deploy");
+    let list_backups = || (1..=3).flat_map(|host| crate::defaults::backups_on(&site, host)).collect::<Vec<_>>();
+    crate::defaults::run_round(&site, 3);
+    let (pids, earlier_backups) = (site.pids(), list_backups());
+    site.run("deploy").exits(0).is_healthy(3);
+    assert_eq!(site.pids(), pids);
+    site.run("deploy").exits(0).is_unchanged(3);
+    for _ in 0..3 {
+        crate::defaults::run_round(&site, 3);
+    }
+    assert!(earlier_backups.len() == 1 && list_backups().contains(&earlier_backups[0]));
+    assert!((1..=3).all(|host| !crate::defaults::backups_on(&site, host).is_empty()));
+    let put = Members::of(&site, 3).etcdctl_line(1);
+    site.lab.read(
+        "node01",
+        &format!("for _ in $(seq 100); do printf %0500000d 0 | {put} put big || exit; sleep 0.3; done"),
+    );
+}
+
 pub fn a_lockout_by_706a41e1_is_repaired() {
     let site = Site::up(3).with_release();
     use_ca_with_counted_serials(&site);

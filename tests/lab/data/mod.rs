@@ -15,4 +15,5 @@ pub mod rewind;
 pub mod schedule;
 pub mod snapshots;
 pub mod transfers;
+pub mod unattended;
 pub mod undelete;

@@ -18,7 +18,7 @@ pub fn run_round(site: &Site, hosts: usize) {
     });
 }
 
-fn backups_on(site: &Site, host: usize) -> Vec<String> {
+pub fn backups_on(site: &Site, host: usize) -> Vec<String> {
     let names = site.lab.read(&node(host), "ls /var/backups/etcd 2>/dev/null | grep '[.]db' || :");
     names.lines().map(str::to_owned).collect()
 }

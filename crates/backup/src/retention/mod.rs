@@ -5,6 +5,8 @@ mod expired;
 mod growth;
 pub(crate) mod rules;
 mod surplus;
+#[cfg(test)]
+mod year;
 
 pub use delete::{delete_copies, delete_expired, find_copies_to_delete};
 pub use expired::{ExpiredBackups, find_expired};
