@@ -1,5 +1,6 @@
 //! Observes and measures the hosts, and collects the findings.
 
+use crate::observe::describe_unchecked_gateway;
 use common::error::{Explain, line};
 use common::release::Arch;
 use common::text::count;
@@ -124,11 +125,18 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
 async fn check_gateway_names(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<CheckResult> {
     let names = list_next_gateway_names(cluster);
     let mut table = None;
+    let mut findings = Vec::new();
     // Without a member that tells its users, the inventory's are left.
     if !names.is_empty() && cluster.has_quorum() {
-        table = read_user_table(fleet).await.ok();
+        match read_user_table(fleet).await {
+            Ok(users) => table = Some(users),
+            Err(error) => {
+                let text = describe_unchecked_gateway(&error);
+                let host = cluster.inventory.hosts[0].name.clone();
+                findings.push(CheckResult { host, ..CheckResult::new("gateway", Verdict::Warning, text) });
+            }
+        }
     }
-    let mut findings = Vec::new();
     for collision in find_gateway_collisions(cluster.inventory, names, table.as_ref()) {
         let verdict =
             if is_collision_new(cluster, &collision, table.as_ref()) { Verdict::Failed } else { Verdict::Warning };

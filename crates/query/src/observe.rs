@@ -122,6 +122,12 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>, is_thorough: bool) -> 
     let gateway_names = list_present_gateway_names(cluster.observed());
     let needs_users = cluster.inventory.users.is_declared() || (is_thorough && !gateway_names.is_empty());
     let table = if needs_users && cluster.has_quorum() { Some(Box::pin(read_user_table(fleet)).await) } else { None };
+    // With declared users, their comparison reports the error.
+    if let Some(Err(error)) = &table
+        && !cluster.inventory.users.is_declared()
+    {
+        fleet.warn("controller", describe_unchecked_gateway(error));
+    }
     let known_table = table.as_ref().and_then(|table| table.as_ref().ok());
     let gateway_collisions = find_gateway_collisions(cluster.inventory, gateway_names, known_table);
     Upkeep {
@@ -138,6 +144,10 @@ pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>, is_thorough: bool) -> 
         clients_without_user: Vec::new(),
         users: compare_users(cluster, table),
     }
+}
+
+pub(crate) fn describe_unchecked_gateway(error: &TaskError) -> String {
+    format!("cannot check whether a server certificate has the name of a user of etcd: {}", line(error))
 }
 
 fn describe_unrecorded_client(fleet: &Fleet, name: &str) -> String {

@@ -1,4 +1,4 @@
-//! A password in a URL reaches no message. Each URL is refused before any name is looked up.
+//! A password in a URL reaches no message. Each URL is refused before any DNS query.
 
 use super::{Desk, UNREACHABLE};
 

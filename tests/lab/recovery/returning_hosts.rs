@@ -27,7 +27,7 @@ fn count_refused_starts(site: &Site, host: usize) -> usize {
     site.lab.read(&node(host), "journalctl -u etcd -o cat").matches(REPLACED).count()
 }
 
-/// Waits until systemd has tried to start the members on these hosts twice more, in vain.
+/// Waits until systemd has failed twice more to start the members on these hosts.
 #[track_caller]
 pub fn assert_stay_down(members: &Members<'_>, hosts: [usize; 2]) {
     let site = members.site;

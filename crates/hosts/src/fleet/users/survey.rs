@@ -69,12 +69,14 @@ pub async fn check_passwords(
 
 /// Lists the declared clients whose password on this machine the cluster does not accept. Empty if the cluster cannot be asked.
 pub async fn list_clients_with_refused_password(fleet: &Fleet) -> BTreeSet<String> {
-    // A restore often follows an outage, which the user knows of.
-    let Ok(host) = find_serving_host(fleet).await else { return BTreeSet::new() };
     let passwords = fleet.controller.readable_passwords().await;
     let mut users: Vec<String> = fleet.inventory.users.present_clients().map(|client| client.user.clone()).collect();
     users.retain(|user| passwords.contains_key(user));
-    match log_in_as_each(fleet, host, &users, passwords).await {
+    if users.is_empty() {
+        return BTreeSet::new();
+    }
+    let try_logins = async { log_in_as_each(fleet, find_serving_host(fleet).await?, &users, passwords).await };
+    match try_logins.await {
         Ok(mut checks) => {
             checks.retain(|_user, check| matches!(check, PasswordCheck::Wrong | PasswordCheck::UserTakesNone));
             checks.into_keys().collect()

@@ -10,8 +10,7 @@ use model::inventory::Host;
 
 /// Installs the check on each host that lacks it, or that has it for other peers. An empty `only_hosts` stands for all hosts.
 pub(super) async fn update_boot_checks(fleet: &Fleet, only_hosts: &[String]) -> Result<(), TaskError> {
-    // The run has reported it if the members cannot be asked.
-    let Ok(health) = fleet.health_cache.get().await else { return Ok(()) };
+    let health = fleet.health_cache.get().await?;
     let mut installations = Vec::new();
     for host in &fleet.inventory.hosts {
         let is_within_limit = only_hosts.is_empty() || only_hosts.contains(&host.name);
