@@ -15,9 +15,6 @@ etcd:
     election-timeout: 1000
     # Writes are refused beyond this size until space is freed; etcd advises 8GiB at most.
     quota-backend-bytes: 8GiB
-    # Keep an hour of revisions. Without this the database only grows.
-    auto-compaction-mode: periodic
-    auto-compaction-retention: 1h
 
 # The CA and all certificates are made on the controller; the CA's key never leaves it.
 pki:

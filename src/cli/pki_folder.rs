@@ -106,7 +106,9 @@ fn require_record(context: &Context, inventory: &Inventory, outcome: RecordOutco
     let reason = match outcome {
         RecordOutcome::Recorded => None,
         RecordOutcome::Failed(reason) => Some(reason),
-        RecordOutcome::NoMemberReached if is_deployed => Some("this machine could log in to none of the members' hosts".to_owned()),
+        RecordOutcome::NoMemberReached if is_deployed => {
+            Some("this machine could log in to none of the members' hosts".to_owned())
+        }
         RecordOutcome::NoMemberReached | RecordOutcome::NoHostKeepsRecord => {
             context.output.warn(&format!("{UNRECORDED} until its next deploy"));
             None

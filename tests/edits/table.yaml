@@ -347,6 +347,12 @@
   edits:
     - { name: auth-off, edit: { auth: { enabled: false } }, with_auth: refused, restarts: false }
 
+- keys: [auto_maintain]
+  treatment: applied
+  does: The members start or stop their own maintenance. Nothing restarts.
+  edits:
+    - { name: no-maintenance, edit: { auto_maintain: false }, restarts: false, says: ["auto_maintain: none → false"] }
+
 - keys: [confirm]
   treatment: none
   does: Only the controller reads this key, before it asks a question.

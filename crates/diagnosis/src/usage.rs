@@ -22,6 +22,8 @@ pub struct Space {
     pub alarm: bool,
     /// Whether the inventory has the members compact their history.
     pub auto_compaction: bool,
+    /// Whether the members shorten their history by themselves near the quota. A retention in the inventory would end that.
+    pub compacts_early: bool,
     /// Whether `maintain` leaves the history alone until the database is full: it is short, or something else compacts it.
     pub keeps_history: bool,
     /// Whether the history has too few revisions for an ordinary compaction, but twice as many as keys.
@@ -75,7 +77,7 @@ impl Space {
                 advice.push(Advice::Compact { revision: self.revision });
             }
             advice.push(Advice::Maintain { frees });
-            if history > free.max(live) {
+            if history > free.max(live) && !self.compacts_early {
                 advice.push(if self.auto_compaction { Advice::ShortenRetention } else { Advice::EnableAutoCompaction });
             }
         } else if self.alarm && !is_filling {

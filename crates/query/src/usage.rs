@@ -10,7 +10,9 @@ use etcd::api::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use hosts::fleet::{TaskError, find_cluster_with_most_answers};
 use model::cluster::health::{ClusterHealth, MemberHealth};
-use model::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
+use model::cluster::safeguards::has_default_compaction;
+use model::cluster::space::{Database, KEPT, has_room, known_quota, quota_in_settings};
+use model::desired::safeguards::compacts_early;
 use std::cmp::Reverse;
 use tokio::sync::watch;
 
@@ -33,6 +35,8 @@ impl Hosts {
     async fn space_in(&self, notifier: Notifier<'_>, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
         let auto_compaction = settings().next().is_some() && settings().all(has_auto_compaction);
+        let inventory = self.inventory();
+        let compacts_early = inventory.hosts.iter().any(|host| compacts_early(inventory, host));
         let (usage, objects) = measure_usage(notifier, opened).await?;
         let revisions = opened.contents.newest - opened.keys.compacted.max(1);
         let is_short = revisions < 2 * KEPT;
@@ -45,6 +49,7 @@ impl Hosts {
             largest: 0,
             alarm: false,
             auto_compaction,
+            compacts_early,
             is_short_and_old: is_short && revisions.unsigned_abs() >= 2 * opened.keys.count(),
             keeps_history: auto_compaction || is_short,
         })
@@ -65,7 +70,12 @@ impl Hosts {
         // This only shapes the advice. A compaction asks for the API server again.
         let has_api_server = async { self.fleet.member(host).await.ok()?.has_api_server().await.ok() };
         let is_tight = space.is_short_and_old && !has_room(report.status.db_in_use, quota);
-        let keeps_history = (space.keeps_history && !is_tight) || has_api_server.await == Some(true);
+        let database =
+            Database { size: report.status.db_size, in_use: report.status.db_in_use, quota, refuses_writes: false };
+        let keeps_default_day =
+            facts.as_deref().is_some_and(has_default_compaction) && !database.is_short_of_room_for_history();
+        let keeps_history =
+            (space.keeps_history && !is_tight) || keeps_default_day || has_api_server.await == Some(true);
         Ok(Space { quota, keeps_history, largest: members.largest_database(), alarm: members.is_full(), ..space })
     }
 }

@@ -56,11 +56,12 @@ pub fn a_full_cluster_whose_keys_were_deleted_accepts_writes_again() {
     clients.grow_to(QUOTA * 85 / 100, "live/");
     std::thread::sleep(Duration::from_secs(4));
     assert_eq!(members.etcdctl(1, "get kept --print-value-only --rev 2"), "first", "a compaction would free nothing");
-    assert!(clients.fill(keys("more/", 2000)));
 
     // Each lock stands for a run.
     let on_all = |script: &str| (1..=3).for_each(|host| _ = site.lab.read(&node(host), script));
     on_all("systemd-run -q --unit run-with-lock flock /run/etcd-ha/lock sleep infinity");
+    assert!(clients.fill(keys("more/", 2000)));
+    on_all("flock /run/etcd-ha/maintenance true");
     let before = (1..=3).map(|host| defragmentations(&site, host)).sum::<usize>();
     clients.delete("live/");
     let has_met_lock = |host| site.lab.read(&node(host), "journalctl -u etcd-ha-maintain").contains("a run of etcd-ha");
@@ -91,7 +92,13 @@ pub fn a_full_cluster_whose_keys_were_deleted_accepts_writes_again() {
 pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
     let site = Site::up(1).with_release();
     let members = Members::of(&site, 1);
-    let overwrite = format!("for _ in $(seq 50); do printf %0500000d 0 | {} put big; done", members.etcdctl_line(1));
+    let overwrite = format!(
+        "until [ $({0} endpoint status -w json | grep -o 'dbSizeInUse.:[0-9]*' | cut -d : -f 2) -gt {1} ]; do
+           printf %0250000d 0 | {0} put big || exit
+         done",
+        members.etcdctl_line(1),
+        QUOTA * 72 / 100
+    );
     let has_history =
         || site.lab.exec("node01", &format!("{} get big --rev 2", members.etcdctl_line(1))).status.success();
     write_inventory(&site, 1, "auto-compaction-retention: 24h", "");
@@ -108,7 +115,7 @@ pub fn the_history_of_kubernetes_and_a_written_retention_are_left_alone() {
 
     members.etcdctl(1, "del compact_rev_key");
     eventually("the oldest history is gone", LIMIT, || !has_history());
-    assert_eq!(members.etcdctl(1, "get big --keys-only --rev 45"), "big", "the newest history stays");
+    assert_eq!(members.etcdctl(1, "get big --keys-only --rev 70"), "big", "the newest history stays");
     assert_eq!(defragmentations(&site, 1), 0, "the only member pauses only if it refuses writes");
 }
 

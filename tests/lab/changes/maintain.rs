@@ -1,7 +1,7 @@
 //! `etcd-ha maintain`
 
 use crate::members::{Members, node};
-use crate::site::Site;
+use crate::site::{Inventory, Site};
 use crate::writer::connect;
 use etcd_client::{Client, CompactionOptions, DeleteOptions};
 use serde_json::Value;
@@ -69,7 +69,9 @@ pub fn keys(prefix: &str, count: u64) -> impl Iterator<Item = String> {
 
 fn deploy(quota: u64) -> Site {
     let site = Site::up(3).with_release();
-    site.write_settings(&format!("quota-backend-bytes: {quota}"));
+    // Otherwise the members would free the space before the command does.
+    let sections = "auto_maintain: false\n".to_owned();
+    site.write(&Inventory { settings: format!("quota-backend-bytes: {quota}"), sections, ..site.inventory(1..=3) });
     site.run("deploy").exits(0);
     site
 }

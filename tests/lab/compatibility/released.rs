@@ -337,7 +337,7 @@ fn deploy_with_one_restart_over(commit: &str) {
         run_released(&site, commit, "deploy");
     }
     // The default job would be a change of the spec, which the rollback would undo instead.
-    inventory.sections += "backup: { schedule: never }\n";
+    inventory.sections += "auto_maintain: false\nbackup: { schedule: never }\n";
     site.write(&inventory);
     let pids = site.pids();
     site.run("deploy --limit node01,node02,node03").exits(0).is_unchanged(3);

@@ -45,13 +45,10 @@ pub fn extra_rounds_displace_no_scheduled_backup() {
     let site = Site::up(1).with_release();
     site.run("deploy").exits(0);
     // The timer fires once, as at the full hour.
-    let timer = "/etc/systemd/system/etcd-ha-backup.timer.d";
     site.lab.read(
         "node01",
-        &format!(
-            "mkdir {timer}; printf '[Timer]\\nOnCalendar=\\nOnActiveSec=1\\n' >{timer}/now.conf
-             systemctl daemon-reload; systemctl restart etcd-ha-backup.timer"
-        ),
+        "sed -i 's/^OnCalendar=.*/OnActiveSec=1/' /etc/systemd/system/etcd-ha-backup.timer
+         systemctl daemon-reload; systemctl restart etcd-ha-backup.timer",
     );
     let is_idle = || site.lab.read("node01", "systemctl is-active etcd-ha-backup || :") == "inactive";
     let has_one_after = |older: &[String]| backups_on(&site, 1).last() > older.last() && is_idle();
@@ -64,7 +61,7 @@ pub fn extra_rounds_displace_no_scheduled_backup() {
         eventually("a backup has the revocation", Duration::from_secs(60), || has_one_after(&before));
     }
     let kept = backups_on(&site, 1);
-    // The full hour may have passed meanwhile.
+    // If the full hour has passed meanwhile, the last one before it stays, too.
     assert!(kept[0] == scheduled && kept.len() <= 3, "{kept:?}");
 }
 

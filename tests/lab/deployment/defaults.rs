@@ -68,7 +68,7 @@ pub fn the_inventory_wins_over_the_defaults() {
             ..site.inventory(1..=1)
         });
     };
-    write("auto-compaction-retention: 0", "backup: { schedule: never }\n");
+    write("auto-compaction-retention: 0", "auto_maintain: false\nbackup: { schedule: never }\n");
     let defects = etcd::version::short_warning(&site.version.parse().unwrap());
     assert_eq!(site.run("deploy").exits(0).contains("has known defects"), defects.is_some());
     assert_eq!(logged_retentions(&site, 1), ["0s"]);
@@ -105,7 +105,7 @@ pub fn the_default_job_leaves_room_and_holds_no_secret_of_the_user() {
     // 1088 MiB have to stay free. The old backups are sparse, so they cost no memory, and free nothing.
     site.lab.read("node01", "mkdir -p /var/lib/etcd /var/backups/etcd /disk; mount -t tmpfs -o size=1400m,mode=755 disk /disk
         mkdir /disk/data /disk/backups; mount --bind /disk/data /var/lib/etcd; mount --bind /disk/backups /var/backups/etcd");
-    write("backup: { targets: [{ to: s3://unreachable, endpoint: 'http://127.0.0.1:9' }] }");
+    write("backup: { keep: { last: 5 }, targets: [{ to: s3://unreachable, endpoint: 'http://127.0.0.1:9' }] }");
     site.run("deploy --new-cluster").exits(0);
     assert_eq!(site.lab.read("node01", "grep -rl 'a-secret-of-the-user\\|unreachable' /etc/etcd || :"), "");
     for _ in 0..3 {
@@ -124,10 +124,22 @@ pub fn the_default_job_leaves_room_and_holds_no_secret_of_the_user() {
     assert!(!later.contains(&backups[0]) && later.last() > backups.last(), "{later:?}");
     assert!(site.lab.read("node01", &format!("echo {free}")).parse::<u64>().unwrap() >= 1088 * 1024);
 
+    // The quota no longer fits, but twice the database and 1 GiB do.
     site.lab.read("node01", "fallocate -l 20M /disk/more");
     run_round(&site, 1);
-    assert_eq!(backups_on(&site, 1), later[later.len() - 1..]);
-    site.run("status").exits(0).says(&["leaves 1088 MiB free"]);
+    let on_small_disk = backups_on(&site, 1);
+    assert_eq!(on_small_disk[..on_small_disk.len() - 1], later);
+    site.run("status --strict").exits(0);
+
+    // No deletion would make the next one fit, and etcd has room.
+    site.lab.read("node01", "fallocate -l 120M /disk/more");
+    run_round(&site, 1);
+    assert_eq!(backups_on(&site, 1), on_small_disk);
+
+    site.lab.read("node01", "fallocate -l 900M /disk/more");
+    run_round(&site, 1);
+    assert_eq!(backups_on(&site, 1), on_small_disk[on_small_disk.len() - 1..]);
+    site.run("status").exits(0).says(&["needs 1024 MiB of space"]);
     site.run("status --strict").exits(3);
     site.run("deploy").exits(0).is_unchanged(1);
 

@@ -45,7 +45,9 @@ fn agreed_usage(site: &Site, members: &Members<'_>, want: [u64; 2]) -> Value {
 
 pub fn the_shares_follow_writes_and_a_compaction() {
     let site = Site::up(3).with_release();
-    site.write(&Inventory { settings: "quota-backend-bytes: 8MiB".to_owned(), ..site.inventory(1..=3) });
+    // Otherwise the members would free the space that is to be measured.
+    let sections = "auto_maintain: false\n".to_owned();
+    site.write(&Inventory { settings: "quota-backend-bytes: 8MiB".to_owned(), sections, ..site.inventory(1..=3) });
     site.run("deploy").exits(0);
     let members = Members::of(&site, 3);
     let etcdctl = members.etcdctl_line(1) + " --command-timeout 60s";

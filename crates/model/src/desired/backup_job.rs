@@ -1,12 +1,12 @@
 //! The files with which a member takes backups, and maintains its database, by itself.
 
 use super::addresses::own_address;
-use super::safeguards::wants_default_compaction;
+use super::safeguards::compacts_early;
 use super::sha256;
 use crate::cluster::space::{self, quota_in_settings};
 use crate::history::{MAINTENANCE_COMMAND, SIZE_LIMIT};
 use crate::host::{BackupTimer, HostLayout, LOCK_FOLDER, MARK, build_pod_program_functions, run_own};
-use crate::inventory::{Host, Inventory, Safeguards};
+use crate::inventory::{Host, Inventory};
 use crate::scripts::BackupJobScript;
 use common::script::ScriptSection;
 use std::collections::BTreeMap;
@@ -43,12 +43,6 @@ fn build_preparation_for_pod(host: &Host) -> String {
 fn find_metrics_file(inventory: &Inventory, layout: &HostLayout) -> Option<String> {
     let folder = inventory.backup.metrics_folder.as_ref()?;
     Some(format!("{folder}/{}.prom", layout.backup_unit()))
-}
-
-/// Whether the member may compact before the default retention ends. A retention of the user's, and Kubernetes, are left alone.
-fn may_compact_early(inventory: &Inventory, host: &Host) -> bool {
-    let wanted = Safeguards { compaction: wants_default_compaction(inventory), ..Safeguards::default() };
-    wanted.fitted_to(host).compaction
 }
 
 /// The members agree on the order of their defragmentations only if each can tell which others are near their quota.
@@ -147,7 +141,7 @@ impl BackupJob {
             lock: &LOCK_FOLDER,
             size_limit: &SIZE_LIMIT,
             maintenance_command: &MAINTENANCE_COMMAND,
-            compacts: &may_compact_early(inventory, host),
+            compacts: &compacts_early(inventory, host),
             default_retention: &space::DEFAULT_RETENTION,
             defragments: &have_all_members_one_quota(inventory),
             safe_versions: &safe_versions.map(|version| format!("{version} ")).collect::<String>(),

@@ -84,6 +84,14 @@ pub fn wants_default_compaction(inventory: &Inventory) -> bool {
     inventory.adopted().is_none() && !serves_kubernetes
 }
 
+/// Whether the member compacts before the default retention ends if the quota is near. A retention of the user's, and Kubernetes,
+/// are left alone.
+#[must_use]
+pub fn compacts_early(inventory: &Inventory, host: &Host) -> bool {
+    let wanted = Safeguards { compaction: wants_default_compaction(inventory), ..Safeguards::default() };
+    inventory.do_members_maintain_themselves() && wanted.fitted_to(host).compaction
+}
+
 /// Whether a value of `peer-cert-allowed-cn`, which may be a list, admits this common name.
 #[must_use]
 pub fn admits_name(allowed_names: &str, name: &str) -> bool {

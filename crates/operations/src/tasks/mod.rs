@@ -117,7 +117,7 @@ tasks! {
         install::remove_member_files::RemoveMemberFiles,
         /// Check that the host has the programs for scheduled backups.
         backup::check_backup_job::CheckBackupJob,
-        /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it. The same goes for the time marks of `backup.rewind`.
+        /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it. The same goes for the service of `auto_maintain`, and the time marks of `backup.rewind`.
         backup::schedule_backups::ScheduleBackups,
         /// Restore: check that the host can take part.
         restore::check_restore::CheckRestore,

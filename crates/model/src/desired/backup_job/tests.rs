@@ -99,11 +99,22 @@ fn rotation_leaves_the_backups_of_a_newer_program() {
 fn rotation_keeps_what_may_be_the_last_good_backup() {
     let of = |kind| (kind, 1, 9, 10);
     let (full, empty) = (of(Plain), (Plain, 1, 9, 0));
+    let (with, of_second) = (|keys| (Plain, 1, 9, keys), |keys| (Plain, 2, 9, keys));
     for (what, history, want) in [
         ("no break", &[full, of(Verified), full][..], &[2][..]),
         ("half of the keys are left", &[full, (Plain, 1, 9, 5)], &[1]),
         ("fewer", &[full, of(Verified), (Plain, 1, 9, 4)], &[1, 2]),
         ("fewer, over two rounds", &[full, full, (Plain, 1, 9, 6), (Plain, 1, 9, 4)], &[1, 3]),
+        (
+            "many falls",
+            &[with(50), empty, with(90), empty, with(40), empty, with(30), empty, with(20), empty],
+            &[2, 6, 8, 9],
+        ),
+        (
+            "a new, empty cluster is no mere fall",
+            &[full, (Plain, 2, 9, 0), of_second(50), of_second(0), of_second(40), of_second(0)],
+            &[0, 2, 4, 5],
+        ),
         ("another cluster", &[full, full, (Plain, u64::MAX, 9, 10)], &[1, 2]),
         ("a lower revision", &[full, full, (Plain, 1, 8, 10)], &[1, 2]),
         ("the newest are damaged", &[full, full, of(Marked), of(Rotten)], &[1, 2, 3]),
@@ -216,7 +227,7 @@ proptest! {
         keep in 1..4_usize,
         shell in prop::sample::select(shells(&SHELLS)),
     ) {
-        let (folder, mut intact, mut wanted) = (Folder::new(), Vec::new(), Vec::new());
+        let (folder, mut intact, mut wanted, mut before_falls) = (Folder::new(), Vec::new(), Vec::new(), Vec::new());
         let (mut id, mut revision, mut keys, mut doubtful) = (1, 1 << 48, 100, 0);
         for (number, (event, kind)) in events.into_iter().enumerate() {
             let before = (id, revision, keys);
@@ -226,15 +237,17 @@ proptest! {
                 2 => keys /= 3,
                 _ => (revision, keys) = (revision + 9, keys + 80),
             }
-            if id != before.0 || revision < before.1 || keys * 2 < before.2 {
+            if id != before.0 || revision < before.1 {
                 wanted.extend(intact.last().copied());
+            } else if keys * 2 < before.2 {
+                before_falls.extend(intact.last().copied());
             }
             intact.extend((![Marked, Rotten].contains(&kind)).then_some(number));
             doubtful += match kind { Old => 3, Marked | Rotten => 1, _ => 0 };
             folder.add(number, (kind, id, revision, keys));
             let left = folder.after(shell, &format!("KEEP={keep}; rotate"));
-            prop_assert!(wanted.iter().chain(intact.last()).all(|one| left.contains(one)), "{left:?} lacks one of {wanted:?}");
-            prop_assert!((keep.min(number + 1)..=keep + wanted.len() + doubtful).contains(&left.len()), "{left:?}");
+            prop_assert!(wanted.iter().chain(before_falls.iter().rev().take(2)).chain(intact.last()).all(|one| left.contains(one)), "{left:?} lacks one of {wanted:?}");
+            prop_assert!((keep.min(number + 1)..=keep + wanted.len() + before_falls.len().min(3) + doubtful).contains(&left.len()), "{left:?}");
         }
     }
 }
