@@ -107,7 +107,7 @@ fn require_record(context: &Context, inventory: &Inventory, outcome: RecordOutco
         RecordOutcome::Recorded => None,
         RecordOutcome::Failed(reason) => Some(reason),
         RecordOutcome::NoMemberReached if is_deployed => {
-            Some("this machine could log in to none of the members' hosts".to_owned())
+            Some("this machine could not log in to any member's host".to_owned())
         }
         RecordOutcome::NoMemberReached | RecordOutcome::NoHostKeepsRecord => {
             context.output.warn(&format!("{UNRECORDED} until its next deploy"));

@@ -73,7 +73,7 @@ repair() {
   ARCHIVE=$(echo "$(tests/lab/releases)/v$VERSION"/*.tar.gz)
   fresh 3
   tar -xzf "$ARCHIVE" -C "$WORK" --strip-components=1
-  inventory 3 | sed "s/^etcd:.*/etcd: { version: $VERSION, settings: { quota-backend-bytes: 16MiB } }/" >"$WORK/bench.yaml"
+  inventory 3 | sed "s/^etcd:.*/etcd: { version: $VERSION, settings: { quota-backend-bytes: 16MiB } }\nauto_maintain: false/" >"$WORK/bench.yaml"
   took ha deploy >/dev/null
   for state in $REPAIR_STATES; do
     ours=() theirs=()

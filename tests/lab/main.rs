@@ -60,8 +60,6 @@ fn main() -> ExitCode {
     // The longest tests start first, so that the run does not end with one long test.
     #[rustfmt::skip]
     let tests = tests![
-        auto_maintain::history_never_stops_writes,
-        auto_maintain::history_never_stops_writes_with_authentication,
         life::every_command_works_on_hardened_hosts,
         life::every_command_works_with_uutils,
         life::every_command_works_on_the_newest_hosts,
@@ -443,6 +441,8 @@ one_cluster::a_host_that_was_down_at_its_removal_is_noticed_when_it_is_back,
         quiet::kubeadm_gets_keys_and_members_back,
         quiet::kubeadm_nodes_with_the_cis_owner_are_rescued,
         quiet::kubeadm_follows_printed_steps_and_shrinks_to_one_node,
+        quiet::history_never_stops_writes,
+        quiet::history_never_stops_writes_with_authentication,
         quiet::five_edits_surprise_no_client,
         quiet::no_write_fails_in_a_rolling_change,
         quiet::no_write_fails_in_a_minor_or_a_patch_upgrade,

@@ -11,6 +11,7 @@ use common::testing::in_time;
 use std::process::Command;
 use std::time::Duration;
 
+pub use crate::auto_maintain::{history_never_stops_writes, history_never_stops_writes_with_authentication};
 pub use crate::control_plane::a_follower_sends_an_api_server_away_before_it_stops;
 pub use crate::edits::five_edits_surprise_no_client;
 pub use crate::slowness::{

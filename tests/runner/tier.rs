@@ -88,8 +88,9 @@ const CI: &[&str] = &[
     "work_tree::",
 ];
 
-/// The tests of the simulation that `make test` leaves to CI.
-const LONG_SIMULATIONS: &[&str] = &["dead_hosts::", "every_state_has_a_way_out", "mutants::"];
+/// The simulations that `make test` leaves to CI.
+const LONG_SIMULATIONS: &[&str] =
+    &["backup::retention::year::", "dead_hosts::", "every_state_has_a_way_out", "mutants::"];
 
 /// The tests of any group that have time limits. A test that reaches a limit fails unless it is listed here.
 const TIMED: &[&str] = &[
@@ -199,9 +200,8 @@ impl Tier {
             (Self::Limits, _) => lists(TIMED, name),
             (Self::Kubeadm, _) => lists(KUBEADM, name),
             (Self::Full, _) => !lists(KUBEADM, name),
-            (_, Group::Plain) => true,
-            (Self::Quick, Group::Simulation) => !lists(LONG_SIMULATIONS, name),
-            (Self::Ci, Group::Simulation) => true,
+            (Self::Quick, Group::Plain | Group::Simulation) => !lists(LONG_SIMULATIONS, name),
+            (Self::Ci, Group::Plain | Group::Simulation) => true,
             (Self::Quick, _) => lists(QUICK, name),
             (Self::Ci, _) => lists(QUICK, name) || lists(CI, name),
         }

@@ -196,11 +196,14 @@ pub(crate) fn describe_stored_backups(stored: &StoredBackups, now: OffsetDateTim
     }
     if !stored.plain.is_empty() {
         lines.push(format!(
-            "these backups are not encrypted. The members delete those of the default job after \
-             `etcd-ha backup verify latest` has decrypted a later one, except the last before a loss of data; \
-             `etcd-ha backup delete NAME` deletes any:\n{}",
+            "these backups are not encrypted:\n{}\n\
+             The members delete the default job's backups once `etcd-ha backup verify latest` has decrypted a later one. \
+             They keep the last backup before a loss of data. `etcd-ha backup delete NAME` deletes any backup.",
             stored.plain.join("\n")
         ));
+    }
+    for reason in &stored.listing_errors {
+        lines.push(format!("could not search a member for unencrypted backups: {reason}"));
     }
     lines
 }

@@ -34,7 +34,7 @@ common::scripts! {
     BackupJobScript {
         job, active, fence, database, rewound_log, endpoint, tls, cluster, member, schedule, folder, metrics, keep,
         keep_periods, is_default, compress, pki_record, history, targets, wal, makes_room, backup_unit, unit, lock, size_limit,
-        maintenance_command, compacts, default_retention, defragments, safe_versions, compact_from, near_quota, least_gain,
+        maintenance_command, compacts, default_quota, default_retention, defragments, safe_versions, compact_from, near_quota, least_gain,
         defragmentation_reserve,
     } = [
         SYNC,

@@ -94,7 +94,9 @@ impl<'a> BackupCommands<'a> {
         crate::queries::observe_briefly(self.fleet).await;
         if let Err(error) = self.fleet.record_decryption(taken).await {
             let reason = common::error::line(&error);
-            self.workspace.notifier.warn(format!("a member may keep its plain backups: {reason}"));
+            self.workspace.notifier.warn(format!(
+                "could not record the decryption on every member, so some might not delete their unencrypted backups: {reason}"
+            ));
         }
     }
 

@@ -29,29 +29,36 @@ impl Catalog<'_> {
             };
             (place.to_string(), newest)
         });
-        let (targets, plain) = tokio::join!(join_all(looks), self.list_plain_backups_on_members(limit));
-        StoredBackups { targets, plain }
+        let (targets, folders) = tokio::join!(join_all(looks), self.list_unencrypted_backups_on_members(limit));
+        let mut stored = StoredBackups { targets, ..StoredBackups::default() };
+        for folder in folders {
+            match folder {
+                Ok(paths) => stored.plain.extend(paths),
+                Err(reason) => stored.listing_errors.push(reason),
+            }
+        }
+        stored
     }
 
-    /// `status` reports a host that does not answer by itself, so its backups are left out here.
-    async fn list_plain_backups_on_members(&self, limit: Duration) -> Vec<String> {
+    /// For each folder, the paths or why it could not be listed. Skips unreachable hosts, which `status` already reports.
+    async fn list_unencrypted_backups_on_members(&self, limit: Duration) -> Vec<Result<Vec<String>, String>> {
         if self.inventory.backup.recipients.is_empty() {
             return Vec::new();
         }
         let lists = self.inventory.hosts.iter().map(async |host| {
-            let mut plain = Vec::new();
+            let mut folders = Vec::new();
             for place in timeout(limit, self.ask_for_folders(host)).await.ok().flatten().unwrap_or_default() {
-                match self.list_names(&place, limit).await {
-                    Ok(names) => {
-                        let files = names.iter().map(|(file, _taken)| file).filter(|file| !file.ends_with(ENCRYPTED));
-                        plain.extend(files.map(|file| one_line(&format!("{place}/{file}"))));
-                    }
-                    Err(reason) => plain.push(format!("perhaps others ({reason})")),
-                }
+                folders.push(self.list_unencrypted_backups(&place, limit).await);
             }
-            plain
+            folders
         });
         join_all(lists).await.concat()
+    }
+
+    async fn list_unencrypted_backups(&self, place: &Place, limit: Duration) -> Result<Vec<String>, String> {
+        let names = self.list_names(place, limit).await?;
+        let files = names.iter().map(|(file, _taken)| file).filter(|file| !file.ends_with(ENCRYPTED));
+        Ok(files.map(|file| one_line(&format!("{place}/{file}"))).collect())
     }
 
     /// Lists the cluster's backups that have a manifest, each with the time in its name. The error says why `place` was not listed.

@@ -192,7 +192,7 @@ pub(super) fn describe_doubt(doubt: Doubt) -> String {
         Doubt::Damaged => "is marked as damaged".to_owned(),
         Doubt::Undescribed => "has no readable manifest".to_owned(),
         Doubt::Empty => "has no keys".to_owned(),
-        Doubt::CleanedUp => "was taken over a day after most keys were deleted".to_owned(),
+        Doubt::CleanedUp => "was taken more than a day after most keys were deleted".to_owned(),
         Doubt::Lost(event) | Doubt::Settled(event) => format!("was taken after {event}"),
     }
 }

@@ -42,13 +42,16 @@ pub fn of(status: &ClusterStatus) -> Value {
         "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
     });
-    let StoredBackups { targets, plain } = &status.stored_backups;
+    let StoredBackups { targets, plain, listing_errors } = &status.stored_backups;
     if !targets.is_empty() {
         data["backup_targets"] =
             targets.iter().map(|(name, newest)| describe_target(name, newest, status.at)).collect();
     }
     if !plain.is_empty() {
         data["plain_backups"] = json!(plain);
+    }
+    if !listing_errors.is_empty() {
+        data["plain_backups_errors"] = json!(listing_errors);
     }
     data
 }

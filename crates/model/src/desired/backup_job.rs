@@ -142,6 +142,7 @@ impl BackupJob {
             size_limit: &SIZE_LIMIT,
             maintenance_command: &MAINTENANCE_COMMAND,
             compacts: &compacts_early(inventory, host),
+            default_quota: &etcd::options::DEFAULT_QUOTA_BYTES,
             default_retention: &space::DEFAULT_RETENTION,
             defragments: &have_all_members_one_quota(inventory),
             safe_versions: &safe_versions.map(|version| format!("{version} ")).collect::<String>(),

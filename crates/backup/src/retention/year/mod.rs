@@ -10,7 +10,7 @@ use world::{HOSTS, World};
 const HOUR: i64 = 3600;
 const YEAR: i64 = 365 * 24 * HOUR;
 /// Each event is followed by one to three scheduled rounds.
-const EVENTS: usize = 100;
+const EVENTS: usize = 80;
 
 /// The keys of the section `backup` that a deploy may bring.
 const SCHEDULES: [&str; 5] =

@@ -39,7 +39,7 @@ impl DataCopy {
     #[must_use]
     pub fn offer_put_back(&self) -> String {
         let name = common::shell::quote(&self.name);
-        format!("`etcd-ha backup put-back {name} --prefix PREFIX` returns keys from before that clean-up")
+        format!("`etcd-ha backup put-back {name} --prefix PREFIX` recovers the deleted keys")
     }
 }
 
@@ -58,6 +58,8 @@ pub struct StoredBackups {
     pub targets: Vec<(String, NewestAtTarget)>,
     /// The backups on the members that are not encrypted, although the inventory has `backup.encrypt`.
     pub plain: Vec<String>,
+    /// For each of the members' folders that could not be searched for such backups, the reason.
+    pub listing_errors: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 # inputs: COMPACTS COMPACT_FROM DEFAULT_RETENTION ENDPOINT JOB LEAST_GAIN NEAR_QUOTA TLS
 # Compacts the oldest history before it fills the quota. Sizes are in bytes, and the thresholds in percent of the quota.
 #
-# etcd does not tell how much of its database is history. The sizes of the values that the last revisions have replaced give an
+# etcd does not report how much of its database is history. The sizes of the values that the last revisions have replaced give an
 # estimate, and the number of outdated revisions gives an upper bound.
 SAMPLED_REVISIONS=64
 # etcd's default for `max-request-bytes`.
@@ -18,15 +18,16 @@ first_watch_answer() {
   { with_login timeout 30 "$OPENED" $TLS --endpoints "$ENDPOINT" watch "$@" -w json 2>/dev/null & } | head -n 1
 }
 
+# Prints the oldest readable revision. A watch from a compacted revision reports it. The key `health` need not exist.
 oldest_revision() {
   if ctl get health --rev 1 >/dev/null 2>&1; then echo 1; return; fi
-  first_watch_answer health --rev 1 | number CompactRevision | grep . || fail "etcd does not tell its oldest revision"
+  first_watch_answer health --rev 1 | number CompactRevision | grep . || fail "etcd did not report its oldest revision"
 }
 
 # count_keys_at REVISION
-count_keys_at() { count_keys --rev "$1" | field Count | grep . || fail "etcd does not tell the number of its keys"; }
+count_keys_at() { count_keys --rev "$1" | field Count | grep . || fail "etcd did not report the number of its keys"; }
 
-# Sets `estimated_bytes` and `most_bytes` for the history from the revision `oldest` on.
+# Sets `estimated_history_bytes` and `max_history_bytes` for the history from the revision `oldest` on.
 measure_history() {
   sampled=$((revision - oldest < SAMPLED_REVISIONS ? revision - oldest : SAMPLED_REVISIONS))
   keys_now=$(count_keys_at "$revision")
@@ -35,24 +36,26 @@ measure_history() {
   # A revision either adds a key, or outdates a value. A transaction may do many of both, so the larger result counts.
   outdated=$((revision - oldest - (keys_now - keys_at_oldest)))
   outdated_in_sample=$((sampled - (keys_now - keys_before_sample)))
-  most_bytes=$(((outdated > outdated_in_sample ? outdated : outdated_in_sample) * LARGEST_VALUE))
-  estimated_bytes=0
+  max_history_bytes=$(((outdated > outdated_in_sample ? outdated : outdated_in_sample) * LARGEST_VALUE))
+  estimated_history_bytes=0
   # The values of a large deletion could fill the memory. They stay as long as possible, since `undelete` may need them.
   if [ $((keys_before_sample - keys_now)) -gt "$sampled" ]; then return 0; fi
   in_base64=$(first_watch_answer --prefix '' --prev-kv --rev $((revision - sampled + 1)) | grep -o '"prev_kv":{[^}]*' | wc -c)
-  estimated_bytes=$((in_base64 * 3 * (revision - oldest) / 4 / sampled))
+  estimated_history_bytes=$((in_base64 * 3 * (revision - oldest) / 4 / sampled))
 }
 
 # Sets `kept_percent` to the share of the revisions that stays. 100 means that a compaction would not free enough.
 choose_kept_share() {
   kept_percent=100 least_gain=$((quota * LEAST_GAIN / 100))
   if [ -n "$refuses_writes" ] && reaches "$in_use" "$NEAR_QUOTA"; then
-    if ! reaches $((in_use - most_bytes)) "$NEAR_QUOTA"; then kept_percent=0; fi
-  elif [ "$estimated_bytes" -ge "$least_gain" ]; then
-    kept_percent=$((100 - 100 * (in_use - quota * COMPACT_TO / 100) / estimated_bytes))
-    # Watches that lag a little go on.
+    # NOSPACE is active: discard all history, if that can bring the use below NEAR_QUOTA.
+    if ! reaches $((in_use - max_history_bytes)) "$NEAR_QUOTA"; then kept_percent=0; fi
+  elif [ "$estimated_history_bytes" -ge "$least_gain" ]; then
+    # Discard enough history to reach COMPACT_TO.
+    kept_percent=$((100 - 100 * (in_use - quota * COMPACT_TO / 100) / estimated_history_bytes))
+    # Keep at least 10 %, so that etcd does not cancel watchers that lag a little.
     if [ "$kept_percent" -lt 10 ]; then kept_percent=10; fi
-  elif reaches "$in_use" "$LAST_RESORT" && [ "$most_bytes" -ge "$least_gain" ]; then
+  elif reaches "$in_use" "$LAST_RESORT" && [ "$max_history_bytes" -ge "$least_gain" ]; then
     # This may free nothing, so it is only repeated after the use has changed by half a percent.
     use_in_steps=$((in_use * 200 / quota))
     if [ "$use_in_steps" != "$(cat "$JOB/.last-resort" 2>/dev/null)" ]; then kept_percent=50; fi
@@ -63,7 +66,9 @@ choose_kept_share() {
 # compact_to REVISION: a member counts pages as free only some commits later. It refuses the repeated calls, but waits and commits.
 compact_to() {
   ctl --command-timeout 30m compaction --physical "$1" >/dev/null || return
-  for endpoint in $(list_endpoints); do
+  # Without writes, the other members commit nothing either.
+  if [ -n "$refuses_writes" ]; then endpoints=$(list_endpoints); else endpoints=$ENDPOINT; fi
+  for endpoint in $endpoints; do
     for _ in 1 2; do ctl_at "$endpoint" --dial-timeout 1s --command-timeout 5s compaction --physical "$1" >/dev/null 2>&1 || :; done
   done
 }
@@ -80,5 +85,6 @@ compact_if_due() {
   choose_kept_share
   if [ "$kept_percent" -ge 100 ]; then return 0; fi
   new_oldest=$((revision - (revision - oldest) * kept_percent / 100))
-  act "compact the history up to revision $new_oldest, since $((in_use * 100 / quota)) % of the quota is in use" compact_to "$new_oldest"
+  act_and_exit "compact the history up to revision $new_oldest, since $((in_use * 100 / quota)) % of the quota is in use" \
+    compact_to "$new_oldest"
 }

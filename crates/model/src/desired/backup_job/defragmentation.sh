@@ -67,11 +67,13 @@ defragment_if_due() {
   if [ "$first_in_queue" != "$own_id" ]; then return 0; fi
   read -r now _ </proc/uptime
   # The uptime has hundredths of a second. Half of the pause is left for the call itself.
-  if [ $((${now%.*}${now#*.} - ${asked_at%.*}${asked_at#*.})) -gt $((PAUSE_SECONDS * 50)) ]; then fail "the members answer too slowly"; fi
+  if [ $((${now%.*}${now#*.} - ${asked_at%.*}${asked_at#*.})) -gt $((PAUSE_SECONDS * 50)) ]; then
+    fail "the defragmentation is postponed, since reading the members' status took more than $((PAUSE_SECONDS * 500)) ms"
+  fi
   if [ "$own_id" = "$leader" ] && [ -n "$successor" ]; then
-    act "hand over the leadership before a defragmentation" ctl move-leader "$(env printf %x "$successor")"
+    act_and_exit "hand over the leadership before a defragmentation" ctl move-leader "$(env printf %x "$successor")"
   else
-    act "defragment the database, of which $free_mib MiB are free" defragment
+    act_and_exit "defragment the database, of which $free_mib MiB are free" defragment
   fi
 }
 
@@ -81,5 +83,5 @@ disarm_if_due() {
   look_at_members
   if [ -n "$full_members" ] || [ -z "$refuses_writes" ]; then return 0; fi
   lock_out_runs
-  act "disarm the alarm NOSPACE" ctl alarm disarm
+  act_and_exit "disarm the alarm NOSPACE" ctl alarm disarm
 }

@@ -1,16 +1,16 @@
 # shellcheck shell=sh disable=SC2154,SC2034
-# inputs: COMPACT_FROM DATABASE ENDPOINT FENCE HISTORY JOB MAINTENANCE_COMMAND MEMBER UNIT
+# inputs: COMPACT_FROM DATABASE DEFAULT_QUOTA ENDPOINT FENCE HISTORY JOB MAINTENANCE_COMMAND MEMBER UNIT
 # Keeps the database below its quota. A service of its own runs `maintain_forever` on each member. Sizes are in bytes.
 
 # reaches SIZE PERCENT: whether the size is at least that share of the quota.
 reaches() { [ $(($1 * 100)) -ge $((quota * $2)) ]; }
 
-# Sets the `quota` and the `retention` with which the member runs. Fails if it does not run.
+# Reads `quota` and `retention` from the environment of the running etcd. Fails if etcd is not running.
 read_member_options() {
   pid=$(systemctl show "$UNIT" -p MainPID --value) || return
   options=$(grep -szE '^ETCD_(NAME|QUOTA_BACKEND_BYTES|AUTO_COMPACTION_RETENTION)=[A-Za-z0-9._-]*$' "/proc/$pid/environ" | tr '\0' ' ')
   if [ -z "$options" ]; then return 1; fi
-  quota=2147483648 retention=''
+  quota=$DEFAULT_QUOTA retention=''
   for option in $options; do
     case $option in
       ETCD_QUOTA_BACKEND_BYTES=[1-9]*) quota=${option#*=};;
@@ -21,7 +21,7 @@ read_member_options() {
 
 # read_status ENDPOINT: sets a variable for each field below. `refuses_writes` stands for NOSPACE, and `is_unhealthy` for the rest.
 read_status() {
-  status=$(ctl_at "$1" --command-timeout 5s endpoint status -w json 2>/dev/null) || fail "$1 does not tell its status"
+  status=$(ctl_at "$1" --command-timeout 5s endpoint status -w json 2>/dev/null) || fail "$1 did not report its status"
   id='' leader='' term='' version='' revision=0 size=0 in_use=0 refuses_writes='' is_unhealthy=''
   for pair in $(printf %s "$status" | tr -d '"*?' | tr ',{}[]' '     '); do
     case $pair in
@@ -37,14 +37,18 @@ read_status() {
       dbSizeInUse:*) in_use=${pair#*:};;
     esac
   done
-  if [ -z "$leader" ] || [ "$in_use" = 0 ]; then fail "$1 has no leader, or does not tell the size of its database"; fi
+  if [ -z "$leader" ]; then fail "$1 has no leader"; fi
+  if [ "$in_use" = 0 ]; then fail "$1 did not report the size in use of its database"; fi
 }
 
-# Prints the first client URL of each member, and `unstarted` for one that has none.
-list_endpoints() { ctl member list | sed 's/^[^,]*, unstarted,.*/unstarted/; s/^[^,]*, [^,]*, [^,]*, [^ ]* \([^,]*\),.*/\1/' | grep .; }
+# Prints the first client URL of each member, and `unstarted` for one that has none. Fails if the list is empty.
+list_endpoints() {
+  # The columns are: ID, status, name, peer URLs, client URLs, and whether it is a learner.
+  ctl member list | sed 's/^[^,]*, unstarted,.*/unstarted/; s/^[^,]*, [^,]*, [^,]*, [^ ]* \([^,]*\),.*/\1/' | grep .
+}
 
-# act TEXT COMMAND...: runs the command, and adds it to the history of runs. TEXT has no character that JSON escapes.
-act() {
+# act_and_exit TEXT COMMAND...: runs the command, and adds it to the history of runs. TEXT has no character that JSON escapes.
+act_and_exit() {
   action=$1 begun=$(date -u +%Y-%m-%dT%H:%M:%SZ) code=0 result='done'
   shift
   "$@" >/dev/null || code=1 result=failed
@@ -57,7 +61,7 @@ act() {
   exit "$code"
 }
 
-# Takes at most one action, since each one outdates what was read.
+# Runs at most one action and exits, because an action makes the status stale.
 maintain() {
   read_status "$ENDPOINT"
   if [ -n "$refuses_writes" ]; then note alarm NOSPACE; else rm -f "$JOB/.alarm"; fi
@@ -74,7 +78,7 @@ is_worth_a_look() {
 }
 
 maintain_forever() {
-  quota=2147483648 said_before=''
+  quota=$DEFAULT_QUOTA said_before=''
   while [ -e "$JOB/run.sh" ]; do
     if is_worth_a_look; then
       set +e; said=$(set -e; maintain 2>&1); set -e

@@ -205,7 +205,7 @@ pub(super) fn list_restores(
         if let Some(older) = &ask_for_backup_search(cluster)?.before_clean_up {
             let offer = older.offer_put_back();
             restores.push(Remedy::text(format!(
-                "most keys were deleted over a day before the newest backup; afterwards, {offer}"
+                "most keys were deleted more than a day before the newest backup was taken; after the restore, {offer}"
             )));
         }
         return Ok(restores);
