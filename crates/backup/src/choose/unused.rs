@@ -2,6 +2,7 @@
 
 use super::open_to_read;
 use crate::catalog::Catalog;
+use crate::catalog::name::BackupName;
 use common::boxed;
 use common::error::line;
 use common::text::some_of;
@@ -17,7 +18,7 @@ use model::cluster::bootstrap::{Found, wal_head};
 use model::cluster::{UnusedData, UnusedDatabase, UnusedLog, identify_cluster};
 use model::desired::addresses::{has_place_of, peer_url};
 use model::host::HostFacts;
-use model::inventory::{Host, Place};
+use model::inventory::{Host, Inventory, Place};
 use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,9 +88,17 @@ async fn search_host<'a>(
             files.retain(|file| !file.path.starts_with(&format!("{folder}/")));
         }
     }
+    files.retain(|file| !is_backup_of_job(&file.path, &fleet.inventory));
     // Snapshots and the files of other programs must not crowd out a member's folder.
     files.sort_by_key(|file| !file.path.ends_with("/snap/db"));
     Ok(Some(HostFiles { host, facts, files, is_cut_short }))
+}
+
+/// Whether the search for backups has this file, although the inventory may name no schedule.
+fn is_backup_of_job(path: &str, inventory: &Inventory) -> bool {
+    let Some((folder, file)) = path.rsplit_once('/') else { return false };
+    let is_of_cluster = BackupName::parse(file).is_some_and(|name| name.cluster == Some(&inventory.cluster));
+    folder == inventory.backup.member_folder && is_of_cluster
 }
 
 fn collect_identities(searched_hosts: &[HostFiles<'_>]) -> Identities {

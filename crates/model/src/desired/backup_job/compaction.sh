@@ -14,8 +14,9 @@ LAST_RESORT=95
 
 # first_watch_answer ARGUMENT...: etcdctl goes on watching, so nobody waits for its end.
 first_watch_answer() {
+  # If only the function were redirected, dash would keep a copy of stderr open, and the caller would wait for that pipe.
   # shellcheck disable=SC2086
-  { with_login timeout 30 "$OPENED" $TLS --endpoints "$ENDPOINT" watch "$@" -w json 2>/dev/null & } | head -n 1
+  { exec 2>/dev/null; with_login timeout 30 "$OPENED" $TLS --endpoints "$ENDPOINT" watch "$@" -w json & } | head -n 1
 }
 
 # Prints the oldest readable revision. A watch from a compacted revision reports it. The key `health` need not exist.
@@ -63,14 +64,18 @@ choose_kept_share() {
   fi
 }
 
-# compact_to REVISION: a member counts pages as free only some commits later. It refuses the repeated calls, but waits and commits.
+# count_free_pages ENDPOINT REVISION: a member counts pages as free only some commits after a compaction. It refuses to repeat that
+# compaction, but waits for it, and commits.
+count_free_pages() {
+  for _ in 1 2; do ctl_at "$1" --dial-timeout 1s --command-timeout 5s compaction --physical "$2" >/dev/null 2>&1 || :; done
+}
+
 compact_to() {
-  ctl --command-timeout 30m compaction --physical "$1" >/dev/null || return
-  # Without writes, the other members commit nothing either.
-  if [ -n "$refuses_writes" ]; then endpoints=$(list_endpoints); else endpoints=$ENDPOINT; fi
-  for endpoint in $endpoints; do
-    for _ in 1 2; do ctl_at "$endpoint" --dial-timeout 1s --command-timeout 5s compaction --physical "$1" >/dev/null 2>&1 || :; done
-  done
+  if ! answer=$(ctl --command-timeout 30m compaction --physical "$1" 2>&1); then
+    # Another member has compacted at least as far, in the same moment.
+    case $answer in *'has been compacted'*) ;; *) printf '%s\n' "$answer" >&2; return 1;; esac
+  fi
+  count_free_pages "$ENDPOINT" "$1"
 }
 
 compact_if_due() {
@@ -79,8 +84,14 @@ compact_if_due() {
   if [ "$id" = "$leader" ]; then threshold=$COMPACT_FROM; else threshold=$NEAR_QUOTA; fi
   if ! reaches "$in_use" "$threshold"; then return 0; fi
   key_of_kubernetes=$(ctl get compact_rev_key --keys-only)
+  if [ -n "$key_of_kubernetes" ]; then return 0; fi
   oldest=$(oldest_revision)
-  if [ -n "$key_of_kubernetes" ] || [ "$oldest" -ge "$revision" ]; then return 0; fi
+  # Another member may just have compacted. An outdated size would cost history that can stay, or hold up a defragmentation.
+  if [ "$oldest" -gt 1 ] && reaches "$in_use" "$NEAR_QUOTA"; then
+    count_free_pages "$ENDPOINT" "$oldest"
+    read_status "$ENDPOINT"
+  fi
+  if [ "$oldest" -ge "$revision" ] || ! reaches "$in_use" "$threshold"; then return 0; fi
   measure_history
   choose_kept_share
   if [ "$kept_percent" -ge 100 ]; then return 0; fi
