@@ -127,6 +127,25 @@ fn ssh_show_says_whether_a_new_host_key_is_asked_about() {
 }
 
 #[test]
+fn without_ssh_a_config_file_is_refused_unless_the_inventory_ignores_it() {
+    let desk = Desk::new();
+    let file = desk.home.path().join(".ssh/config");
+    std::fs::create_dir(file.parent().unwrap()).unwrap();
+    std::fs::write(&file, "Port 2222\n").unwrap();
+    let show = |settings: &str| {
+        desk.write("prod.yaml", &format!("cluster: prod\n{settings}\nhosts: {{ node01: 192.0.2.1 }}\n"));
+        desk.run_with("ssh show node01", &[("PATH", "/nowhere")])
+    };
+    for settings in [String::new(), format!("ssh: {{ config: {} }}", file.display())] {
+        let ended = show(&settings);
+        assert_ne!(ended.status, 0, "{ended:?}");
+        assert!(ended.stderr.contains(".ssh/config") && ended.stderr.contains("`ssh.config: none`"), "{ended:?}");
+    }
+    let ended = show("ssh: { config: none }");
+    assert!(ended.status == 0 && !ended.stdout.contains("2222"), "{ended:?}");
+}
+
+#[test]
 fn ssh_show_names_the_source_of_a_jump_hosts_port_and_user() {
     let desk = Desk::new();
     desk.write("ssh_config", "Host 192.0.2.1\n  ProxyJump guard@192.0.2.9:2222\n");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::ConfigFile;
 
 /// The supported keywords, as `ssh -G` prints them.
-pub(super) const KEYWORDS: [&str; 27] = [
+const KEYWORDS: [&str; 27] = [
     "certificatefile",
     "ciphers",
     "connecttimeout",

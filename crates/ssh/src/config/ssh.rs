@@ -10,11 +10,13 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use super::options::{Options, Query};
-use super::parser::{self, MAX_SIZE};
 use super::uniform::{files_read, ignores, is_uniform};
 use crate::cache::Cache;
 use crate::text::printable;
 use crate::{ConfigFile, SshError};
+
+/// The maximum size of a file.
+const MAX_SIZE: u64 = 4 << 20;
 
 /// The number of `ssh -G` processes at the same time.
 const MAX_PROCESSES: usize = 8;
@@ -51,7 +53,7 @@ impl SshConfig {
     /// The options that differ from OpenSSH's defaults.
     ///
     /// # Errors
-    /// ssh_config is invalid, or only OpenSSH can read it and `ssh` is not installed.
+    /// ssh_config is invalid, or it exists and `ssh` is not installed.
     pub(crate) async fn options(&self, query: &Query) -> Result<Options, SshError> {
         self.try_options(query).await.map_err(|why| SshError::config(&query.host, why))
     }
@@ -114,10 +116,27 @@ impl SshConfig {
         let options = async {
             match self.run(query, false).await? {
                 Some((options, _)) => Ok(Options::parse(&options)),
-                None => parser::read(query, self.home.as_deref()),
+                None => self.refuse_files_without_ssh(&query.config).map(|()| Options::default()),
             }
         };
         self.hosts.get(query.clone(), options).await
+    }
+
+    /// To ignore a file could mean another host, user or host key than the user expects.
+    fn refuse_files_without_ssh(&self, config: &ConfigFile) -> Result<(), String> {
+        let file = match config {
+            ConfigFile::None => None,
+            ConfigFile::File(path) => Some(path.clone()),
+            ConfigFile::Usual => {
+                let own_file = self.home.as_ref().map(|home| home.join(".ssh/config"));
+                own_file.into_iter().chain([PathBuf::from("/etc/ssh/ssh_config")]).find(|file| file.exists())
+            }
+        };
+        let Some(file) = file else { return Ok(()) };
+        Err(format!(
+            "only OpenSSH's `ssh` can read `{}`, and it is not installed; install it, or write `ssh.config: none` to ignore the file",
+            file.display()
+        ))
     }
 
     /// Runs `ssh -G`, and returns its stdout and stderr. `None` if `ssh` is not installed.
