@@ -100,22 +100,32 @@ impl Record {
         self.after(&format!("member {member}")).next().is_some()
     }
 
-    /// Records that the removal of a member begins, with all certificates that are recorded for it.
-    pub fn note_leaving(&mut self, member: &str, address: &str, may_have_others: bool) {
-        let mut serials: BTreeSet<String> = self.after(&format!("member {member}")).map(str::to_owned).collect();
-        if serials.is_empty() || may_have_others {
+    /// Records that the removal of a member begins, by one line for each of its certificates. [`LeavingCertificate`] reads those lines.
+    /// `may_have_unrecorded_certificates` adds a line for the certificates whose serial numbers nobody knows.
+    pub fn note_leaving(&mut self, member: &str, address: &str, may_have_unrecorded_certificates: bool) {
+        let mut serials = self.list_serials_of(member);
+        if serials.is_empty() || may_have_unrecorded_certificates {
             serials.insert(UNKNOWN_SERIAL.to_owned());
         }
-        let rotations = self.after("finished").count() + self.open().count();
+        // Only a rotation that begins later drops every CA that may have signed these certificates.
+        let earlier_rotations = self.count_finished_rotations() + self.open().count();
         for serial in serials {
-            self.add(&format!("leaving {member} {address} {rotations} {serial}"));
+            self.add(&format!("leaving {member} {address} {earlier_rotations} {serial}"));
         }
+    }
+
+    fn list_serials_of(&self, member: &str) -> BTreeSet<String> {
+        self.after(&format!("member {member}")).map(str::to_owned).collect()
+    }
+
+    fn count_finished_rotations(&self) -> usize {
+        self.after("finished").count()
     }
 
     /// The certificates of members whose removal has begun, unless a later rotation has dropped their CA.
     #[must_use]
     pub fn list_leaving_certificates(&self) -> Vec<LeavingCertificate> {
-        let finished_rotations = self.after("finished").count();
+        let finished_rotations = self.count_finished_rotations();
         let certificates = self.0.iter().filter_map(|line| LeavingCertificate::parse(line));
         certificates.filter(|certificate| certificate.earlier_rotations >= finished_rotations).collect()
     }

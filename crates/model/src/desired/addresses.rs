@@ -111,12 +111,19 @@ pub fn listening_for_peers(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
     if let Some(address) = host.peer_address.clone() {
         return listening(&Host { address, listen: Vec::new(), extra_names: Vec::new(), ..host.clone() }, facts);
     }
-    let present = facts.config.environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
-    let is_narrow = present.is_some_and(|urls| !urls.contains("//0.0.0.0:") && !urls.contains("//[::]:"));
-    if is_narrow && !host.extra_names.is_empty() && !facts.installation().is_foreign() {
+    // An entry in `extra_names` can make a member listen on all addresses. That must not widen the peer port of a deployed member.
+    let is_deployed_by_us = !facts.installation().is_foreign();
+    if is_deployed_by_us && has_peer_port_on_single_addresses(facts) {
         return listening(&Host { extra_names: Vec::new(), ..host.clone() }, facts);
     }
     listening(host, facts)
+}
+
+/// Whether the member's present configuration names the addresses of its peer port, instead of a wildcard.
+fn has_peer_port_on_single_addresses(facts: &HostFacts) -> bool {
+    let Some(environment) = &facts.config.environment else { return false };
+    let Some(urls) = value_of(environment, "ETCD_LISTEN_PEER_URLS") else { return false };
+    !urls.contains("//0.0.0.0:") && !urls.contains("//[::]:")
 }
 
 /// The addresses on which the member listens for clients, with the former ones that it keeps.
