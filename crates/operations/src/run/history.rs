@@ -4,11 +4,12 @@ use super::outcome::Outcome;
 use crate::engine::{Failure, Pending, Run};
 use crate::planner::pass::{Pass, Step};
 use crate::planner::restore::failure::RestoreEnd;
+use crate::tasks::Topic;
 use common::error::line;
 use hosts::fleet::{TaskError, TurnError};
 use model::cluster::Change;
 use model::cluster::restore::Action;
-use model::history::secrets::{hide_in_urls, name_program};
+use model::history::secrets::hide_in_urls;
 use model::history::{Changes, Effect, member_key};
 use model::inventory::KeyChange;
 
@@ -183,12 +184,11 @@ fn describe_restore(pass: &Pass) -> Option<String> {
 /// The words for a change that an auditor asks about. Only texts that quote no setting and no argument are taken as they are.
 fn describe_action(pending: &Pending) -> Option<String> {
     let text = &pending.summary.text;
-    if pending.task == "command" {
-        let command = text.trim_start_matches("run `").trim_end_matches('`');
-        return Some(format!("run `{}`", name_program(command.trim_start_matches('\''))));
-    }
-    let is_about_certificates =
-        pending.task == "change_pki" || (pending.change.activates() && text.contains("certificates"));
+    let is_about_certificates = match &pending.summary.topic {
+        Topic::Command { program } => return Some(format!("run `{program}`")),
+        Topic::Certificates => pending.change.activates(),
+        Topic::Other => pending.task == "change_pki",
+    };
     if is_about_certificates || USER_TASKS.contains(&pending.task.as_str()) || changes_data(pending.change) {
         return Some(hide_in_urls(text));
     }

@@ -46,6 +46,18 @@ pub struct Summary {
     pub diff: Option<TextDiff>,
     /// What a plan shows without `-v`.
     pub short_form: ShortForm,
+    pub topic: Topic,
+}
+
+/// What a part of a change is about, as far as the history treats it specially.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Topic {
+    Other,
+    Certificates,
+    /// A command of the user's. Its arguments may be secret.
+    Command {
+        program: String,
+    },
 }
 
 /// How a part of a change appears in a plan without `-v`. JSON and the run log always have the full text.
@@ -74,7 +86,12 @@ impl Summary {
     /// A summary without a diff.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), diff: None, short_form: ShortForm::Same }
+        Self { text: text.into(), diff: None, short_form: ShortForm::Same, topic: Topic::Other }
+    }
+
+    #[must_use]
+    pub fn about(self, topic: Topic) -> Self {
+        Self { topic, ..self }
     }
 
     /// This summary with another form for plans without `-v`.

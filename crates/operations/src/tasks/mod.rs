@@ -32,7 +32,7 @@ pub use backup::write_keys::WriteKeys;
 pub(crate) use check::check_peers::CheckPeers;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use context::{Applied, TaskContext};
-pub use decision::{Decision, ObservedIn, ShortForm, Summary, TextDiff, Waiting};
+pub use decision::{Decision, ObservedIn, ShortForm, Summary, TextDiff, Topic, Waiting};
 pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;
 pub(crate) use install::certificates::{no_other_list, require_unfrozen, same_trust};

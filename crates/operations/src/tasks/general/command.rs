@@ -2,12 +2,13 @@
 
 use super::member_unit::{Changed, change, changed_by, guard, judge, lift_stop_block, misplaced};
 use super::template::Template;
-use crate::tasks::{Decision, HostTask, Mode, TaskContext};
+use crate::tasks::{Decision, HostTask, Mode, Summary, TaskContext, Topic};
 use common::shell::quote;
 use common::text::whole_seconds;
 use hosts::fleet::TaskError;
 use hosts::host::{Script, apart};
 use model::cluster::HostNode;
+use model::history::secrets::name_program;
 use serde::Deserialize;
 use std::process::Stdio;
 use std::time::Duration;
@@ -125,7 +126,12 @@ impl HostTask for Command {
         judge(node, &changed)?;
         Ok(match node.probe {
             Some(0) => Decision::Nothing,
-            _ => Decision::one(change(node, &changed), format!("run `{}`", words(&self.argv, node))),
+            _ => {
+                let line = words(&self.argv, node);
+                let program = name_program(line.trim_start_matches('\'')).to_owned();
+                let summary = Summary::new(format!("run `{line}`")).about(Topic::Command { program });
+                Decision::Do(change(node, &changed), vec![summary])
+            }
         })
     }
 

@@ -7,7 +7,7 @@ use super::keep_found;
 use super::rollback::{GRACE, timer_rollback_script};
 use crate::tasks::check::preflight::refuse;
 use crate::tasks::scripts::ActivateScript;
-use crate::tasks::{Decision, HostTask, ShortForm, Summary, TaskContext, TextDiff};
+use crate::tasks::{Decision, HostTask, ShortForm, Summary, TaskContext, TextDiff, Topic};
 use common::error::ExitStatus;
 use diagnosis::fitness::{overrides, quota_below_database};
 use hosts::fleet::TaskError;
@@ -136,7 +136,8 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     }
     if !desired.certificates.iter().all(|file| active.is_some_and(|active| file.is_in(active))) {
         let ca = !active.is_some_and(|active| desired.has_ca(active));
-        changes.push(Summary::new(if ca { "activate CA and certificates" } else { "activate certificates" }));
+        let text = if ca { "activate CA and certificates" } else { "activate certificates" };
+        changes.push(Summary::new(text).about(Topic::Certificates));
     }
     if node.starts_first() && (facts.retirement.mark.is_some() || !may_start(node, desired)) {
         changes.push(Summary::new(format!("allow the first start ({})", layout.join_file())));
@@ -148,7 +149,7 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
             let is_lost = active.is_some() && old.is_none();
             let is_routine = path == layout.environment_file() && !is_lost;
             let short_form = if is_routine { ShortForm::Omitted } else { ShortForm::Same };
-            changes.push(Summary { text: format!("write {path}"), diff: Some(diff), short_form });
+            changes.push(Summary { text: format!("write {path}"), diff: Some(diff), short_form, topic: Topic::Other });
         }
     };
     text(

@@ -3,7 +3,7 @@
 //! etcd reads those at each handshake. The member keeps running, so this needs no turn, and no quorum.
 
 use super::activate::{Activate, differs_only_in_leaves};
-use crate::tasks::{Decision, HostTask, TaskContext};
+use crate::tasks::{Decision, HostTask, Summary, TaskContext, Topic};
 use hosts::fleet::{TaskError, TurnError, test_handshakes};
 use model::cluster::handshakes::{Handshakes, Refusals};
 use model::cluster::{Change, HostNode, Needs};
@@ -47,14 +47,18 @@ impl HostTask for ActivateCertificates {
                 && !desired.certificates.iter().all(|file| file.is_in(active))
         });
         if is_free && facts.has_wal() && facts.installation().has_other_unit() {
-            return Ok(Decision::one(Change::Activate, "activate etcd-ha's unit and its certificates"));
+            let summary = Summary::new("activate etcd-ha's unit and its certificates").about(Topic::Certificates);
+            return Ok(Decision::Do(Change::Activate, vec![summary]));
         }
         if !is_settled || !is_due {
             return Ok(Decision::Nothing);
         }
-        let summary =
-            if gets_other_certificates(node)? { "activate certificates" } else { "activate the revocation list" };
-        Ok(Decision::one(Change::Activate, summary))
+        let summary = if gets_other_certificates(node)? {
+            Summary::new("activate certificates").about(Topic::Certificates)
+        } else {
+            Summary::new("activate the revocation list")
+        };
+        Ok(Decision::Do(Change::Activate, vec![summary]))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
